@@ -21,6 +21,7 @@ from losh.params.data import (
     PublishedParams,
     ShortTextParams,
 )
+from losh.params.evaluate import EvaluateParams
 from losh.params.model import (
     BackboneParams,
     DeformableParams,
@@ -34,11 +35,10 @@ from losh.params.training import (
     ColourParams,
     ConsistencyParams,
     CropParams,
-    EvaluateParams,
     LossParams,
     TrainParams,
-    ZeroShotParams,
 )
+from losh.params.zero_shot import ZeroShotParams
 from losh.runtime.files import resolve_in_repo
 from losh.zero_shot import MODELS
 

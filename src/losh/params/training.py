@@ -1,4 +1,4 @@
-"""Sections train and evaluate."""
+"""The section train."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field, model_validator
 
+from losh.params.evaluate import EvaluateParams as EvaluateParams
 from losh.params.section import (
     BatchSize,
     Epochs,
@@ -18,6 +19,7 @@ from losh.params.section import (
     Seed,
     Side,
 )
+from losh.params.zero_shot import ZeroShotParams as ZeroShotParams
 from losh.zero_shot import MODELS
 
 
@@ -245,57 +247,3 @@ class TrainParams(Section):
         """Whether any weights that the consistency loss reaches are trained."""
         trained = max(self.consistency.levels) >= self.backbone_frozen_stages
         return self.backbone_learning_rate > 0 and trained
-
-
-class ZeroShotParams(Section):
-    """Stage find_candidates: zero-shot models (train.start_from: clipseg, grounded_sam2, sam3).
-
-    Weights are named by the hub's owner/name, owner/name@revision, or a folder.
-    """
-
-    prompt: Literal["long", "short"] = "short"
-    """Expression by which objects are looked for; evaluate.candidates chooses among them."""
-    clipseg: str = "CIDAS/clipseg-rd64-refined@999e0328d9e10b484360c477313983f9afdd7050"
-    """Weights of CLIPSeg. Hub name, name@revision or folder."""
-    detector: str = "IDEA-Research/grounding-dino-tiny@a2bb814dd30d776dcf7e30523b00659f4f141c71"
-    """Weights of GroundingDINO: it finds the objects of grounded_sam2, and says which one a long
-    expression means."""
-    sam2: str = "facebook/sam2.1-hiera-tiny@de431c4043854a71d8101e17995dfe596bf101a5"
-    """Weights of SAM 2, which follows them."""
-    sam3: str = "facebook/sam3@3c879f39826c281e95690f02c7821c4de09afae7"
-    """Weights of SAM 3; its licence must be accepted on the hub."""
-    sampled_frames: int = Field(default=8, ge=1, le=1000)
-    """Frames of a video in which GroundingDINO looks."""
-    threshold: Fraction = 0.3
-    """Score above which a box is an object, and with clipseg a pixel belongs to it."""
-    max_objects: int = Field(default=10, ge=1, le=1000)
-    """Largest number of objects per prompt."""
-
-
-class EvaluateParams(Section):
-    """The scoring of a trained model."""
-
-    rule: Literal["long", "product", "intersection", "mean"]
-    """Which masks count: the long stream's (as released), or both streams' combined (ours)."""
-    candidates: Literal["long_short", "best", "union"] = "long_short"
-    """Which objects count that clipseg, grounded_sam2 or sam3 found: the one that the long
-    expression fits best (ours), the one with the highest score, or all."""
-    chooser: str | None = None
-    """LoSh model file whose mask chooses among them (long_short, ours); null: GroundingDINO."""
-    precision: Precision
-    """As train.precision. Published: fp32"""
-    batch_size: BatchSize
-    """Clips at once. Published: 3"""
-    order: Literal["window", "file"]
-    """window: a window's expressions share features (ours); file: one clip per expression, in file
-    order. Published: file"""
-    threshold: Fraction
-    """A pixel belongs to the mask above this probability. Published: 0.5"""
-    chunk: Annotated[int, Field(ge=1, le=100_000)] | None
-    """Frames at once where whole videos are scored; null: the whole video. Published: null"""
-    trivial: bool
-    """Also score the trivial predictors, where the dataset allows it."""
-    pictures: int = Field(ge=0, le=10_000)
-    """Overlays of the best, middling and worst cases."""
-    on_error: OnError
-    """For an unreadable sample."""
