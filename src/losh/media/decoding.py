@@ -3,6 +3,7 @@
 All functions raise a UserError that names the file if it is missing or damaged.
 """
 
+import os
 import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
@@ -27,6 +28,8 @@ HDR = (16, 18)
 HDR_NOTE = "is HDR, read without tone mapping: colours come out pale. Convert it to SDR first"
 CUT_SHORT = 0.9
 """A video that has less than this part of the frames in its header is incomplete (ours)."""
+NOT_CODED = 8
+"""Bytes at most of the packet by which Xvid and DivX skip a time slot."""
 SLACK = 2
 """Pixels by which a mask may differ from its video (our choice): encoders round an odd size to an
 even one.
@@ -70,6 +73,29 @@ def is_hdr(path: Path) -> bool:
         return stream is not None and stream.codec_context.color_trc in HDR
 
 
+def promised_frames(path: Path, stream: av.VideoStream) -> int:
+    """Return the number of pictures that a file says it has; 0 if it does not say.
+
+    An AVI's header counts time slots, also skipped ones. Its index lists the pictures, but is lost
+    with the file's end.
+    """
+    if stream.container.format.name == "avi" and _riff_is_whole(path):
+        return sum(entry.size > NOT_CODED for entry in stream.index_entries)
+    return stream.frames
+
+
+def _riff_is_whole(path: Path) -> bool:
+    """Whether an AVI is as long as its RIFF chunks say, of which it has one per gigabyte."""
+    with path.open("rb") as file:
+        while file.read(4) == b"RIFF":
+            size = int.from_bytes(file.read(4), "little")
+            if size == 0xFFFFFFFF:  # written to a pipe: no number in its header is true
+                break
+            if file.seek(size, os.SEEK_CUR) > path.stat().st_size:
+                return False
+    return True
+
+
 def decode_video(path: Path, as_shown: bool = False) -> Iterator[np.ndarray]:
     """Yield the frames of a video file in order, uint8 [H, W, 3] RGB.
 
@@ -85,17 +111,16 @@ def decode_video(path: Path, as_shown: bool = False) -> Iterator[np.ndarray]:
             if stream is None:
                 raise damaged(f"{path} holds no video stream")
             stream.thread_type = "AUTO"
-            promised = stream.frames
+            promised = promised_frames(path, stream)
             for packet in container.demux(stream):
                 promised -= packet.is_discard  # an edit list hides it
                 for frame in packet.decode():
                     if frame.is_corrupt:
                         raise damaged(f"{path} is damaged: frame {count + 1} does not decode")
+                    if count == 0:
+                        matrix = display_matrix(frame) if as_shown else None
                     count += 1
-                    picture = frame.to_ndarray(format="rgb24")
-                    if as_shown:
-                        picture = np.ascontiguousarray(upright(picture, display_matrix(frame)))
-                    yield picture
+                    yield np.ascontiguousarray(upright(frame.to_ndarray(format="rgb24"), matrix))
     except (av.error.FFmpegError, OSError, ValueError) as error:
         raise damaged(f"{path} does not decode ({reason(error)}) after {count} frames") from None
     if count == 0 or count < CUT_SHORT * promised:
@@ -209,7 +234,11 @@ def split_objects(indices: np.ndarray, known: Iterable[str] = ()) -> dict[str, n
 
 
 def display_matrix(frame: av.VideoFrame) -> np.ndarray | None:
-    """Return a frame's display matrix a b u c d v x y w, int32 [9], or None."""
+    """Return a frame's display matrix a b u c d v x y w, int32 [9], or None.
+
+    Ask only a video's first frame: PyAV's side data and their frame refer to each other, so the
+    frame stays in memory until the garbage collector runs.
+    """
     data: Any = frame.side_data.get("DISPLAYMATRIX")
     return None if data is None else np.frombuffer(bytes(data), np.int32)
 

@@ -22,6 +22,7 @@ from losh.media.decoding import (
     HDR_NOTE,
     display_matrix,
     natural,
+    promised_frames,
     read_image,
     shown_stream,
     upright,
@@ -231,7 +232,8 @@ class VideoFile(Clip):
                     self.notes.append(f"{path} {HDR_NOTE}")
             for frame, last, stream in self._decoded():
                 if stored is None:
-                    stored, picture = (frame.height, frame.width), _as_shown(frame, stream)
+                    stored, self.matrix = (frame.height, frame.width), display_matrix(frame)
+                    picture = _as_shown(frame, stream, self.matrix)
                     self.size = (picture.shape[0], picture.shape[1])
                 if (frame.height, frame.width) != stored:
                     raise UserError(
@@ -253,7 +255,7 @@ class VideoFile(Clip):
     def frames(self) -> Iterator[Frame]:
         """See Clip."""
         for frame, pts, stream in islice(self._decoded(), self.count):
-            yield Frame(_as_shown(frame, stream), pts, int(frame.duration or 0))
+            yield Frame(_as_shown(frame, stream, self.matrix), pts, int(frame.duration or 0))
 
     def _decoded(self) -> Iterator[tuple[av.VideoFrame, int, av.VideoStream]]:
         """Yield each frame that decodes with its time from the clip's start; times grow."""
@@ -263,7 +265,7 @@ class VideoFile(Clip):
             stream = shown_stream(container)
             assert stream is not None
             stream.thread_type = "AUTO"
-            self.promised = stream.frames
+            self.promised = promised_frames(self.path, stream)
             packets = container.demux(stream)
             while True:
                 try:
@@ -286,14 +288,16 @@ class VideoFile(Clip):
                     yield frame, last, stream
 
 
-def _as_shown(frame: av.VideoFrame, stream: av.VideoStream) -> np.ndarray:
+def _as_shown(
+    frame: av.VideoFrame, stream: av.VideoStream, matrix: np.ndarray | None
+) -> np.ndarray:
     """Return a frame as players show it: uint8 [H, W, 3] RGB, upright, with square pixels."""
     aspect = stream.sample_aspect_ratio
     if aspect and aspect > 0 and aspect != 1:
         image = frame.to_ndarray(format="rgb24", width=max(1, round(frame.width * aspect)))
     else:
         image = frame.to_ndarray(format="rgb24")
-    return np.ascontiguousarray(upright(image, display_matrix(frame)))
+    return np.ascontiguousarray(upright(image, matrix))
 
 
 def spans(numbers: list[int]) -> str:
