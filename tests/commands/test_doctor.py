@@ -34,7 +34,7 @@ def test_check_says_what_is_here_and_the_next_command(tmp_path, monkeypatch, cap
     main(["doctor"])
     said = capsys.readouterr().out
     assert "not a clone of the repository" in said and "--model FILE" in said.splitlines()[-1]
-    for name in ("dvc.yaml", "params.yaml"):
+    for name in ("dvc.yaml", "params.yaml", "requirements.lock"):
         (tmp_path / name).touch()
     (tmp_path / "data" / "raw" / "mine").mkdir(parents=True)
     (tmp_path / "data" / "raw" / "mine" / "dataset.json").touch()

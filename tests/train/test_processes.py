@@ -30,6 +30,7 @@ def test_without_a_gpu_the_cores_and_the_batch_limit_the_processes(
 def test_gpus_are_not_shared_and_attention_needs_no_plan_for_each_shape(monkeypatch):
     monkeypatch.setattr("torch.cuda.is_available", lambda: True)
     monkeypatch.setattr("torch.cuda.device_count", lambda: 2)
+    monkeypatch.setattr("torch.cuda.get_device_capability", lambda gpu: (9, 0))
     monkeypatch.delenv("LOSH_DEVICE", raising=False)
     monkeypatch.setenv("LOSH_PROCESSES", "3")
     try:

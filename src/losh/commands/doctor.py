@@ -11,8 +11,10 @@ import yaml
 
 from losh import __version__
 from losh.commands import is_repository
+from losh.errors import UserError
 from losh.predict.settings import DEFAULT_MODEL
-from losh.runtime.machine import core_count, opencv_problem, pick_device
+from losh.runtime.gpus import driver_problem, kernel_problem
+from losh.runtime.machine import asked_device, core_count, opencv_problem, pick_device
 
 SHOWN = ("torch", "torchvision", "transformers", "ptlflow", "spacy", "av", "dvc")
 CONFLICT = "\n<<<<<<< "
@@ -38,6 +40,8 @@ def print_doctor() -> None:
     ]
     if not str(here.resolve()).isascii():
         rows.append(("path", "non-ASCII letters: `dvc exp run --temp` and `dvc queue` fail"))
+    if not missing:
+        rows.append(("spaCy model", _tagger()))
     problem = None if missing else opencv_problem()
     if problem:
         rows.append(("opencv", problem))
@@ -49,19 +53,22 @@ def print_doctor() -> None:
 
 def next_command(here: Path, missing: list[str]) -> str:
     """Return what to type next."""
+    is_clone = (here / "requirements.lock").is_file()
     if missing:
-        return "make install (packages are missing)"
+        install = "make install" if is_clone else f"pip install {' '.join(missing)}"
+        return f"{install} (packages are missing)"
     if CONFLICT in _text(here / "dvc.lock"):
         return "git checkout --theirs dvc.lock, then dvc repro (it holds marks of a merge conflict)"
     if (here / DEFAULT_MODEL).is_file():
         return 'losh predict VIDEO "the red circle" -o overlay.mp4'
     if not is_repository(here):
         return (
-            "cd into your clone of the repository, or name a model: losh predict VIDEO "
+            "losh init FOLDER for the workflow, or name a model: losh predict VIDEO "
             '"SENTENCE" -o overlay.mp4 --model FILE'
         )
     if _dataset_names(here) in ([], ["moving_shapes"]):
-        return "make run (generates the data, trains, evaluates: 20 minutes on two cores)"
+        run = "make run" if is_clone else "dvc repro"
+        return f"{run} (generates the data, trains, evaluates)"
     return "dvc repro (runs params.yaml as it stands; says which files a dataset needs)"
 
 
@@ -73,18 +80,38 @@ def _device() -> str:
     """Return each GPU with its free memory, or why the CPU would be used."""
     import torch
 
-    if pick_device().type == "cuda":
-        lines = []
-        for gpu in range(torch.cuda.device_count()):
-            free, total = (size / 2**30 for size in torch.cuda.mem_get_info(gpu))
-            name = torch.cuda.get_device_name(gpu)
-            lines.append(f"{name}, {free:.0f} of {total:.0f} GiB free")
-        return "; ".join(lines)
-    if os.environ.get("LOSH_DEVICE") == "cpu":
-        return "CPU (LOSH_DEVICE)"
+    if asked_device() in ("cpu", "mps"):
+        try:
+            return f"{pick_device().type.upper()} (LOSH_DEVICE)"
+        except UserError as error:
+            return str(error)
+    if torch.cuda.is_available():
+        return "; ".join(
+            kernel_problem(gpu) or _gpu(gpu) for gpu in range(torch.cuda.device_count())
+        )
+    if problem := driver_problem():
+        return f"CPU: {problem}"
+    if torch.backends.mps.is_available():
+        return "CPU (LOSH_DEVICE=mps uses Apple's GPU)"
     cuda = torch.version.cuda
     built = f"CUDA {cuda}, and finds no GPU" if cuda else "the CPU alone"
     return f"CPU (torch is built for {built})"
+
+
+def _gpu(gpu: int) -> str:
+    import torch
+
+    free, total = (size / 2**30 for size in torch.cuda.mem_get_info(gpu))
+    return f"{torch.cuda.get_device_name(gpu)}, {free:.0f} of {total:.0f} GiB free"
+
+
+def _tagger() -> str:
+    from losh.runtime.tagger import HUB, find_tagger  # needs packages that may be missing
+
+    try:
+        return str(find_tagger() or f"not here yet: {HUB} is fetched when it is first needed")
+    except UserError as error:
+        return str(error)
 
 
 def _version(name: str) -> str:
@@ -114,7 +141,9 @@ def _dataset_names(here: Path) -> list[str]:
 def _contents(here: Path) -> list[tuple[str, str]]:
     """Return which datasets and weights are here."""
     if not is_repository(here):
-        return [("here", "not a clone of the repository (no dvc.yaml and params.yaml)")]
+        return [
+            ("here", "not a clone of the repository, nor a project (no dvc.yaml and params.yaml)")
+        ]
     rows = []
     sources = sorted(path.name for path in (here / "data" / "sources").glob("[!.]*"))
     for name in _dataset_names(here):

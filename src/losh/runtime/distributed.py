@@ -101,7 +101,7 @@ def stop() -> None:
 
 def read_later(values: torch.Tensor) -> Callable[[], list[float]]:
     """Begin to copy a tensor to the CPU; return what waits for that alone, and gives its values."""
-    copy = values.to("cpu", non_blocking=True)
+    copy = values.to("cpu", non_blocking=values.is_cuda)  # nothing below waits for MPS
     copied = torch.cuda.Event() if values.is_cuda else None
     if copied is not None:
         copied.record()
@@ -147,9 +147,12 @@ def processes_wanted(on_cpu: int = 1, batch_size: int | None = None) -> int:
     """Return how many processes to run on this machine; results do not depend on it.
 
     LOSH_PROCESSES, else one per visible GPU, else `on_cpu` or as many as there are cores; but no
-    more than the batch has clips.
+    more than the batch has clips. On MPS always one: processes cannot sum its tensors.
     """
-    wanted, on_gpus = whole_number("LOSH_PROCESSES"), pick_device().type == "cuda"
+    device = pick_device().type
+    if device == "mps":
+        return 1
+    wanted, on_gpus = whole_number("LOSH_PROCESSES"), device == "cuda"
     if wanted is not None:
         if on_gpus and wanted > torch.cuda.device_count():
             raise UserError(

@@ -6,6 +6,8 @@ Read from the machine and the environment, never from params.yaml: results do no
 from __future__ import annotations
 
 import ctypes
+import functools
+import multiprocessing
 import os
 import re
 import subprocess
@@ -13,6 +15,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from losh.errors import UserError
+from losh.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
 
 if TYPE_CHECKING:
     import torch
@@ -48,21 +51,58 @@ def worker_count(items: int) -> int:
     return max(1, min(core_count() if limit is None else limit, items))
 
 
+def asked_device() -> str:
+    """Return LOSH_DEVICE in lower case; empty if it is unset."""
+    return os.environ.get("LOSH_DEVICE", "").strip().lower()
+
+
 def pick_device(local_rank: int = 0) -> torch.device:
-    """Return this process's CUDA device if there is one, else (or with LOSH_DEVICE=cpu) the CPU."""
+    """Return what LOSH_DEVICE names (cpu, mps), else this process's CUDA device, else the CPU.
+
+    Warns once where the machine has a GPU that torch does not find.
+
+    Raises:
+        UserError: there is no MPS, or torch has no kernels for the GPU.
+    """
     import torch  # takes seconds: stages that need no tensors do without
 
-    if torch.cuda.is_available() and os.environ.get("LOSH_DEVICE") != "cpu":
-        # cuDNN's attention makes a plan for each new shape, and nearly every batch of ours has one.
-        torch.backends.cuda.enable_cudnn_sdp(False)
-        return torch.device("cuda", local_rank)
-    return torch.device("cpu")
+    asked = asked_device()
+    if asked == "mps" and not torch.backends.mps.is_available():
+        raise UserError("LOSH_DEVICE is mps, but torch finds no Apple GPU", "Unset it")
+    if asked in ("cpu", "mps"):
+        return torch.device(asked)
+    if not torch.cuda.is_available():
+        _warn_of_driver()
+        return torch.device("cpu")
+    if problem := kernel_problem(local_rank):
+        raise UserError(problem)
+    # cuDNN's attention makes a plan for each new shape, and nearly every batch of ours has one.
+    torch.backends.cuda.enable_cudnn_sdp(False)
+    return torch.device("cuda", local_rank)
+
+
+@functools.cache
+def _warn_of_driver() -> None:
+    if multiprocessing.parent_process() is None and (problem := driver_problem()):
+        print(f"warning: the CPU is used: {problem}", file=sys.stderr)
+
+
+def check_device() -> None:
+    """Warn and raise as `pick_device` would in later stages; without a GPU, import no torch."""
+    asked = asked_device()
+    if asked == "cpu" or not (asked == "mps" or nvidia_driver()):
+        return
+    import torch
+
+    pick_device()
+    for gpu in range(torch.cuda.device_count())[1 : whole_number("LOSH_PROCESSES")]:
+        pick_device(gpu)
 
 
 def pick_precision(precision: str, device: torch.device) -> torch.dtype:
     """Return the autocast type of `precision`: fp32, bf16, fp16 or auto.
 
-    `auto` is bf16 where a GPU computes it, else fp16 on a GPU, and fp32 on a CPU.
+    `auto` is bf16 where a GPU computes it, else fp16 on a GPU, and fp32 on a CPU and on MPS.
     """
     import torch
 

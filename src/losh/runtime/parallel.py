@@ -26,8 +26,9 @@ import cv2
 
 from losh.errors import UserError, first_line
 from losh.runtime.files import content_digest
+from losh.runtime.layout import PACKAGE
 from losh.runtime.machine import core_count, keep_freed_memory, pick_device, seconds, worker_count
-from losh.runtime.stage import ROOT, SCRATCH
+from losh.runtime.stage import SCRATCH
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -135,8 +136,9 @@ def _on_machine(items: int, needs: WorkerRequirements) -> Iterator[Callable[...,
 
 def _visible_gpus() -> list[str]:
     """Return the visible GPUs, as CUDA_VISIBLE_DEVICES names them."""
-    if pick_device().type != "cuda":
-        return []
+    device = pick_device().type
+    if device != "cuda":
+        return ["0"] if device == "mps" else []
     import torch
 
     count = torch.cuda.device_count()
@@ -177,7 +179,7 @@ def _on_cluster(address: str, needs: WorkerRequirements) -> Iterator[Callable[..
     try:
         from distributed import Client, KilledWorker
     except ModuleNotFoundError:
-        raise UserError("Dask is not installed", "Run `pip install -e '.[cluster]'`") from None
+        raise UserError("Dask is not installed", "Run `pip install distributed`") from None
     wait = max(1.0, seconds("LOSH_CLUSTER_WAIT", 60.0))
     try:
         client = Client(address, timeout=wait, set_as_default=False)
@@ -246,6 +248,6 @@ def _variables() -> dict[str, str]:
 
 @functools.cache
 def _versions() -> dict[str, str]:
-    own = {"code": content_digest(ROOT / "src/losh")[:16], "Python": platform.python_version()}
+    own = {"code": content_digest(PACKAGE)[:16], "Python": platform.python_version()}
     own["OpenCV"] = cv2.__version__  # of two packages
     return own | {name: version(name) for name in LIBRARIES}
