@@ -5,14 +5,16 @@ stage that the pipeline does not use, final norm, classifier, buffers), or is an
 """
 
 import re
+import textwrap
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import Any
 
 from torch import Tensor, nn
 from torchvision.models import ResNet50_Weights, ResNet101_Weights
 from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
 
-from losh.backbones.backbone import RESNETS, Backbone, ResNet, TimmBackbone
+from losh.backbones.backbone import RESNETS, UNUSABLE, Backbone, ResNet, TimmBackbone
 from losh.backbones.video_swin import VideoSwin
 from losh.errors import UserError
 from losh.params import BackboneParams
@@ -66,7 +68,7 @@ def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
     if name.startswith("timm/"):
         model = TimmBackbone(name.removeprefix("timm/"), stages, pretrained=checkpoint == "timm")
         if checkpoint not in (None, "timm"):
-            load_strictly(model.net, read_weights(checkpoint), checkpoint)
+            load_timm(model, name.removeprefix("timm/"), read_weights(checkpoint), checkpoint)
         return model
     backbone = ResNet(name, stages) if name in RESNETS else VideoSwin(params, stages)
     if checkpoint == "torchvision":
@@ -155,6 +157,41 @@ def load_published(
     if not any(name.startswith("motion.") for name in renamed):
         renamed |= {name: value for name, value in own.items() if name.startswith("motion.")}
     load_strictly(model, renamed, source)
+
+
+def load_timm(model: TimmBackbone, name: str, weights: Weights, source: str) -> None:
+    """Load the weights of a whole timm model, with any classifier or none, or those of `model.net`.
+
+    Args:
+        name: timm's.
+        source: names the weights in an error.
+
+    Raises:
+        UserError: they are of another model.
+    """
+    import timm
+
+    own = model.net.state_dict()
+    if weights.keys() == own.keys():
+        load_strictly(model.net, weights, source)
+        return
+    config, overlay = timm.get_pretrained_cfg(name), {}
+    if config and isinstance(config.classifier, str) and not config.label_offset:
+        overlay["num_classes"] = len(weights.get(f"{config.classifier}.weight", ()))
+
+    def build(**options: Any) -> nn.Module:
+        given = {**overlay, "state_dict": dict(weights)}
+        return timm.create_model(name, pretrained=True, pretrained_cfg_overlay=given, **options)
+
+    try:
+        build()  # checks every key, which timm does not for some feature extractors
+        cut = build(features_only=True, out_indices=model.net.feature_info.out_indices)
+    except (*UNUSABLE, KeyError) as error:
+        raise UserError(
+            f"{source} does not fit timm's {name} ({textwrap.shorten(str(error), 300)})",
+            "Choose the model.backbone.name that it was made for",
+        ) from None
+    load_strictly(model.net, {k: v for k, v in cut.state_dict().items() if k in own}, source)
 
 
 def load_strictly(model: nn.Module, weights: Weights, source: str) -> None:
