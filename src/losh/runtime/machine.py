@@ -1,4 +1,4 @@
-"""What the machine offers: cores, devices, precision, memory; and the variables that limit it.
+"""What the machine offers: cores, devices, memory; and the variables that limit it.
 
 Read from the machine and the environment, never from params.yaml: results do not depend on it.
 """
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from losh.errors import UserError
 from losh.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
+from losh.runtime.precision import pick_precision as pick_precision
 
 if TYPE_CHECKING:
     import torch
@@ -97,21 +98,6 @@ def check_device() -> None:
     pick_device()
     for gpu in range(torch.cuda.device_count())[1 : whole_number("LOSH_PROCESSES")]:
         pick_device(gpu)
-
-
-def pick_precision(precision: str, device: torch.device) -> torch.dtype:
-    """Return the autocast type of `precision`: fp32, bf16, fp16 or auto.
-
-    `auto` is bf16 where a GPU computes it, else fp16 on a GPU, and fp32 on a CPU and on MPS.
-    """
-    import torch
-
-    if precision == "auto" and device.type != "cuda":
-        precision = "fp32"
-    elif precision == "auto":
-        has_bf16 = torch.cuda.is_bf16_supported(including_emulation=False)
-        precision = "bf16" if has_bf16 else "fp16"
-    return {"fp32": torch.float32, "bf16": torch.bfloat16, "fp16": torch.float16}[precision]
 
 
 def loader_workers(device: torch.device) -> int:

@@ -1,0 +1,23 @@
+"""The type that networks compute in. It decides results, so DVC watches this file."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    import torch
+
+
+def pick_precision(precision: str, device: torch.device) -> torch.dtype:
+    """Return the autocast type of `precision`: fp32, bf16, fp16 or auto.
+
+    `auto` is bf16 where a GPU computes it, else fp16 on a GPU, and fp32 on a CPU and on MPS.
+    """
+    import torch
+
+    if precision == "auto" and device.type != "cuda":
+        precision = "fp32"
+    elif precision == "auto":
+        has_bf16 = torch.cuda.is_bf16_supported(including_emulation=False)
+        precision = "bf16" if has_bf16 else "fp16"
+    return {"fp32": torch.float32, "bf16": torch.bfloat16, "fp16": torch.float16}[precision]
