@@ -34,8 +34,8 @@ SHOWN = 10
 """Lines about what was skipped or clamped that are printed; index.json has all of them."""
 PNG_SIGNATURE = b"\x89PNG"
 PNG_OPTIONS = [cv2.IMWRITE_PNG_COMPRESSION, 1, cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_UP]
-"""Level and filter that read and write fastest (measured, docs/log/datasets.md); set
-explicitly, because OpenCV's defaults change between versions.
+"""Level and filter that read and write fastest; set explicitly, because OpenCV's defaults
+change between versions.
 """
 
 
@@ -195,6 +195,7 @@ def pack_video(
         "clamped": clamped,
         "sha256": sha256_of(target),
         **({"unions": video.unions} if video.unions else {}),
+        **({"sources": list(video.sources)} if video.sources else {}),
     }
 
 

@@ -49,6 +49,10 @@ class Video:
     """Instance id -> the instances whose union it is (MeViS: one sentence, several objects)."""
     advice: str = FETCH_AGAIN
     """Advice to the user about a file that cannot be read."""
+    sources: tuple[str, ...] = ()
+    """The recordings that it was cut from, where videos share them: held out together."""
+    other_files: tuple[Path, ...] = ()
+    """Further files that it is made of."""
 
     @property
     def frame_files(self) -> tuple[Path, ...]:
@@ -60,7 +64,7 @@ class Video:
     @property
     def files(self) -> Iterator[Path]:
         """The files of the frames and masks, also those that are missing."""
-        for path in (*self.frame_files, *self.mask_files):
+        for path in (*self.frame_files, *self.mask_files, *self.other_files):
             yield from sorted(path.rglob("*")) if path.is_dir() else [path]
 
     def masks_at(self, frame: int) -> str:
@@ -198,6 +202,10 @@ class DatasetReader(ABC):
         the mask of id VOID.
         """
 
+    def choose(self, params: Any) -> Any:
+        """Return the record for the dataset's entry of params.yaml; by default `choose_frames`."""
+        return self.choose_frames(params.seed, params.require_sample_list)
+
     def choose_frames(self, seed: int, must_be_published: bool) -> Any:
         """Choose the scored frames if the publication leaves them open; return the record.
 
@@ -250,6 +258,10 @@ class MetaExpressionsReader(DatasetReader):
 
 def reader_class(kind: str) -> type[DatasetReader]:
     """Return the reader of a kind of dataset, by its module's name."""
-    modules = {"moving_shapes": "published.a2d_sentences", "folder": "folder"}
+    modules = {
+        "moving_shapes": "published.a2d_sentences",
+        "folder": "folder",
+        "jhmdb_pairs": "jhmdb_pairs",
+    }
     module = modules.get(kind, f"published.{kind}")
     return import_module(f"losh.datasets.{module}").Reader

@@ -82,7 +82,7 @@ def source_of(name: str, kind: str) -> Path:
     Raises:
         UserError: the dataset is in none of the places, or its archives are not unpacked.
     """
-    source, unpacked = given_source(name, _configured(name)), unpacked_folder(name)
+    source, unpacked = given_source(name, configured_source(name)), unpacked_folder(name)
     if source is not None and not needs_unpacking(source, kind):
         return source
     if unpacked.is_dir():
@@ -99,7 +99,7 @@ def source_of(name: str, kind: str) -> Path:
     )
 
 
-def _configured(name: str) -> str | None:
+def configured_source(name: str) -> str | None:
     """Return `source` of the dataset in params.yaml; None where a reader is used without one."""
     try:
         params = yaml.safe_load(Path("params.yaml").read_text(encoding="utf-8"))
@@ -131,7 +131,7 @@ def _open(raw: Path, stamp: int) -> DatasetReader:
     dataset = read_json(raw / "dataset.json", made_by)
     name, kind = dataset["name"], dataset["kind"]
     record = read_json(raw / "record.json", made_by) if (raw / "record.json").exists() else None
-    root = raw if dataset["media"] == "embedded" else source_of(name, kind)
+    root = raw if dataset["media"] == "embedded" else source_of(dataset.get("files_of", name), kind)
     return reader_class(kind)(name, kind, root, record)
 
 

@@ -12,16 +12,24 @@ from losh.datasets.sources import (
     HUB,
     SOURCES,
     archives_in,
+    configured_source,
     given_source,
     needs_unpacking,
     unpacked_folder,
     variable_of,
 )
 from losh.download.check_folder import check_folder
+from losh.download.copies import COPIES, fetch_copies
 from losh.download.fetch import fetch, fetch_repository, unpack_all
 from losh.download.validate import SHOWN, validate
 from losh.errors import UserError
-from losh.params import DatasetParams, FolderParams, MovingShapesParams, PublishedParams
+from losh.params import (
+    DatasetParams,
+    FolderParams,
+    MovingShapesParams,
+    PairsParams,
+    PublishedParams,
+)
 from losh.runtime.files import atomic_write, resolve_in_repo, sha256_of, write_csv, write_json
 from losh.runtime.stage import fingerprint, locked
 
@@ -51,21 +59,35 @@ def download(
         return _generate(name, params, out)
     if isinstance(params, FolderParams):
         return _take_folder(name, params, out, sources)
+    owner, files = _files_of(name, params, sources)
     # Experiments that run at once share the repository's folder of sources.
-    with locked(unpacked_folder(name, sources), wait=True):
-        if (params.source or "").startswith(HUB) and not os.environ.get(variable_of(name)):
-            fetch_repository(str(params.source).removeprefix(HUB), resolve_in_repo(sources / name))
-        source = find_source(name, params, sources)
+    with locked(unpacked_folder(owner, sources), wait=True):
+        if (files.source or "").startswith(HUB) and not os.environ.get(variable_of(owner)):
+            fetch_repository(str(files.source).removeprefix(HUB), resolve_in_repo(sources / owner))
+        source = find_source(owner, files, sources)
     reader = reader_class(params.kind)(name, params.kind, source)
-    reader = replace(reader, record=reader.choose_frames(params.seed, params.require_sample_list))
-    report = validate(reader, params.verify)
+    reader = replace(reader, record=reader.choose(params))
+    report = validate(reader, files.verify)
     if for_training and not any(video.split == "train" for video, _ in report.videos):
         raise UserError(
             f"{name} has no training video in {reader.root}, but train.datasets names it",
             f"Put its train split there, or take {name} out of train.datasets",
         )
     print(report.text(), end="")
-    return _write(out, reader, report.videos, {"media": "linked"} | report.as_json(), report.text())
+    media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
+    return _write(out, reader, report.videos, media | report.as_json(), report.text())
+
+
+def _files_of(
+    name: str, params: PublishedParams | PairsParams, sources: Path
+) -> tuple[str, PublishedParams]:
+    """Return the published dataset whose files a dataset reads: pairs share their clips'."""
+    if isinstance(params, PublishedParams):
+        return name, params
+    kind = "jhmdb_sentences"
+    if params.source or given_source(name, None, sources):
+        return name, PublishedParams(kind=kind, source=params.source)
+    return kind, PublishedParams(kind=kind, source=configured_source(kind))
 
 
 def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> Path:
@@ -100,12 +122,31 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
     direct = required and all(file.url and not (ours / file.file).exists() for file in required)
     if source not in (None, ours) or not direct:
         raise UserError(manual)
+    if params.kind in COPIES:
+        # First: once the required files are there, nothing is fetched any more.
+        optional = [part for file in wanted if file.optional for part in file.parts]
+        _take_copies(params.kind, optional, ours, manual)
     for file in required:
         try:
             fetch(file.url, ours / file.file, file.md5)
         except UserError as error:
-            raise UserError(f"{error}\nOr by hand: {manual}") from None
+            if params.kind not in COPIES:
+                raise UserError(f"{error}\nOr by hand: {manual}") from None
+            print(f"{name}: {error.what}")
+            _take_copies(params.kind, file.parts, ours, manual)
     return find_source(name, params, sources)
+
+
+def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> None:
+    """Fetch unofficial copies; where none can be reached, say how to get the files by hand."""
+
+    def get(url: str, target: Path, md5: str) -> None:
+        try:
+            fetch(url, target, md5)
+        except UserError as error:
+            raise UserError(f"{error}\nOr by hand: {manual}") from None
+
+    fetch_copies(kind, parts, folder, get)
 
 
 def _unpack(source: Path, kind: str, unpacked: Path) -> Path:

@@ -127,7 +127,7 @@ def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str
     media, frames = _relative(reader, str(video.media)), len(video.frame_names)
     if not video.frame_files:
         faults["lacking"].append(f"{media}: no frame")
-    if video.masked is not None and video.masked > frames:
+    if video.suffix and video.masked is not None and video.masked > frames:
         faults["lacking"].append(f"{media}: {frames} frames, but masks of {video.masked}")
     if video.masked is not None and not video.annotated:
         faults["lacking"].append(f"{video.video}: no frame that is scored")

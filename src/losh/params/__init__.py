@@ -18,6 +18,7 @@ from losh.params.data import (
     FolderParams,
     FramesParams,
     MovingShapesParams,
+    PairsParams,
     PublishedParams,
     ShortTextParams,
 )

@@ -70,12 +70,41 @@ class PublishedParams(Section):
     require_sample_list: bool = False
     """JHMDB-Sentences: fail without the published list of scored frames instead of drawing frames.
     Published: true"""
+    split: Literal["published", "halves", "dev"] = "published"
+    """JHMDB-Sentences. published: all clips are scored; halves: train on the dev half, score the
+    test half (ours); dev: train on 3/4 of the dev half, score the rest. Published: published"""
+    train_frames: int = Field(default=1, ge=1, le=40)
+    """JHMDB-Sentences: annotated frames of a training clip, evenly spaced."""
 
     @model_validator(mode="after")
     def only_jhmdb_has_a_sample_list(self) -> PublishedParams:
-        if self.require_sample_list and self.kind != "jhmdb_sentences":
-            raise ValueError("require_sample_list is for the kind jhmdb_sentences only")
+        for key in ("require_sample_list", "split", "train_frames"):
+            is_set = getattr(self, key) != type(self).model_fields[key].default
+            if is_set and self.kind != "jhmdb_sentences":
+                raise ValueError(f"{key} is for the kind jhmdb_sentences only")
         return self
+
+
+class PairsParams(Section):
+    """Two clips of JHMDB-Sentences side by side (docs/datasets/jhmdb_pairs.md)."""
+
+    kind: Literal["jhmdb_pairs"]
+    """Pairs of JHMDB's clips."""
+    source: str | None = None
+    """JHMDB-Sentences' folder; null: $LOSH_NAME, else that of the dataset jhmdb_sentences."""
+    seed: Seed = 0
+    """Seed of the pairs, their sides and their frames."""
+    split: Literal["halves", "dev"] = "halves"
+    """halves: train on the dev half, score the test half; dev: train on 3/4 of the dev half, score
+    the rest."""
+    train_pairs: int = Field(default=240, ge=0, le=10_000)
+    """Training pairs of the whole dev half."""
+    same_action: Fraction = 0.0
+    """Share of training pairs whose people do the same."""
+    test_pairs: int = Field(default=160, ge=1, le=10_000)
+    """Scored pairs, half of each kind."""
+    frames: int = Field(default=1, ge=1, le=40)
+    """Annotated frames of a pair."""
 
 
 class FolderParams(Section):
@@ -88,7 +117,7 @@ class FolderParams(Section):
 
 
 DatasetParams = Annotated[
-    MovingShapesParams | PublishedParams | FolderParams, Field(discriminator="kind")
+    MovingShapesParams | PublishedParams | PairsParams | FolderParams, Field(discriminator="kind")
 ]
 
 

@@ -13,7 +13,7 @@ from dvc.utils.serialize import dumps_yaml, parse_yaml_for_update
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from losh.params import FolderParams, Params, PublishedParams, Section, check_params
+from losh.params import FolderParams, PairsParams, Params, PublishedParams, Section, check_params
 
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
@@ -129,6 +129,7 @@ def _table(sections: list[Described]) -> str:
     named = [(f"`{key}`", model, values) for key, model, values in sections]
     others: list[Described] = [
         ("`datasets.NAME`, a published dataset", PublishedParams, None),
+        ("`datasets.NAME`, pairs of JHMDB's clips", PairsParams, None),
         ("`datasets.NAME`, a folder of your own", FolderParams, None),
     ]
     pages = [ABOUT]
