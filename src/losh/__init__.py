@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from losh.predict.model import Model, load
     from losh.predict.settings import Settings
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 __all__ = ["MaskedFrame", "Model", "Settings", "__version__", "load"]
 
 _PLACES = {

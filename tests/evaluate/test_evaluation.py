@@ -11,6 +11,7 @@ from fixtures.tiny_training import TINY_SHAPES, store_dataset, tiny_params
 
 from losh.commands.summary import print_summary
 from losh.errors import UserError
+from losh.evaluate.bootstrap import read_table
 from losh.evaluate.evaluation import evaluate, write_plots, write_rows
 from losh.evaluate.oracles import GROUPS
 from losh.evaluate.setup import ExpressionRow
@@ -144,3 +145,11 @@ def test_the_plots_count_what_is_there(tmp_path: Path) -> None:
     write_plots(tmp_path, [])  # DVC expects the files
     assert (tmp_path / "precision.csv").read_text() == "threshold,precision\n"
     assert (tmp_path / "iou_histogram.csv").read_text() == "iou,count\n"
+
+
+def test_a_sentence_is_no_formula_in_a_spreadsheet(tmp_path: Path) -> None:
+    path = tmp_path / "expressions.csv"
+    write_rows(path, [ExpressionRow("-abc", "", "1", "1", 0, 1, "=1+1", "@dog", 0.5)])
+    columns = ["video", "text", "short_text"]
+    assert pd.read_csv(path).loc[0, columns].tolist() == ["'-abc", "'=1+1", "'@dog"]
+    assert read_table(path).loc[0, columns].tolist() == ["-abc", "=1+1", "@dog"]

@@ -6,9 +6,8 @@ of one frame.
 
 import contextlib
 import io
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import groupby
 from typing import Any
 
 import numpy as np
@@ -16,33 +15,18 @@ import pandas as pd
 from pycocotools import mask as coco_mask
 from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
-from tqdm import tqdm
 
 from losh.clips.samples import Sample
 from losh.errors import UserError
+from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
 from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle, ShownMask, encode
 from losh.inference.overlap import Areas, a2d_scores, areas_of, iou
-from losh.inference.predictor import Predictor
-from losh.media.videos import StoredVideo
-from losh.model.structures import FrameSizes, size_of
+from losh.runtime.progress import Progress
+from losh.segmenters.segmenter import SamplePrediction, SampleSet, frame_of
 
 MODEL = "LoSh"
 MAX_DETECTIONS = 100  # an image; pycocotools' own limit for AP
-
-
-@dataclass(frozen=True)
-class SamplePrediction:
-    """What is predicted for a sample, at the size of its annotation."""
-
-    scores: np.ndarray
-    """float64 `[N]`, of all queries."""
-    masks: np.ndarray
-    """bool `[N, H, W]`."""
-    best: int
-    """The query that counts."""
-    streams: np.ndarray
-    """bool `[S, H, W]`: the best query's mask by each stream alone."""
 
 
 @dataclass(frozen=True)
@@ -76,86 +60,40 @@ def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
     processes, baselines = setup.processes, Baselines(setup.store, setup.params.trivial)
     share, skipped = slice(processes.rank, None, processes.world), list[str]()
     collect = skipped if setup.params.on_error == "skip" else None
-    scored: dict[str, ScoredSample] = {}
+    wanted = SampleSet(samples, setup.store, setup.root, share, collect)
+    scored: dict[tuple[str, str], ScoredSample] = {}
     title, hidden = f"evaluate {setup.store.index['name']}", not processes.is_main
-    predicted = _by_candidates(setup, samples[share])
-    if setup.predictor is not None:
-        predicted = _by_network(setup, setup.predictor, samples, collect, share)
-    total = len(samples[share])
-    for sample, masks in tqdm(predicted, title, total, unit="sample", disable=hidden):
-        scored[sample.sample_id] = _score(setup, baselines, sample, masks)
+    predicted, total = setup.segmenter.annotated_frames(wanted), len(samples[share])
+    for sample, masks in Progress(predicted, title, total, unit="sample", disable=hidden):
+        key = sample.sample_id, sample.expression_set
+        scored[key] = _score(setup, baselines, sample, masks, wanted.truths(sample))
     gathered = processes.gather((scored, skipped))
     by_id = {name: one for part, _ in gathered for name, one in part.items()}
     # The order decides between equal scores of different samples in mAP.
     every = [by_id[name] for name in sorted(by_id)]
+    rows = with_stability([one.row for one in every])
     return Result(
-        _metrics(every) if every else {},
-        [one.row for one in every],
+        _metrics(every) | diagnostic_scores(rows) if every else {},
+        rows,
         [why for _, part in gathered for why in part],
     )
 
 
-def _by_network(
-    setup: EvaluationSetup,
-    predictor: Predictor,
-    samples: list[Sample],
-    skipped: list[str] | None,
-    share: slice,
-) -> Iterator[tuple[Sample, SamplePrediction]]:
-    """Predict samples by their windows; see `Predictor.windows`."""
-    for batch, predictions in predictor.windows(samples, setup.root, False, skipped, share):
-        padded = size_of(batch.clips.frames.shape[-2:])
-        for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
-            truth = _truths(setup, sample)[sample.instance]
-            sizes = FrameSizes(padded, size_of(clip.frames.shape[1:3]), size_of(truth.shape))
-            best = prediction.best
-            chosen = [stream[0, best : best + 1] for stream in prediction.logits]
-            yield (
-                sample,
-                SamplePrediction(
-                    prediction.scores[0].double().cpu().numpy(),
-                    predictor.masks(prediction, 0, sizes, setup.protocol),
-                    best,
-                    predictor.stream_masks(chosen, sizes, setup.protocol),
-                ),
-            )
-
-
-def _by_candidates(
-    setup: EvaluationSetup, samples: list[Sample]
-) -> Iterator[tuple[Sample, SamplePrediction]]:
-    """Take the masks of objects that were followed through the stored frames."""
-    samples = sorted(samples, key=lambda sample: sample.video)
-    for name, group in groupby(samples, key=lambda sample: sample.video):
-        video, of_video = StoredVideo(setup.store, name), list(group)
-        frames = setup.tracker.start(video, [(sample.long, sample.short) for sample in of_video])
-        for t, (_, objects) in zip(video.indices, frames, strict=True):
-            for sample, tracked in zip(of_video, objects, strict=True):
-                if _frame_of(sample) == t:
-                    size = size_of(_truths(setup, sample)[sample.instance].shape)
-                    mask = tracked.mask(size)[None]
-                    yield sample, SamplePrediction(np.array([tracked.score]), mask, 0, mask)
-
-
-def _frame_of(sample: Sample) -> int:
-    """Return the index of the annotated frame."""
-    return sample.window[sample.annotated[0]]
-
-
-def _truths(setup: EvaluationSetup, sample: Sample) -> dict[str, np.ndarray]:
-    return setup.store.masks(sample.video, _frame_of(sample))
-
-
 def _score(
-    setup: EvaluationSetup, baselines: Baselines, sample: Sample, predicted: SamplePrediction
+    setup: EvaluationSetup,
+    baselines: Baselines,
+    sample: Sample,
+    predicted: SamplePrediction,
+    truths: dict[str, np.ndarray],
 ) -> ScoredSample:
-    """Score one sample."""
-    t, truths = _frame_of(sample), _truths(setup, sample)
+    """Score one sample against the true masks of its frame, by instance."""
+    t = frame_of(sample)
     truth, best, scores = truths[sample.instance], predicted.best, predicted.scores
     *codes, true_code = encode(np.concatenate([predicted.masks, truth[None]]))
     streams = setup.encoded_streams(predicted.streams)
     kind, single_frame = baselines.kind(sample, t, truths)
-    masks = {MODEL: predicted.masks[best]} | baselines.masks(sample, truths)
+    # Column-major as the true masks are: comparing arrays of two layouts is slow.
+    masks = {MODEL: np.asfortranarray(predicted.masks[best])} | baselines.masks(sample, truths)
     areas = {name: areas_of(mask, truth) for name, mask in masks.items()}
     row = ExpressionRow(
         sample.video,
@@ -170,6 +108,7 @@ def _score(
         float(iou(*areas[MODEL])),
         *areas[MODEL],
         kind=kind,
+        right_object=is_right_object(masks[MODEL], truths, sample.instance),
         shown=ShownMask(t, codes[best], streams, sample),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)

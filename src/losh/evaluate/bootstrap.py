@@ -14,6 +14,7 @@ import pandas as pd
 
 from losh.evaluate.oracles import GROUPS
 from losh.inference.overlap import iou
+from losh.runtime.spreadsheets import unescaped
 
 DRAWS = 10_000
 SEED = 0
@@ -21,7 +22,9 @@ CONFIDENCE = 0.95
 DRAWN_AT_ONCE = 2_000_000  # clips: the tables of a step stay under 50 MB
 SAMPLE = ["video", "expression_set", "expression_id", "frame"]
 """Columns of expressions.csv that identify a sample."""
-MEASURED = ["iou", "intersection", "union", "j", "f", "j_and_f"]
+MEANS = ["j", "f", "j_and_f", "right_object", "stability"]
+"""Columns whose mean is the score of the same name."""
+MEASURED = ["iou", "intersection", "union", *MEANS]
 
 Interval = tuple[float, float]
 
@@ -54,7 +57,9 @@ def read_table(source: Path | bytes) -> pd.DataFrame:
     """Read data/evaluate/D/expressions.csv: numbers where it measures, text elsewhere."""
     file = io.BytesIO(source) if isinstance(source, bytes) else source
     table = pd.read_csv(file, dtype=str, keep_default_na=False)  # a video may be called "nan"
-    table[MEASURED] = table[MEASURED].apply(pd.to_numeric)
+    table = table.map(unescaped)
+    # The tables of earlier releases lack some columns.
+    table[MEASURED] = table.reindex(columns=MEASURED).apply(pd.to_numeric)
     return table
 
 
@@ -139,7 +144,7 @@ def _ratio(table: pd.DataFrame, name: str) -> tuple[pd.Series, pd.Series] | None
     ones = pd.Series(1.0, table.index)
     if name == "overall_iou":
         return table["intersection"], table["union"]
-    if name in ("j", "f", "j_and_f"):
+    if name in MEANS:
         return table[name], ones
     # From the areas: the table's six digits do not tell what is just above a threshold.
     ious = pd.Series(iou(table["intersection"], table["union"]), table.index)
@@ -161,8 +166,8 @@ def _parts(table: pd.DataFrame, sections: list[str]) -> list[pd.Series]:
             return [table["kind"].isin(GROUPS[group])]
         case ["per_expression", "mean"]:  # of the sets' means
             return [table["expression_set"] == name for name in table["expression_set"].unique()]
-        case ["per_expression", name]:
+        case ["per_expression" | "sets", name]:
             return [table["expression_set"] == name]
-        case [split] if "split" in table and split in set(table["split"]):
-            return [table["split"] == split]
+        case [split, *within] if "split" in table and split in set(table["split"]):
+            return [part & (table["split"] == split) for part in _parts(table, within)]
     return []

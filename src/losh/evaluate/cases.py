@@ -7,7 +7,6 @@ which the page of the stage `report` shows: frames, truth, and what each stream 
 import shutil
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -18,14 +17,13 @@ from pycocotools import mask as coco_mask
 
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Rle, ShownMask
 from losh.inference.overlap import areas_of, iou
-from losh.inference.predictor import Rule
-from losh.inference.tracker import PredictedObject
 from losh.media.drawing import caption, outline, overlay
 from losh.media.resizing import resize_frame, resize_mask
 from losh.media.stores import FrameStore
 from losh.media.videos import StoredVideo
 from losh.model.structures import size_of
 from losh.runtime.files import atomic_write, write_json
+from losh.segmenters.segmenter import SampleSet
 
 STRIPS = 9
 """Strips at most: three of each group fit a page that people still scroll through."""
@@ -39,8 +37,6 @@ TINT = 0.6
 """Opacity of a mask in a strip, over a grey frame: objects have every colour."""
 MASKS = {"long": "long stream", "short": "short stream", "joint": "joint mask"}
 """Mask -> its label on the page."""
-JOINT: Rule = "mean"
-"""How pictures join the streams where the scored mask is the long stream's alone (our choice)."""
 
 
 def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
@@ -176,25 +172,22 @@ def _masks_of(
     Where the rule reads the long stream alone, evaluation does not run the short one. The few cases
     that are shown are then predicted once more, with both streams and the query that both prefer.
     """
-    scored, predictor = _decode(shown.scored), setup.predictor
+    scored = _decode(shown.scored)
     if shown.streams:
         streams = {name: _decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
-    if predictor is None or predictor.rule != "long" or not predictor.model.short_stream:
+    both, size = setup.segmenter.with_both_streams(), size_of(scored.shape)
+    if both is None:
         return {"joint": scored}, "joint"
-    predictor, size = replace(predictor, rule=JOINT), size_of(scored.shape)
     if shown.sample is None:
-        tracker = replace(setup, predictor=predictor).tracker
         video = StoredVideo(setup.store, row.video)
-        with closing(tracker.start(video, [(row.text, row.short_text)])) as frames:
+        with closing(both.tracker.start(video, [(row.text, row.short_text)])) as frames:
             _, [found] = next(islice(frames, shown.frame, None))
+        short, joint = found.stream_masks(size)[1], found.mask(size)
     else:
-        batch, (prediction,) = next(predictor.windows([shown.sample], setup.root, best_only=True))
-        padded = size_of(batch.clips.frames.shape[-2:])
-        clip = size_of(batch.loaded[0].frames.shape[1:3])
-        logits = [stream[0] for stream in prediction.logits]
-        found = PredictedObject(row.score, logits, predictor, setup.protocol, padded, clip)
-    return {"long": scored, "short": found.stream_masks(size)[1], "joint": found.mask(size)}, "long"
+        [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
+        short, joint = predicted.streams[1], predicted.masks[predicted.best]
+    return {"long": scored, "short": short, "joint": joint}, "long"
 
 
 def _write_picture(path: Path, picture: np.ndarray, quality: int) -> None:

@@ -1,38 +1,24 @@
 """Stage evaluate: score the trained model on one dataset by its published protocol."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import fields, replace
+from dataclasses import fields
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pandas as pd
-import torch
 
-from losh.clips.samples import build_samples, read_expressions
-from losh.errors import UserError
-from losh.evaluate.annotated_frames import evaluate_samples
+from losh.clips.samples import read_expressions
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
+from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
-from losh.evaluate.videos import evaluate_davis, evaluate_own_videos, evaluate_youtube_vos
-from losh.inference.predictor import Predictor, TextCache
-from losh.media.resizing import InputSize
 from losh.media.stores import FrameStore
-from losh.model.checkpoint import load_model
-from losh.model.losh import LoSh
 from losh.params import EvaluateParams
 from losh.runtime.distributed import require_shared_folder, start, stop
-from losh.runtime.files import resolve_in_repo, write_csv, write_json
-from losh.runtime.machine import pick_precision
-from losh.zero_shot.candidates import stored_candidates
-
-WHOLE_VIDEOS = {
-    "davis": evaluate_davis,
-    "youtube_vos": evaluate_youtube_vos,
-    "mevis": evaluate_youtube_vos,
-}
-"""Protocol -> how it is scored; the others score annotated frames."""
+from losh.runtime.files import write_csv, write_json
+from losh.runtime.spreadsheets import write_table
+from losh.segmenters.factory import Options, make_segmenter
 
 
 def evaluate(
@@ -55,101 +41,26 @@ def evaluate(
         metrics: the folder metrics/.
         model: another model file.
     """
-    candidates = stored_candidates(root / "candidates" / name, params.candidates)
-    path: Path | None = model or root / "model" / "model.safetensors"
-    if candidates:
-        path = resolve_in_repo(Path(params.chooser)) if params.chooser else None
-    loaded = load_model(path) if path else None
     processes = start()
     try:
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
         store = FrameStore(root / "frames" / name)
-        predictor = _predictor(*loaded, params, store, processes.device) if loaded else None
-        setup = EvaluationSetup(predictor, store, root, params, processes, out)
-        if candidates:
-            chooser = setup.tracker if predictor else None
-            setup = replace(setup, predictor=None, candidates=replace(candidates, chooser=chooser))
-        result = _evaluate(setup, name)
+        protocol = protocol_of(store.index)
+        options = Options(
+            store.index["protocol"],
+            protocol.own_data,
+            stored=root / "candidates" / name,
+            **params.model_dump(include={option.name for option in fields(Options)}),
+        )
+        path = model or root / "model" / "model.safetensors"
+        segmenter = make_segmenter(path, processes.device, options)
+        setup = EvaluationSetup(None, store, root, params, processes, out, model=segmenter)
+        expressions = read_expressions(root / "short_text" / f"{name}.csv")
+        result = protocol.evaluate(setup, expressions, name)
         return _write(setup, result, name, metrics) if processes.is_main else {}
     finally:
         stop()
-
-
-def _predictor(
-    network: LoSh,
-    config: dict[str, Any],
-    params: EvaluateParams,
-    store: FrameStore,
-    device: torch.device,
-) -> Predictor:
-    """Make the predictor; refuse windows of another length than the model's."""
-    index, window = store.index, config["window"]
-    if index["protocol"] == "a2d" and index["window"] != window:
-        raise UserError(
-            f"{index['name']} is extracted for windows of {index['window']} frames, but the model "
-            f"was trained with {window}",
-            "Set frames.window to the model's",
-        )
-    network = network.to(device)
-    return Predictor(
-        network,
-        TextCache(
-            network.text_encoder,
-            device,
-            # Own data are read as in training: no publication says otherwise.
-            fold=network.base.folds_text(index["protocol"], training=index["kind"] == "folder"),
-        ),
-        InputSize.from_config(config),
-        pick_precision(params.precision, device),
-        params.rule,
-        params.threshold,
-        params.batch_size,
-        params.order == "window",
-    )
-
-
-def _evaluate(setup: EvaluationSetup, name: str) -> Result:
-    expressions = read_expressions(setup.root / "short_text" / f"{name}.csv")
-    held_out = expressions[expressions["split"] != "train"]
-    if held_out.empty:
-        _say(setup, f"{name}: nothing to score, all its expressions are of the split train")
-        return Result()
-    splits = held_out.groupby("split", sort=False)
-    own_splits = splits.ngroups > 1 and setup.store.index["kind"] == "folder"
-    if setup.protocol == "refcoco" or own_splits:
-        # The published number is the overall IoU of each split (ReferFormer's evaluation).
-        by_split = {split: _evaluate_part(setup, rows, f"{name} {split}") for split, rows in splits}
-        for split, part in by_split.items():
-            part.rows = [replace(row, split=split) for row in part.rows]
-        metrics = {split: part.metrics for split, part in by_split.items() if part.metrics}
-        return Result.joined(by_split.values(), metrics)
-    return _evaluate_part(setup, held_out, name)
-
-
-def _evaluate_part(setup: EvaluationSetup, held_out: pd.DataFrame, name: str) -> Result:
-    if setup.protocol in ("a2d", "refcoco"):
-        return _evaluate_samples(setup, held_out, name)
-    extracted = held_out["video"].isin(setup.store.videos)
-    missing = f"; {(~extracted).sum()} left out: video not extracted" if not extracted.all() else ""
-    _say(setup, f"{name}: {extracted.sum()} expressions{missing}")
-    if not extracted.any():
-        return Result()
-    is_own = setup.store.index["kind"] == "folder"
-    evaluate_videos = evaluate_own_videos if is_own else WHOLE_VIDEOS[setup.protocol]
-    return evaluate_videos(setup, held_out[extracted])
-
-
-def _evaluate_samples(setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
-    samples, left_out = build_samples(setup.store, expressions, train=False)
-    reasons = "".join(f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
-    _say(setup, f"{title}: {len(samples)} samples{reasons}")
-    return evaluate_samples(setup, samples) if samples else Result()
-
-
-def _say(setup: EvaluationSetup, text: str) -> None:
-    if setup.processes.is_main:
-        print(f"evaluate {text}")
 
 
 def _write(setup: EvaluationSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:
@@ -195,7 +106,7 @@ def write_rows(path: Path, rows: Iterable[ExpressionRow]) -> None:
         [_cell(getattr(row, name)) for name in columns]
         for row in sorted(rows, key=lambda row: row.key)
     ]
-    write_csv(path, table, columns)
+    write_table(path, table, columns)
 
 
 def write_plots(folder: Path, overlaps: Sequence[float]) -> None:
@@ -222,4 +133,6 @@ def write_plots(folder: Path, overlaps: Sequence[float]) -> None:
 
 
 def _cell(value: Any) -> Any:
+    if isinstance(value, bool):
+        return int(value)
     return f"{value:.6f}" if isinstance(value, float) else value

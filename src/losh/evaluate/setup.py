@@ -11,12 +11,13 @@ import numpy as np
 from pycocotools import mask as coco_mask
 
 from losh.clips.samples import Sample
+from losh.inference.interface import Tracker
 from losh.inference.predictor import Predictor
-from losh.inference.tracker import WholeVideoTracker
 from losh.media.stores import FrameStore
-from losh.media.videos import Tracker
 from losh.params import EvaluateParams
 from losh.runtime.distributed import Processes
+from losh.segmenters.network import NetworkSegmenter
+from losh.segmenters.segmenter import Segmenter
 from losh.zero_shot.candidates import CandidateTracker
 
 Rle = dict[str, Any]
@@ -74,6 +75,10 @@ class ExpressionRow:
     """Of a sample of MovingShapes (`losh.evaluate.oracles.kind_of_sample`)."""
     split: str = ""
     """Of pictures and whole videos, whose scores are by split."""
+    right_object: bool | None = field(default=None, kw_only=True)
+    """Whether the mask fits the referred instance best; None where the frame shows no other."""
+    stability: float | None = field(default=None, kw_only=True)
+    """Of the expression's IoU over its scored frames; None where it has only one."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""
@@ -122,10 +127,12 @@ class Result:
 
 @dataclass
 class EvaluationSetup:
-    """One dataset, one model, one process."""
+    """One dataset, one model, one process.
+
+    The model is `model`, or else is made of a bare `predictor` or of `candidates`.
+    """
 
     predictor: Predictor | None
-    """None where `candidates` takes its place."""
     store: FrameStore
     root: Path
     """The folder data/."""
@@ -135,6 +142,7 @@ class EvaluationSetup:
     """The folder data/evaluate/D."""
     candidates: CandidateTracker | None = None
     """Chooses among objects that a zero-shot model has found."""
+    model: Segmenter | None = None
 
     @property
     def protocol(self) -> str:
@@ -142,12 +150,19 @@ class EvaluationSetup:
         return self.store.index["protocol"]
 
     @property
+    def segmenter(self) -> Segmenter:
+        """The model that is scored."""
+        if self.model is not None:
+            return self.model
+        if self.predictor is not None:
+            return NetworkSegmenter(self.predictor, {}, self.protocol, self.params.chunk)
+        assert self.candidates is not None
+        return Segmenter(self.candidates)
+
+    @property
     def tracker(self) -> Tracker:
         """What follows objects through whole videos."""
-        if self.predictor is None:
-            assert self.candidates is not None
-            return self.candidates
-        return WholeVideoTracker(self.predictor, self.protocol, self.params.chunk)
+        return self.segmenter.tracker
 
     def encoded_streams(self, masks: np.ndarray) -> dict[str, Rle]:
         """Encode the streams' masks for pictures, bool [S, H, W]: stream -> RLE.

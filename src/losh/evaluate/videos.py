@@ -15,7 +15,6 @@ from typing import Any
 import cv2
 import numpy as np
 import pandas as pd
-from tqdm import tqdm
 
 from losh.errors import UserError
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
@@ -26,12 +25,14 @@ from losh.evaluate.setup import (
     ShownMask,
     encode,
 )
+from losh.inference.interface import TrackedObject
 from losh.inference.overlap import Overlap
 from losh.media.decoding import NOTHING
 from losh.media.stores import FrameStore
-from losh.media.videos import StoredVideo, TrackedObject
+from losh.media.videos import StoredVideo
 from losh.model.structures import size_of
 from losh.runtime.files import add_to_zip, atomic_write
+from losh.runtime.progress import Progress
 
 
 @dataclass(frozen=True)
@@ -222,7 +223,7 @@ class VideoScorer:
         groups = list(expressions.groupby(["expression_set", "video"]))
         mine = groups[processes.rank :: processes.world]
         title, hidden = f"evaluate {store.index['name']}", not processes.is_main
-        for (_, video), table in tqdm(mine, desc=title, unit="video", disable=hidden):
+        for (_, video), table in Progress(mine, desc=title, unit="video", disable=hidden):
             rows = list(table.itertuples())
             try:
                 if skips:  # find damage before anything of the video is scored

@@ -5,7 +5,7 @@ Shape letters: E expressions, K annotated frames, N queries, h w cells of the ma
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,8 +18,9 @@ from torch import Tensor
 from losh.bases.contract import MaskRule
 from losh.clips.batches import Batch, load_batches, make_batch
 from losh.clips.dataset import ClipDataset, readable
-from losh.clips.samples import Sample, fold_text, group_samples
+from losh.clips.samples import Sample, group_samples
 from losh.errors import UserError
+from losh.inference.text_cache import TextCache
 from losh.media.resizing import InputSize
 from losh.model.losh import LoSh
 from losh.model.structures import (
@@ -27,11 +28,8 @@ from losh.model.structures import (
     FrameSizes,
     LayerPred,
     LoShOutput,
-    TextFeats,
-    TextIds,
     VideoFeats,
 )
-from losh.model.text_encoder import SentenceFeatures, TextEncoder, pad_features
 
 Rule = Literal["long", "product", "intersection", "mean"]
 """How the probabilities of the two streams become one. `long`: the long stream alone (released
@@ -240,51 +238,3 @@ def _batches(groups: list[list[Sample]], size: int) -> list[list[int]]:
         batches[-1].append(i)
         count += len(group)
     return batches
-
-
-class TextCache:
-    """Turns sentences into the model's input.
-
-    With a frozen encoder each sentence is encoded once and its features stay on the CPU. Padding is
-    masked, so the features do not depend on the batch beyond rounding (a test states by how much).
-    The released code runs its frozen encoder twice a step.
-
-    Args:
-        fold: lower-case each sentence and fold its white space first. The base pipeline decides
-            (`folds_text`): not every published system does so everywhere.
-
-    Attributes:
-        features: of each encoded sentence, by its folded form, on the CPU.
-    """
-
-    def __init__(
-        self,
-        encoder: TextEncoder,
-        device: torch.device,
-        frozen: bool = True,
-        fold: bool = True,
-    ) -> None:
-        self.encoder, self.device, self.frozen, self.fold = encoder, device, frozen, fold
-        self.features: dict[str, SentenceFeatures] = {}
-
-    def add(self, sentences: Iterable[str]) -> None:
-        """Encode the sentences that have no features yet."""
-        new = sorted({self.as_read(sentence) for sentence in sentences} - self.features.keys())
-        if new:
-            # Full precision even inside autocast: the features are reused for good.
-            with torch.autocast(self.device.type, enabled=False):
-                features = self.encoder.features(new, self.device, batch_size=64)
-            self.features |= dict(zip(new, features, strict=True))
-
-    def inputs(self, sentences: list[str]) -> TextFeats | TextIds:
-        """Return features [B, S, D] or tokens [B, S] of a batch, on the device."""
-        sentences = [self.as_read(sentence) for sentence in sentences]
-        if not self.frozen:
-            ids, mask = self.encoder.tokenize(sentences)
-            return TextIds(ids, mask).to(self.device)
-        self.add(sentences)
-        return pad_features([self.features[sentence] for sentence in sentences]).to(self.device)
-
-    def as_read(self, sentence: str) -> str:
-        """Return the sentence as the tokenizer gets it."""
-        return fold_text(sentence) if self.fold else sentence

@@ -1,8 +1,7 @@
 """The tracker: one object per sentence through a whole video, in memory that does not grow.
 
-`losh.media.videos.Tracker` is the role. `WholeVideoTracker` is LoSh's, which evaluation,
-`losh predict`, the demo and the library share. Another model, such as one that carries a state from
-frame to frame, becomes a class with the same `start`.
+`losh.inference.interface.Tracker` is the role. `WholeVideoTracker` is LoSh's. Another model,
+such as one that carries a state from frame to frame, becomes a class with the same `start`.
 """
 
 from collections.abc import Generator, Iterator, Sequence
@@ -13,15 +12,16 @@ from itertools import islice
 import numpy as np
 import torch
 from torch import Tensor
-from tqdm import tqdm
 
 from losh.clips.batches import pad_frames
 from losh.errors import UserError
+from losh.inference.interface import TrackedObject
 from losh.inference.predictor import Prediction, Predictor, best_query
-from losh.media.videos import F, Size, TrackedObject, Video
+from losh.media.videos import F, Size, Video
 from losh.media.windows import chunks
 from losh.model.structures import Clips, FrameSizes, VideoFeats, size_of
 from losh.runtime.files import read_ahead
+from losh.runtime.progress import Progress
 
 AHEAD = 8
 """Frames that are decoded while the network works."""
@@ -101,7 +101,7 @@ class WholeVideoTracker:
         """Return each sentence's query: the first pass."""
         scores: list[list[Tensor]] = [[] for _ in sentences]
         parts = self._chunks(video, lengths)
-        bar = tqdm(parts, "find objects", len(lengths), unit="chunk", leave=False, disable=None)
+        bar = Progress(parts, "find objects", len(lengths), unit="chunk", leave=False)
         for _, clips, features in bar:
             for collected, (long, short) in zip(scores, sentences, strict=True):
                 output = self.predictor.run(clips, [long], [short], features)

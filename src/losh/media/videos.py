@@ -1,8 +1,9 @@
-"""The interfaces of videos, read frame by frame, and of trackers."""
+"""Videos that are read frame by frame: their interface, and those of a stored dataset."""
 
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from importlib import import_module
+from typing import Any, Protocol, TypeVar
 
 import numpy as np
 
@@ -36,39 +37,6 @@ class Video(Protocol[F]):
 
     def frames(self) -> Iterator[F]:
         """Yield all frames in order; each call begins with the first one."""
-
-
-class TrackedObject(Protocol):
-    """A sentence's object in one frame."""
-
-    @property
-    def score(self) -> float:
-        """The model's score in this frame, 0 to 1; not calibrated."""
-
-    def mask(self, size: Size) -> np.ndarray:
-        """Return the mask at the size of the frame or of its annotation: bool [H, W]."""
-
-    def probability(self, size: Size) -> np.ndarray:
-        """Return the pixels' probabilities, by which objects are compared: float32 [H, W]."""
-
-    def stream_masks(self, size: Size) -> np.ndarray:
-        """Return the mask that each stream gives alone: bool [S, H, W]."""
-
-
-class Tracker(Protocol):
-    """Finds one object per sentence in a video and yields its masks frame by frame."""
-
-    def start(
-        self, video: Video[F], sentences: Sequence[tuple[str, str]]
-    ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
-        """Read what must be known before the first mask, then yield each frame with its objects.
-
-        Args:
-            sentences: (long, short) expressions.
-
-        Yields:
-            The source's own frame, and one object per sentence.
-        """
 
 
 @dataclass(frozen=True)
@@ -105,3 +73,10 @@ class StoredVideo:
     def frames(self) -> Iterator[StoredFrame]:
         """Yield all frames in order."""
         return (StoredFrame(self.store.frame(self.name, t)) for t in self.indices)
+
+
+def __getattr__(name: str) -> Any:
+    """Keep the import path of earlier releases working."""
+    if name not in ("TrackedObject", "Tracker"):
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module("losh.inference.interface"), name)

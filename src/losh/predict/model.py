@@ -2,42 +2,33 @@
 
 from collections.abc import Generator, Sequence
 from contextlib import closing
-from functools import partial
 from pathlib import Path
-from typing import Any, overload
+from typing import overload
 
 import numpy as np
 import torch
 
 from losh.errors import UserError, first_line
-from losh.inference.predictor import Predictor, TextCache
-from losh.inference.tracker import WholeVideoTracker
-from losh.media.resizing import InputSize
-from losh.media.videos import Tracker
-from losh.model.checkpoint import load_model, read_model_file
 from losh.params import ZeroShotParams, load_params
 from losh.predict.clips import ArrayClip, Clip, MaskedFrame, open_clip
 from losh.predict.settings import (
     DEFAULT_MODEL,
-    WORD,
     Expression,
     Settings,
     check_model_file,
     check_sentences,
 )
-from losh.runtime.hub import model_file
-from losh.runtime.machine import pick_device, pick_precision
-from losh.zero_shot import MODELS
-from losh.zero_shot.candidates import CandidateTracker
-from losh.zero_shot.find import find_in_video
+from losh.runtime.machine import pick_device
+from losh.segmenters.factory import Options, make_segmenter
+from losh.segmenters.network import describe_training as describe_training
 
-PROTOCOL = "youtube_vos"
+PROTOCOL = Options.protocol
 """Whose mask rule is taken for the user's own clips."""
 Frames = np.ndarray | torch.Tensor | Sequence[np.ndarray] | str | Path
 
 
 class Model:
-    """A trained model, ready for frames.
+    """A trained or zero-shot model, ready for frames.
 
     Attributes:
         device: where it runs.
@@ -49,22 +40,21 @@ class Model:
 
     def __init__(self, path: str, device: torch.device, settings: Settings) -> None:
         """Load; see `load`."""
-        network, self.config = load_model(Path(path))
-        network = network.to(device)
-        fold = network.base.folds_text(PROTOCOL, training=True)  # as it learnt to read
-        self.device, self.settings = device, settings
-        self.predictor = Predictor(
-            network,
-            TextCache(network.text_encoder, device, fold=fold),
-            InputSize.from_config(self.config),
-            pick_precision("auto", device),
-            settings.rule,
-            settings.threshold,
+        options = Options(
+            rule=settings.rule,
+            threshold=settings.threshold,
+            chunk=settings.chunk,
+            zero_shot=_zero_shot_params,
         )
-        self.tracker: Tracker = WholeVideoTracker(self.predictor, PROTOCOL, settings.chunk)
-        self.window: int = self.config["window"]
-        self.reads_short = network.short_stream
-        self.trained_on = describe_training(self.config)
+        self.segmenter = make_segmenter(path, device, options)
+        self.device, self.settings = device, settings
+        self.tracker = self.segmenter.tracker
+        self.reads_short, self.trained_on = self.segmenter.reads_short, self.segmenter.description
+        if network := self.segmenter.network:
+            self.predictor, self.config = network.predictor, network.config
+            self.window: int = network.config["window"]
+        else:
+            self.settings = Settings(mode=settings.mode)  # the others are a network's
 
     @overload
     def segment(
@@ -173,46 +163,23 @@ class Model:
         return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
 
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:
-        """Return the words that the weights never saw, in their order.
-
-        Only the embedded text encoder can tell: its known words are one token each. Others spell
-        every word from pieces, so that nothing is returned.
-        """
-        tokenizer = self.predictor.model.text_encoder.tokenizer
-        if self.config["model"]["text_encoder"] != "embedded" or tokenizer is None:
-            return []
-        words = dict.fromkeys(WORD.findall(" ".join(sentences).lower()))
-        return [w for w in words if len(tokenizer(w, add_special_tokens=False)["input_ids"]) > 1]
+        """Return the words that the weights never saw, in their order, if the model can tell."""
+        return self.segmenter.unknown_words(sentences)
 
     def is_cut(self, sentence: str) -> bool:
         """Return True if the text encoder reads only the beginning of the sentence."""
-        encoder = self.predictor.model.text_encoder
-        assert encoder.tokenizer is not None
-        read, _ = encoder.tokenize([sentence])
-        return len(encoder.tokenizer(sentence)["input_ids"]) > read.shape[1]
+        return self.segmenter.is_cut(sentence)
 
 
-class ZeroShotModel(Model):
-    """A model of others: clipseg, grounded_sam2 or sam3 (docs/models.md)."""
+ZeroShotModel = Model
+"""The name under which earlier releases loaded zero-shot models."""
 
-    def __init__(self, name: str, device: torch.device, settings: Settings) -> None:
-        """Load nothing yet; the section zero_shot of ./params.yaml counts if there is one."""
-        here = Path("params.yaml")
-        has_section = here.is_file() and "\nzero_shot:" in here.read_text(encoding="utf-8")
-        params = load_params(here).zero_shot if has_section else ZeroShotParams()
-        self.device, self.settings = device, Settings(mode=settings.mode)  # it takes no other
-        self.reads_short = params.prompt == "short"
-        self.trained_on = ", ".join(getattr(params, key) for key in MODELS[name])
-        find = partial(find_in_video, name, params, device=device)
-        self.tracker = CandidateTracker(find, params.prompt, "long_short")
 
-    def unknown_words(self, sentences: Sequence[str]) -> list[str]:
-        """Return none: these models spell every word."""
-        return []
-
-    def is_cut(self, sentence: str) -> bool:
-        """Return False: what cuts a sentence says so when it does."""
-        return False
+def _zero_shot_params() -> ZeroShotParams:
+    """Return the section zero_shot of ./params.yaml if there is one, else the defaults."""
+    here = Path("params.yaml")
+    has_section = here.is_file() and "\nzero_shot:" in here.read_text(encoding="utf-8")
+    return load_params(here).zero_shot if has_section else ZeroShotParams()
 
 
 def clip_of(frames: Frames | Clip) -> Clip:
@@ -252,12 +219,7 @@ def load(
     """
     path = DEFAULT_MODEL if model is None else Path(model)
     check_model_file(path)
-    name = str(path)
-    if name not in MODELS:
-        name = str(model_file(path))
-        name = read_model_file(Path(name), weights=False)[0].get("zero_shot_model", name)
-    kind = ZeroShotModel if name in MODELS else Model
-    return kind(name, _device(device), settings or Settings())
+    return Model(str(path), _device(device), settings or Settings())
 
 
 def _device(device: str | torch.device | None) -> torch.device:
@@ -271,24 +233,3 @@ def _device(device: str | torch.device | None) -> torch.device:
             f"device {device} cannot be used ({first_line(error)})", "Try cpu"
         ) from None
     return chosen
-
-
-def describe_training(config: dict[str, Any]) -> str:
-    """Return one line about what the weights were trained on, from a model file's configuration.
-
-    Older files and released checkpoints do not name their datasets. Then the embedded text encoder,
-    which was made for MovingShapes, tells.
-    """
-    model = config["model"]
-    kinds = config.get("datasets") or {}
-    if {*kinds.values()} == {"moving_shapes"} or (
-        not kinds and model["text_encoder"] == "embedded"
-    ):
-        return (
-            "trained on MovingShapes, generated clips of coloured moving shapes: it knows no "
-            "people, animals or things, and on real video it guesses"
-        )
-    size = f"{config['window']} frames of {config['short_side']} px"
-    parts = f"{model['base']}, {model['backbone']['name']}, {model['text_encoder']}"
-    data = f"trained on {', '.join(kinds)}" if kinds else "the file does not name its training data"
-    return f"{parts}, windows of {size}; {data}"

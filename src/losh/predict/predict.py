@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from tqdm import tqdm
 
 from losh.errors import UserError, reason
 from losh.media.decoding import encode_mask
@@ -23,6 +22,7 @@ from losh.predict.clips import Clip, MaskedFrame, open_clip, spans
 from losh.predict.outputs import OutputPaths, mask_folder, write_frames, write_masks
 from losh.predict.settings import Expression, Settings, check_model_file, check_sentences
 from losh.predict.video import COLOURS, legend, video_writer
+from losh.runtime.progress import Progress
 
 if TYPE_CHECKING:
     from losh.predict.model import Model
@@ -132,8 +132,7 @@ def mask_into_files(
             stream = stack.enter_context(closing(model.mask(clip, expressions, watch is not None)))
             # The search for the objects ends with the first frame, and has a bar of its own.
             found = chain([next(stream)], stream)
-            # No bar in a log: tqdm is silent without a terminal.
-            bar = tqdm(found, total=clip.count, unit="frame", smoothing=0.1, disable=None)
+            bar = Progress(found, total=clip.count, unit="frame", smoothing=0.1, leave=False)
             for t, masked in enumerate(bar):
                 name = masked.frame.name or f"{t:05d}"
                 row: dict[str, Any] = {"frame": t}

@@ -18,6 +18,8 @@ SCORES = {
     "map_best_query": "mAP, best query",
     "ap50_best_query": "AP at IoU 0.5, best query",
     "ap75_best_query": "AP at IoU 0.75, best query",
+    "right_object": "right object",
+    "stability": "stability over time",
     "j_and_f": "J&F",
     "j": "J, region",
     "f": "F, boundary",
@@ -153,7 +155,9 @@ def numbers(values: dict[str, Any]) -> dict[str, float]:
     return {
         key: value
         for key, value in flat(scores).items()
-        if isinstance(value, int | float) and f"{INTERVAL}." not in key
+        if isinstance(value, int | float)
+        and f"{INTERVAL}." not in key
+        and not key.endswith(".samples")
     }
 
 

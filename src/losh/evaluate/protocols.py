@@ -1,0 +1,104 @@
+"""The evaluation protocols, one object each: which samples are scored, and how."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+import pandas as pd
+
+from losh.clips.samples import build_samples
+from losh.errors import UserError
+from losh.evaluate.annotated_frames import evaluate_samples
+from losh.evaluate.setup import EvaluationSetup, Result
+from losh.evaluate.videos import evaluate_davis, evaluate_own_videos, evaluate_youtube_vos
+
+
+@dataclass(frozen=True, kw_only=True)
+class Protocol(ABC):
+    """Scores a model on the expressions of a dataset that are not for training."""
+
+    by_split: bool = False
+    """Report each split by itself, even a single one."""
+    own_data: bool = False
+    """A user's folder: several splits are reported separately, and text is read as in training."""
+
+    def evaluate(self, setup: EvaluationSetup, expressions: pd.DataFrame, name: str) -> Result:
+        """Score dataset `name`, given the table of all its expressions."""
+        held_out = expressions[expressions["split"] != "train"]
+        if held_out.empty:
+            _say(setup, f"{name}: nothing to score, all its expressions are of the split train")
+            return Result()
+        splits = held_out.groupby("split", sort=False)
+        if not (self.by_split or (self.own_data and splits.ngroups > 1)):
+            return self.score(setup, held_out, name)
+        parts = {split: self.score(setup, rows, f"{name} {split}") for split, rows in splits}
+        for split, part in parts.items():
+            part.rows = [replace(row, split=split) for row in part.rows]
+        metrics = {split: part.metrics for split, part in parts.items() if part.metrics}
+        return Result.joined(parts.values(), metrics)
+
+    @abstractmethod
+    def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
+        """Score these expressions together."""
+
+
+@dataclass(frozen=True)
+class AnnotatedFrames(Protocol):
+    """One sample per expression and annotated frame, scored by IoU and mAP."""
+
+    windows: bool = True
+    """A frame comes with the window around it; False for pictures."""
+
+    def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
+        """See Protocol. Windows of another length than the network's are refused."""
+        index, network = setup.store.index, setup.segmenter.network
+        if self.windows and network and network.config["window"] != index["window"]:
+            raise UserError(
+                f"{index['name']} is extracted for windows of {index['window']} frames, but the "
+                f"model was trained with {network.config['window']}",
+                "Set frames.window to the model's",
+            )
+        samples, left_out = build_samples(setup.store, expressions, train=False)
+        reasons = (f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
+        _say(setup, f"{title}: {len(samples)} samples{''.join(reasons)}")
+        return evaluate_samples(setup, samples) if samples else Result()
+
+
+@dataclass(frozen=True)
+class WholeVideos(Protocol):
+    """One sample per expression, scored by J and F over its video."""
+
+    scorer: Callable[[EvaluationSetup, pd.DataFrame], Result]
+
+    def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
+        """See Protocol."""
+        stored = expressions["video"].isin(setup.store.videos)
+        missing = "" if stored.all() else f"; {(~stored).sum()} left out: video not extracted"
+        _say(setup, f"{title}: {stored.sum()} expressions{missing}")
+        return self.scorer(setup, expressions[stored]) if stored.any() else Result()
+
+
+PUBLISHED: dict[str, Protocol] = {
+    "a2d": AnnotatedFrames(),
+    # The published number is the overall IoU of each split (ReferFormer's evaluation).
+    "refcoco": AnnotatedFrames(windows=False, by_split=True),
+    "davis": WholeVideos(evaluate_davis),
+    "youtube_vos": WholeVideos(evaluate_youtube_vos),
+    "mevis": WholeVideos(evaluate_youtube_vos),
+}
+
+
+def protocol_of(index: dict[str, Any]) -> Protocol:
+    """Return a dataset's protocol, from the index of its stored frames."""
+    protocol = PUBLISHED[index["protocol"]]
+    if index["kind"] != "folder":
+        return protocol
+    if isinstance(protocol, WholeVideos):
+        protocol = WholeVideos(evaluate_own_videos)
+    return replace(protocol, own_data=True)
+
+
+def _say(setup: EvaluationSetup, text: str) -> None:
+    if setup.processes.is_main:
+        print(f"evaluate {text}")

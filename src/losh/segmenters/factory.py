@@ -1,0 +1,100 @@
+"""Make any model from its name or its file."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+import torch
+
+from losh.inference.predictor import Predictor, Rule
+from losh.inference.text_cache import TextCache
+from losh.media.resizing import InputSize
+from losh.model.checkpoint import load_model, read_model_file
+from losh.params import ZeroShotParams
+from losh.runtime.files import resolve_in_repo
+from losh.runtime.hub import model_file
+from losh.runtime.machine import pick_precision
+from losh.segmenters.network import NetworkSegmenter
+from losh.segmenters.segmenter import Segmenter
+from losh.zero_shot import MODELS
+from losh.zero_shot.candidates import CandidateTracker, stored_candidates
+from losh.zero_shot.candidates import Rule as CandidateRule
+from losh.zero_shot.find import find_in_video
+
+
+@dataclass(frozen=True)
+class Options:
+    """How a model makes masks. The defaults are those for a user's own video.
+
+    Fields without a description are those of the section `evaluate`.
+    """
+
+    protocol: str = "youtube_vos"
+    """Selects the base pipeline's published mask rule and text folding."""
+    own_text: bool = True
+    """Read sentences as in training: no publication says how to read a user's own."""
+    rule: Rule = "long"
+    threshold: float = 0.5
+    chunk: int | None = None
+    precision: str = "auto"
+    batch_size: int = 8
+    order: str = "window"
+    candidates: CandidateRule = "long_short"
+    chooser: str | None = None
+    stored: Path | None = None
+    """data/candidates/D. If a zero-shot model has left candidates there, they are the model."""
+    zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
+    """Returns the section `zero_shot`; called only if the model needs it."""
+
+
+def make_segmenter(model: str | Path, device: torch.device, options: Options) -> Segmenter:
+    """Make a model.
+
+    Args:
+        model: a model file, hf://owner/name, or the name of a zero-shot model.
+
+    Raises:
+        UserError: the file is missing, or is not a model file.
+    """
+    if options.stored and (stored := stored_candidates(options.stored, options.candidates)):
+        if options.chooser:
+            chooser = _network(resolve_in_repo(Path(options.chooser)), device, options)
+            stored = replace(stored, chooser=chooser.tracker)
+        return Segmenter(stored)
+    name = str(model)
+    if name not in MODELS:
+        path = model_file(Path(model))
+        # With train.start_from naming a zero-shot model, the model file holds only that name.
+        name = read_model_file(path, weights=False)[0].get("zero_shot_model", "")
+        if not name:
+            return _network(path, device, options)
+    return _zero_shot(name, device, options)
+
+
+def _network(path: Path, device: torch.device, options: Options) -> NetworkSegmenter:
+    network, config = load_model(path)
+    network = network.to(device)
+    fold = network.base.folds_text(options.protocol, training=options.own_text)
+    predictor = Predictor(
+        network,
+        TextCache(network.text_encoder, device, fold=fold),
+        InputSize.from_config(config),
+        pick_precision(options.precision, device),
+        options.rule,
+        options.threshold,
+        options.batch_size,
+        options.order == "window",
+    )
+    return NetworkSegmenter(predictor, config, options.protocol, options.chunk)
+
+
+def _zero_shot(name: str, device: torch.device, options: Options) -> Segmenter:
+    """Make a zero-shot model; its weights are loaded with the first video."""
+    params = options.zero_shot()
+    find = partial(find_in_video, name, params, device=device)
+    return Segmenter(
+        CandidateTracker(find, params.prompt, options.candidates),
+        ", ".join(getattr(params, key) for key in MODELS[name]),
+        params.prompt == "short",
+    )
