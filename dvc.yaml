@@ -164,6 +164,7 @@ stages:
       - src/losh/bases/${model.base}
       - src/losh/inference/overlap.py
       - src/losh/inference/predictor.py
+      - src/losh/inference/text_cache.py
       - src/losh/clips
       - src/losh/media/decoding.py
       - src/losh/media/resizing.py
@@ -197,7 +198,8 @@ stages:
         - src/losh/bases/deformable
         - src/losh/bases/${model.base}
         - src/losh/inference
-        - src/losh/zero_shot/candidates.py
+        - src/losh/segmenters
+        - src/losh/zero_shot
         - src/losh/clips/batches.py
         - src/losh/clips/dataset.py
         - src/losh/clips/samples.py
