@@ -1,5 +1,6 @@
 """A user's own folder: every fault is one line with its file and row, and what is whole is read."""
 
+import io
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -69,12 +70,9 @@ def encoded(encoding: str) -> Change:
 
 FAULTS = [
     (without("expressions.csv"), "expressions.csv: "),
-    (encoded("latin-1"), "expressions.csv:6: is not UTF-8"),
-    (encoded("utf-16"), "expressions.csv:1: is not UTF-8"),
     (with_file("expressions.csv", b""), "expressions.csv:1: "),
     (with_header(ROWS[0].replace("split", "set")), "expressions.csv:1: "),
     (with_header(f"{ROWS[0]},split"), "expressions.csv:1: "),
-    (with_header(ROWS[0].replace(",", ";")), "expressions.csv:1: "),
     (lambda root: write_rows(root, ROWS[0]), "expressions.csv: has no row"),
     (with_row("walk,the disc, round,1,train,"), "expressions.csv:6: has 6 columns, not 5"),
     (with_row('walk,"the disc,1,train,'), "expressions.csv:6: has a stray quotation mark"),
@@ -85,6 +83,7 @@ FAULTS = [
     (with_row("walk.mp4,the disc,2,test,"), "expressions.csv:6: puts the video 'walk' in test"),
     (with_row("wlak,the disc,1,train,"), "expressions.csv:6: names the video 'wlak'"),
     (with_row("walk,the disc,7,train,"), "expressions.csv:6: means object '7'"),
+    (with_row("walk,the discs,1+7,train,"), "expressions.csv:6: means object '1+7'"),
     (with_row("walk,the disc,,train,"), "expressions.csv:6: names no object"),
     (without("videos"), "expressions.csv:2: names the video 'walk'"),
     (without("masks/walk"), "expressions.csv:2: has a video without masks"),
@@ -247,6 +246,49 @@ def test_the_brightness_of_16_bit_frames_is_that_of_the_whole_video(tmp_path):
     Image.fromarray(frame).save(tmp_path / "2.png")
     frames = [frame for frame, _ in read_frames(tmp_path, ["1.png", "2.png"])]
     assert [frame[4, 4, 0] for frame in frames] == [12_000 >> 8] * 2
+
+
+def test_other_columns_are_a_note_and_splits_have_other_names(own):
+    write_rows(own, "Video;Expression;Split;Remarks", "jump;a disc, green;Val;checked")
+    checked = check_folder(own)
+    assert [(e.text, e.split) for e in checked.expressions] == [("a disc, green", "valid")]
+    assert not checked.faults and "'remarks'" in checked.notes[0].what
+
+
+@pytest.mark.parametrize(("every", "cell"), [(1, "1+2"), (1, '"2, 1"'), (2, "2 1")])
+def test_a_sentence_means_several_objects_or_none(tmp_path, monkeypatch, every, cell):
+    root = make_own_folder(tmp_path / "own", every)
+    write_rows(root, ROWS[0], f"walk,both shapes,{cell},test", "walk,a cow,None,test")
+    raw = raw_folder(root, tmp_path / "raw", monkeypatch)
+    reader = open_reader(raw)
+    (video,) = reader.videos()
+    assert [e.instance for e in reader.expressions()] == ["1+2", "none"]
+    assert video.unions == {"1+2": ("1", "2")}
+    masks = reader.masks(video, 2)
+    assert (masks["1+2"] == (clip_of("walk").objects[2] > 0)).all()
+    assert not masks["none"].any() if every == 1 else "none" not in masks
+    assert ("1 unused sentence" in (raw / "report.txt").read_text()) == (every == 2)
+
+
+@pytest.mark.parametrize("quality", [50, 95, 100, None])
+def test_greys_of_compressed_or_scaled_masks_are_no_objects(own, quality):
+    path, data = own / "masks/jump/1.png", io.BytesIO()
+    with Image.open(path) as image:
+        if quality:
+            image.save(data, "JPEG", quality=quality)
+        else:
+            image.reduce(2).resize(image.size, Image.Resampling.NEAREST).save(data, "PNG")
+    Image.open(data).save(path)
+    (fault,) = check_folder(own).faults
+    assert fault.text().startswith("masks/jump: has greys")
+
+
+def test_a_tiny_object_beside_unscored_pixels_is_only_a_note(own):
+    values = np.zeros((48, 64), np.uint8)
+    values[:4], values[9, 9] = 255, 3
+    Image.fromarray(values).save(own / "masks/walk/00002.png")
+    checked = check_folder(own)
+    assert not checked.faults and "specks or lines (3)" in checked.notes[0].what
 
 
 def test_absent_objects_and_void_pixels(own, tmp_path, monkeypatch):

@@ -157,21 +157,42 @@ def test_overrides_with_a_byte_order_mark_quotes_and_blank_lines(tmp_path: Path)
     assert read_overrides(path) == {"a man, in red": "A man", "a cat is up": "a cat"}
 
 
+def test_overrides_fit_whatever_the_punctuation_and_unused_ones_are_named(tmp_path, capsys):
+    source = write(tmp_path / "in.csv", [["query"], ["the boy's kite rising"], ["A bus turning."]])
+    overrides = tmp_path / "overrides.csv"
+    overrides.write_text(
+        "Short;Long\nkite;the boy’s kite rising\nbus;a bus turning\n;\ncow;a cow up"
+    )
+    short_text_csv(source, tmp_path / "out.csv", "subject", overrides)
+    assert [row["short_text"] for row in read(tmp_path / "out.csv")] == ["kite", "bus"]
+    assert capsys.readouterr().err == "note: overrides that fit no sentence: 'a cow up'\n"
+
+
+def test_a_table_that_is_replaced_keeps_its_layout_and_has_no_formula(tmp_path):
+    path = tmp_path / "in.csv"
+    path.write_text("My clips\nQuery;remark\na cat is up;=1+1\n")
+    for _ in range(2):
+        short_text_csv(path, path, "subject")
+        assert path.read_text() == (
+            "My clips\nQuery;remark;short_text;short_text_step\na cat is up;'=1+1;a cat;auxiliary\n"
+        )
+
+
 QUERIES = [
     (b"sentence\na cat\n", "'query'"),
     (b"query,query\na cat,a dog\n", "query"),
-    (b"id,query\n1,a cat\n2, \n", "row 2"),
+    (b"id,query\n1,a cat\n2, \n", "line 3"),
     (b"id,query\n1,a cat\n2,a,b\n", "line 3"),
     (b"", ""),
-    (b"query\nein Mann l\xe4uft\n", "UTF-8"),
+    ("query\nчеловек идёт\n".encode("cp1251"), "UTF-8"),
     (None, ""),
 ]
 OVERRIDES = [
-    (b"short,long\na,b\n", "long,short"),
-    (b"long,short\na cat is up\n", "row 1"),
-    (b"long,short\n ,a cat\n", "row 1"),
-    (b"long,short\na cat is up,cat\nA CAT is up,a cat\n", "row 2"),
-    (b'long,short\na,b\n"a cat', "row 2"),
+    (b"short,text\na,b\n", "long,short"),
+    (b"long,short\na cat is up\n", "line 2"),
+    (b"long,short\n ,a cat\n", "line 2"),
+    (b"long,short\na cat is up,cat\nA CAT is up,a cat\n", "line 3"),
+    (b'long,short\na,b\n"a cat', "line 3"),
 ]
 
 

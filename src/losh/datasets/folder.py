@@ -54,6 +54,7 @@ class Reader(DatasetReader):
                     tuple(frames),
                     mask_files=tuple(self.root / file for file in files),
                     masks_in_one_file=in_one_file,
+                    unions={key: tuple(of) for key, of in row.get("groups", {}).items() if of},
                     advice=CHECK_AGAIN,
                 )
             )
@@ -71,7 +72,7 @@ class Reader(DatasetReader):
             raise UserError(error.what, CHECK_AGAIN) from None
 
     def masks(self, video: Video, frame: int) -> dict[str, np.ndarray]:
-        """Return object -> mask of a frame.
+        """Return instance -> mask of a frame: objects, and the groups that sentences mean.
 
         In a dataset of whole videos objects that this frame does not show are empty masks, and void
         pixels the mask of id VOID; else both are left out, as in A2D-Sentences.
@@ -83,10 +84,13 @@ class Reader(DatasetReader):
             raise UserError(error.what, CHECK_AGAIN) from None
         except ValueError as error:
             raise UserError(f"{video.masks_at(frame)} {error}", CHECK_AGAIN) from None
+        size = next((mask.shape for mask in shown.values()), (row["height"], row["width"]))
+        empty = np.zeros(size, bool)
+        for name, members in row.get("groups", {}).items():
+            shown[name] = np.logical_or.reduce([empty, *(shown.get(one, empty) for one in members)])
         if self.protocol != DENSE:
             return {name: mask for name, mask in shown.items() if name != str(VOID) and mask.any()}
-        size = next((mask.shape for mask in shown.values()), (row["height"], row["width"]))
-        return dict.fromkeys(row["objects"], np.zeros(size, bool)) | shown
+        return dict.fromkeys(row["objects"], empty) | shown
 
     def _shown(self, video: Video, row: dict[str, Any], frame: int) -> dict[str, np.ndarray]:
         entry = row["masks"][str(frame)]

@@ -1,31 +1,34 @@
 """Check a user's folder, for `losh check-data` and for the stage download."""
 
-import csv
 import difflib
 import re
-import unicodedata
 from collections import Counter
-from collections.abc import Iterable, Iterator
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
-
-from tqdm import tqdm
 
 from losh.datasets.folder import DENSE, MASKS, SPARSE, VIDEOS
 from losh.datasets.reader import Expression
 from losh.download.folder_media import Fault, Inspected, inspect, visible
 from losh.errors import UserError
-from losh.media.decoding import HDR_NOTE, is_hdr
+from losh.media.decoding import HDR_NOTE, NOTHING, is_hdr
 from losh.runtime.parallel import map_items
+from losh.runtime.progress import Progress
+from losh.tables import read_typed_table, tidy
 
 TABLE = "expressions.csv"
 REQUIRED = ("video", "expression", "split")
 OPTIONAL = ("object", "short")
 SPLITS = ("train", "valid", "test")
-MAX_LINES = 10
-"""Of one row, whose cells may have line breaks."""
+SPLIT_NAMES = {split: split for split in SPLITS} | {
+    "training": "train",
+    "val": "valid",
+    "validation": "valid",
+    "testing": "test",
+}
+"""What people and tools call a split, in lower case -> the split."""
 
 
 @dataclass(frozen=True)
@@ -38,7 +41,7 @@ class Row:
     expression: str
     split: str
     object: str = ""
-    """Empty: the video's only object."""
+    """One, several or NOTHING; empty: the video's only object."""
     short: str = ""
 
 
@@ -48,7 +51,7 @@ class Checked:
 
     faults: list[Fault] = field(default_factory=list)
     notes: list[Fault] = field(default_factory=list)
-    """Things to know that are not faults; looked for where there are no faults."""
+    """Things to know that are not faults."""
     videos: dict[str, Inspected] = field(default_factory=dict)
     splits: dict[str, str] = field(default_factory=dict)
     """Video -> its split."""
@@ -58,9 +61,9 @@ class Checked:
         """Return the line that the check ends with; it counts what is there if nothing is wrong."""
         if self.faults:
             return _number(len(self.faults), "fault")
-        parts = [_counts(self.splits, self.expressions)]
+        parts = [_counts(self.videos, self.expressions)]
         for split in SPLITS:
-            videos = [video for video in self.splits if self.splits[video] == split]
+            videos = {name: v for name, v in self.videos.items() if self.splits[name] == split}
             if videos:
                 expressions = [e for e in self.expressions if e.split == split]
                 parts.append(f"{split}: {_counts(videos, expressions)}")
@@ -98,8 +101,8 @@ def check_folder(root: Path) -> Checked:
             f"{root} is not a folder" if root.exists() else f"{root} does not exist",
             "Give the folder that holds expressions.csv, videos/ and masks/ (docs/own_data.md)",
         )
-    rows, faults = read_table(root)
-    checked = Checked(faults)
+    checked = Checked()
+    rows = _read_rows(root, checked)
     media: dict[str, list[str]] = {}
     """Video -> its paths in videos/. It has its folder's name, or its file's without the suffix."""
     for path in visible(root / VIDEOS):
@@ -108,7 +111,7 @@ def check_folder(root: Path) -> Checked:
     jobs = [(video, f"{VIDEOS}/{media[video][0]}") for video in checked.splits]
     broken = set()
     with map_items(partial(inspect, root), jobs) as results:
-        bar = tqdm(results, total=len(jobs), desc=f"check {root.name}", unit="video")
+        bar = Progress(results, total=len(jobs), desc=f"check {root.name}", unit="video")
         for (video, _), (inspected, faults) in zip(jobs, bar, strict=True):
             checked.videos[video] = inspected
             checked.faults += faults
@@ -121,74 +124,29 @@ def check_folder(root: Path) -> Checked:
 
 
 def read_table(root: Path) -> tuple[list[Row], list[Fault]]:
-    """Return the rows without a fault of a folder's table, and the faults of the others.
-
-    It may be as spreadsheets write it: with a `sep=` line, line breaks in a cell, empty columns at
-    the end, an object's number as 1.0.
-    """
-    try:
-        data = (root / TABLE).read_bytes()
-        text = unicodedata.normalize("NFC", data.decode("utf-8-sig"))
-    except OSError as error:
-        return [], [Fault(TABLE, 0, f"cannot be read ({error.strerror})")]
-    except UnicodeDecodeError as error:
-        number = data.count(b"\n", 0, error.start) + 1
-        return [], [Fault(TABLE, number, "is not UTF-8; save the file as CSV UTF-8")]
-    lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
-    has_separator = lines[0].lower().startswith("sep=")
-    records = _records(lines, lines[0][4:5] or "," if has_separator else ",")
-    if has_separator:
-        next(records)
-    first, cells = next(records, (1, None))
-    header = [name.lower() for name in cells or []]
-    width = len(header)
-    while header and not header[-1]:
-        header.pop()  # spreadsheets write empty columns at the end
-    columns = {*REQUIRED, *OPTIONAL}
-    if not set(REQUIRED) <= set(header) <= columns or len(set(header)) < len(header):
-        wanted = f"{', '.join(REQUIRED)} and perhaps {', '.join(OPTIONAL)}, separated by commas"
-        what = f"has the header {lines[first - 1]!r}; the columns are {wanted}"
-        return [], [Fault(TABLE, first, what)]
-    rows: list[Row] = []
-    faults: list[Fault] = []
-    for number, values in records:
-        if values is None:
-            what = "has a stray quotation mark; quote the whole text and double the marks in it"
-            faults.append(Fault(TABLE, number, what))
-            continue
-        if len(values) == width and not any(values[len(header) :]):
-            values = values[: len(header)]
-        if len(values) != len(header):
-            what = f"has {len(values)} columns, not {len(header)}; quote a text that holds a comma"
-            faults.append(Fault(TABLE, number, what))
-            continue
-        row = Row(number, **dict(zip(header, values, strict=True)))
-        row = replace(row, object=re.sub(r"^(\d+)\.0$", r"\1", row.object))
-        whats = list(_faults_of(row))
-        faults += [Fault(TABLE, number, what) for what in whats]
-        rows += [] if whats else [row]
-    if not rows and not faults:
-        faults.append(Fault(TABLE, 0, "has no row after its header"))
-    return rows, faults
+    """Return the rows without a fault of a folder's table, and the faults of the others."""
+    checked = Checked()
+    return _read_rows(root, checked), sorted(checked.faults)
 
 
-def _records(lines: list[str], separator: str) -> Iterator[tuple[int, list[str] | None]]:
-    """Yield each row's first line, from 1, and its cells; None if a quotation mark is stray.
-
-    A cell may go on for some lines. A mark that is not closed must not swallow all that follow.
-    """
-    number = 0
-    while number < len(lines):
-        some = (f"{line}\n" for line in lines[number : number + MAX_LINES])
-        reader = csv.reader(some, delimiter=separator, strict=True)
-        try:
-            cells = [" ".join(cell.split()) for cell in next(reader)]
-            if any(cells):
-                yield number + 1, cells
-            number += reader.line_num
-        except csv.Error:
-            yield number + 1, None
-            number += 1
+def _read_rows(root: Path, checked: Checked) -> list[Row]:
+    table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL)
+    checked.faults += [Fault(TABLE, *fault) for fault in table.faults]
+    checked.notes += [Fault(TABLE, *note) for note in table.notes]
+    known = (*REQUIRED, *OPTIONAL)
+    if others := [repr(name) for name in table.columns if name not in known]:
+        what = f"has columns that are ignored: {', '.join(others)} (used: {', '.join(known)})"
+        checked.notes.append(Fault(TABLE, 0, what))
+    rows = []
+    for line, cells in table.records():
+        cells["split"] = SPLIT_NAMES.get(cells["split"].lower(), cells["split"])
+        row = Row(line, **{name: cells.get(name, "") for name in known})
+        faults = [Fault(TABLE, line, what) for what in _faults_of(row)]
+        checked.faults += faults
+        rows += [] if faults else [row]
+    if not rows and not checked.faults:
+        checked.faults.append(Fault(TABLE, 0, "has no row after its header"))
+    return rows
 
 
 def _faults_of(row: Row) -> Iterator[str]:
@@ -204,11 +162,7 @@ def _find_videos(
 ) -> list[tuple[Row, str]]:
     """Return the rows with the videos that they name; assign each video its first row's split."""
     # macOS writes names of files with letters and accents apart.
-    names = {
-        unicodedata.normalize("NFC", name): video
-        for video, files in media.items()
-        for name in (*files, video)
-    }
+    names = {tidy(name): video for video, files in media.items() for name in (*files, video)}
     hints = {
         name: "".join(f" ({close}?)" for close in difflib.get_close_matches(name, names, n=1))
         for name in {row.video for row in rows} - names.keys()
@@ -238,12 +192,13 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
     first: dict[tuple[str, str, str], int] = {}
     for row, video in named:
         objects, fault = checked.videos[video].objects, ""
-        instance = row.object or (objects[0] if len(objects) == 1 else "")
+        members = _members(row.object, objects)
+        instance = "+".join(members) or NOTHING
         line = first.setdefault((video, instance, row.expression), row.line)
         if not checked.videos[video].masks:
             fault = f"has a video without masks: no {MASKS}/{video}/ and no {MASKS}/{video}.json"
-        elif instance not in objects:
-            what = f"means object {instance!r}" if instance else "names no object"
+        elif unknown := [name for name in members if name not in objects]:
+            what = f"means object {unknown[0]!r}" if row.object else "names no object"
             fault = f"{what}; the masks of {video!r} show {', '.join(objects) or 'none'}"
         elif line != row.line:
             fault = f"says the same as line {line}"
@@ -255,6 +210,26 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
             Expression(split, video, number, instance, row.expression, row.short)
         )
         counted[video] += 1
+        if len(members) != 1:
+            checked.videos[video].groups[instance] = members
+
+
+def _members(cell: str, objects: list[str]) -> list[str]:
+    """Return the objects that a cell names, in the masks' order; an unknown name stays."""
+    if not cell:
+        return objects if len(objects) == 1 else [""]
+    known = {tidy(name): name for name in objects}
+    if cell in known:
+        return [known[cell]]
+    if cell.lower() == NOTHING:
+        return []
+    if re.fullmatch(r"\d+\.\d+([eE]\+?\d+)?", cell) and float(cell).is_integer():
+        return [f"{float(cell):.0f}"]  # as spreadsheets write numbers
+    for between in (r" ?\+ ?", r" ?[+,;&|] ?| and ", " "):
+        names = set(re.split(between, cell.strip("[]")))
+        if names <= known.keys():
+            return [known[name] for name in known if name in names]
+    return [cell]
 
 
 def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterator[Fault]:
@@ -270,17 +245,32 @@ def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterato
         if not video.frames and is_hdr(root / video.media):
             yield Fault(video.media, 0, HDR_NOTE)
     sparse = {name: v for name, v in checked.videos.items() if len(v.masks) < v.num_frames}
+    empty = [e for e in checked.expressions if checked.videos[e.video].groups.get(e.instance) == []]
+    if unused := sum(bool(sparse) or e.split == "train" for e in empty):
+        what = f"has {_number(unused, 'unused sentence')} without an object"
+        yield Fault(
+            TABLE, 0, f"{what}: these are only scored, and only where all frames have masks"
+        )
+    for name, video in checked.videos.items():
+        if video.thin:
+            what = f"has values that are only specks or lines ({', '.join(video.thin[:10])})"
+            yield Fault(f"{MASKS}/{name}", 0, f"{what}: stray greys of scaled or compressed masks?")
     if 0 < len(sparse) < len(checked.videos):
         name, video = next(iter(sparse.items()))
         what = f"covers {len(video.masks)} of {video.num_frames} frames of {name!r}"
         yield Fault(MASKS, 0, f"{what}; J and F need all frames of all videos (docs/own_data.md)")
 
 
-def _counts(videos: Iterable[str], expressions: list[Expression]) -> str:
+def _counts(videos: dict[str, Inspected], expressions: list[Expression]) -> str:
+    objects = {
+        (e.video, name)
+        for e in expressions
+        for name in videos[e.video].groups.get(e.instance, [e.instance])
+    }
     counts = {
-        "video": len(list(videos)),
+        "video": len(videos),
         "expression": len(expressions),
-        "object": len({(e.video, e.instance) for e in expressions}),
+        "object": len(objects),
     }
     return ", ".join(_number(count, what) for what, count in counts.items())
 

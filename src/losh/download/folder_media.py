@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 
+import cv2
 import numpy as np
 
 from losh.datasets.folder import BINARY, INDEXED, MASKS, ONLY_OBJECT, RUNS, read_frames, read_runs
@@ -18,6 +19,9 @@ SHOWN = 5
 """Faults of one video's masks that are listed: a wrong size is wrong in every frame."""
 SOFT = 64
 """Values beside 255 above which a mask has soft edges, and not so many objects (ours)."""
+NOISE = 32
+"""Grey levels by which JPEG moves black and white (ours)."""
+LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
 
 
 @dataclass(frozen=True, order=True)
@@ -52,6 +56,10 @@ class Inspected:
     masks: dict[str, str] = field(default_factory=dict)
     """Frame index (as text, JSON's keys) -> the PNG relative to the folder, or the JSON's key."""
     objects: list[str] = field(default_factory=list)
+    thin: list[str] = field(default_factory=list)
+    """The objects of PNGs that nowhere fill 3 x 3 pixels."""
+    groups: dict[str, list[str]] = field(default_factory=dict)
+    """The instance of a sentence about several objects, or none -> these objects."""
 
     @cached_property
     def by_stem(self) -> dict[str, int]:
@@ -63,7 +71,7 @@ def visible(folder: Path) -> list[Path]:
     """Return what is in a folder in natural order, without hidden files; empty if it is missing."""
     if not folder.is_dir():
         return []
-    paths = (path for path in folder.iterdir() if not path.name.startswith("."))
+    paths = (path for path in folder.iterdir() if not path.name.startswith((".", *LITTER)))
     return sorted(paths, key=lambda path: natural(path.name))
 
 
@@ -123,6 +131,7 @@ def _size_fault(image: np.ndarray, inspected: Inspected) -> str:
 
 def _inspect_pngs(root: Path, folder: str, inspected: Inspected) -> Iterator[Fault]:
     values: set[int] = set()
+    solid: set[int] = set()
     for path in visible(root / folder):
         file = f"{folder}/{path.name}"
         try:
@@ -138,14 +147,33 @@ def _inspect_pngs(root: Path, folder: str, inspected: Inspected) -> Iterator[Fau
             continue
         inspected.masks[str(frame)] = file
         values |= {int(value) for value in np.unique(mask)}
-    # Black and white alone is one object; else 255 marks pixels that are not scored.
-    soft = VOID in values and len(values) > SOFT
+        if values - solid:
+            edges = cv2.morphologyEx(mask, cv2.MORPH_GRADIENT, np.ones((3, 3), np.uint8))
+            solid |= {int(value) for value in np.unique(mask[edges == 0])}
+    soft = _has_greys(values, solid)
     if soft:
         yield Fault(folder, 0, "has greys between black and white: make every pixel 0 or 255")
+    # Black and white alone is one object; else 255 marks pixels that are not scored.
     if soft or (VOID in values and values <= {0, VOID}):
         inspected.form, inspected.objects = BINARY, [ONLY_OBJECT]
     else:
         inspected.objects = [str(value) for value in sorted(values - {0, VOID})]
+        inspected.thin = [name for name in inspected.objects if int(name) not in solid]
+
+
+def _has_greys(values: set[int], solid: set[int]) -> bool:
+    """Say whether masks were black and white before they were compressed, scaled or blurred.
+
+    Most of their other values are then specks and lines; those of objects are `solid` somewhere.
+    """
+    if VOID in values and len(values) > SOFT:
+        return True
+    others = values - {0, VOID}
+    thin = others - solid
+    has_white = any(VOID - NOISE < value <= VOID for value in solid | thin)
+    if not (thin and has_white) or 2 * len(thin) < len(others):
+        return False
+    return len(thin) > 2 or max(thin) > NOISE  # else tiny objects beside unscored pixels
 
 
 def _inspect_runs(root: Path, file: str, inspected: Inspected) -> Iterator[Fault]:

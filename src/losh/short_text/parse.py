@@ -1,6 +1,11 @@
 """Tables of short texts: stage `parse_text`, `losh short-text` for other CSVs, and overrides."""
 
+import re
+import sys
+import unicodedata
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -10,12 +15,16 @@ import pandas as pd
 from losh.errors import UserError, reason
 from losh.params import ShortTextParams
 from losh.runtime.files import atomic_write, resolve_in_repo
+from losh.runtime.spreadsheets import write_table
 from losh.short_text.shorten import Mode, folded, shorten
+from losh.tables import Table, read_typed_table, tidy
 
 COLUMNS = ["split", "video", "expression_id", "expression_set", "instance", "text", "short_text"]
 ALIKE = "alike"
 READ = 510
 """Words at most of a sentence that RoBERTa can read."""
+SHOWN = 10
+"""Unused overrides that a note names."""
 
 
 def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) -> dict[str, Any]:
@@ -45,7 +54,8 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
             "Fix it, or set short_text.on_error to skip",
         )
     rows = table[~empty].reset_index(drop=True)
-    shorts = shorten(rows["text"].tolist(), params.mode, overrides)
+    texts = rows["text"].tolist()
+    shorts = shorten(texts, params.mode, _matched(overrides, texts))
     published = rows["short_text"].str.strip()  # the annotation's own short text, or ""
     rows["step"] = [short.step for short in shorts]
     rows["short_text"] = [short.text for short in shorts]
@@ -54,7 +64,8 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
         rows.loc[chosen, "short_text"] = published[chosen]
         rows.loc[chosen, "step"] = "published"
     rows[ALIKE] = add_alike(rows)
-    _write_csv(rows[[*COLUMNS, "step", ALIKE]], out_csv)
+    with _writing(out_csv), atomic_write(out_csv) as part:
+        rows[[*COLUMNS, "step", ALIKE]].to_csv(part, index=False, lineterminator="\n")
     steps, skipped = dict(sorted(Counter(rows["step"]).items())), int(empty.sum())
     by_step = ", ".join(f"{step} {count}" for step, count in steps.items())
     note = f"; {skipped} empty ones skipped" if skipped else ""
@@ -82,57 +93,100 @@ def add_alike(rows: pd.DataFrame) -> list[str]:
 def short_text_csv(src: Path, out: Path, mode: Mode, overrides: Path | None = None) -> int:
     """Copy a CSV that has a column `query`, and return the number of its rows.
 
-    The columns `short_text` and `short_text_step` are added or replaced; all else stays as it is.
-    `out` may be `src`.
+    The columns `short_text` and `short_text_step` are added or replaced; other cells stay.
+    `out` has commas and begins with the header, unless it is `src`, which keeps its layout.
 
     Raises:
         UserError: a file that cannot be read or written, no `query` column, an empty query.
     """
-    table = _read_csv(src)
-    _require(table, src, ["query"], "Name the column of the sentences `query`")
-    if list(table.columns).count("query") > 1:
-        raise UserError(f"{src} has two columns named query", "Rename one of them")
-    queries = table["query"].tolist()
-    for row, query in enumerate(queries, start=1):
-        if not query.strip():
-            raise UserError(f"{src}, row {row}: the query is empty", "Write it, or delete the row")
-    shorts = shorten(queries, mode, read_overrides(overrides) if overrides else None)
-    table["short_text"] = [short.text for short in shorts]
-    table["short_text_step"] = [short.step for short in shorts]
-    _write_csv(table, out)
-    return len(table)
+    table = _read_typed(src, "query")
+    queries = [cells["query"] for _, cells in table.records()]
+    shorts = shorten(
+        queries, mode, _matched(read_overrides(overrides), queries) if overrides else None
+    )
+    rows = list(table.rows.values())
+    for name, cells in (
+        ("short_text", [short.text for short in shorts]),
+        ("short_text_step", [short.step for short in shorts]),
+    ):
+        place = [*table.columns, name].index(name)
+        for row, cell in zip([table.header, *rows], [name, *cells], strict=True):
+            row[place : place + 1] = [cell]
+    with _writing(out):
+        if out.exists() and out.samefile(src):
+            write_table(out, [*table.title, table.header, *rows], separator=table.separator)
+        else:
+            write_table(out, rows, table.header)
+    return len(rows)
 
 
 def read_overrides(path: Path) -> dict[str, str]:
     """Read short texts by folded long text from a CSV with the columns `long` and `short`.
 
     Raises:
-        UserError: names the file, and the row if one is wrong: other columns, an empty text, two
-            short texts for one long text.
+        UserError: names the file, and the line if one is wrong: a missing column, an empty text,
+            two short texts for one long text.
     """
-    table = _read_csv(path)
-    if list(table.columns) != ["long", "short"]:
-        raise UserError(
-            f"{path}: the columns must be long,short", "Write long,short as the first line"
-        )
     overrides: dict[str, str] = {}
-    for row, (long_text, short_text) in enumerate(table.itertuples(index=False), start=1):
-        long, short = folded(long_text), " ".join(short_text.split())
-        if not long or not short:
-            name = "short" if long else "long"
-            raise UserError(
-                f"{path}, row {row}: the {name} text is empty", "Write it, or delete the row"
-            )
+    for line, cells in _read_typed(path, "long", "short").records():
+        long, short = folded(cells["long"]), cells["short"]
         if overrides.setdefault(long, short) != short:
             raise UserError(
-                f"{path}, row {row}: {long!r} has another short text above",
+                f"{path}, line {line}: {long!r} has another short text above",
                 "Keep one of the two rows",
             )
     return overrides
 
 
+def _matched(overrides: dict[str, str], texts: list[str]) -> dict[str, str]:
+    """Return the overrides by the folded `texts` that they fit, and name the others on stderr.
+
+    An override of the very text wins over one that differs in punctuation.
+    """
+    if not overrides:
+        return {}
+    by_words = {_words(long): long for long in overrides}
+    fitting = {
+        text: long
+        for text in map(folded, texts)
+        if (long := text if text in overrides else by_words.get(_words(text)))
+    }
+    if unused := sorted(overrides.keys() - fitting.values()):
+        more = f" and {len(unused) - SHOWN} more" if len(unused) > SHOWN else ""
+        names = ", ".join(map(repr, unused[:SHOWN]))
+        print(f"note: overrides that fit no sentence: {names}{more}", file=sys.stderr)
+    return {text: overrides[long] for text, long in fitting.items()}
+
+
+def _words(text: str) -> str:
+    """Return a text without its punctuation."""
+    plain = unicodedata.normalize("NFKC", re.sub("[`´ʼ]", "'", text))
+    return tidy("".join(" " if unicodedata.category(c)[0] == "P" else c for c in plain))
+
+
+def _read_typed(path: Path, *columns: str) -> Table:
+    """Read a user's table with a text in each of `columns`; notes go to stderr.
+
+    Raises:
+        UserError: its first fault.
+    """
+    table = read_typed_table(path, columns)
+    empty = [
+        (line, f"has nothing in the column {name}; write it, or delete the row")
+        for line, cells in table.records()
+        for name in columns
+        if not cells[name]
+    ]
+    if faults := table.faults + empty:
+        line, what = min(faults)
+        raise UserError(f"{path}, line {line} {what}" if line else f"{path} {what}")
+    for line, what in table.notes:
+        print(f"note: {path}, line {line} {what}", file=sys.stderr)
+    return table
+
+
 def _read_csv(path: Path) -> pd.DataFrame:
-    """Read a CSV (UTF-8, with or without BOM); every field is text, as it is written.
+    """Read the CSV of an earlier stage; every field is text, as it is written.
 
     Raises:
         UserError: it cannot be read, or is not a CSV.
@@ -141,12 +195,12 @@ def _read_csv(path: Path) -> pd.DataFrame:
         # With the header read as a row, pandas does not rename columns of the same name.
         table = pd.read_csv(path, header=None, dtype=str, na_filter=False, encoding="utf-8-sig")
     except pd.errors.EmptyDataError:
-        raise UserError(f"{path} is empty", "Give a CSV with a header line") from None
+        raise UserError(f"{path} is empty", "Make it again with `dvc repro`") from None
     except (pd.errors.ParserError, UnicodeDecodeError) as error:
         why = " ".join(str(error).replace("Error tokenizing data. C error: ", "").split())
         raise UserError(
             f"{path} is not a CSV in UTF-8 ({why})",
-            "Put a text that has a comma in quotes, or save the file again as UTF-8",
+            "Make it again with `dvc repro`",
         ) from None
     except OSError as error:
         raise UserError(f"{path} cannot be read ({reason(error)})") from None
@@ -163,11 +217,10 @@ def _require(table: pd.DataFrame, path: Path, columns: list[str], advice: str) -
             )
 
 
-def _write_csv(table: pd.DataFrame, path: Path) -> None:
-    """Write a CSV atomically, the same bytes on every system."""
+@contextmanager
+def _writing(path: Path) -> Iterator[None]:
     try:
-        with atomic_write(path) as part:
-            table.to_csv(part, index=False, lineterminator="\n", encoding="utf-8")
+        yield
     except OSError as error:
         raise UserError(
             f"{path} cannot be written ({reason(error)})",
