@@ -52,6 +52,7 @@ stages:
       deps:
         - stages/download.py
         - src/losh/download
+        - src/losh/tables.py
         - src/losh/datasets
         - src/losh/moving_shapes
         - src/losh/media/decoding.py
@@ -104,6 +105,7 @@ stages:
       deps:
         - stages/parse_text.py
         - src/losh/short_text
+        - src/losh/tables.py
         # The whole folder: `dvc exp run` in a new clone fails at a part of an output.
         - data/raw/${key}
         - data/inputs/parse_text.json
