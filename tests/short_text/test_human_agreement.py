@@ -64,7 +64,8 @@ def test_agreement_with_the_human_pairs() -> None:
     assert len(pairs) == 3308
     shorts = shorten(pairs["query"].tolist(), "subject_with_position")
     exact, f1 = agreement(shorts, pairs["short_query"].tolist())
-    assert exact >= 0.95
+    print(f"exact {exact:.4f}, word F1 {f1:.4f}")
+    assert exact >= 0.9616
     assert f1 >= 0.98
 
 

@@ -4,29 +4,38 @@ docs/short_text.md explains the steps with examples.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise, takewhile
 from typing import Literal
 
-from tqdm import tqdm
-
+from losh.runtime.limits import check_length
+from losh.runtime.progress import Progress
 from losh.short_text import words as lists
+from losh.short_text.openings import opening
 from losh.short_text.subject import (
-    VERB_TAGS,
     begins_noun,
     begins_relation,
-    is_head,
-    is_participle,
-    listed,
-    opening,
+    names_something,
     predicate,
     stands_alone,
     trimmed,
 )
-from losh.short_text.words import BATCH, Word, tag_words
+from losh.short_text.tags import corrected
+from losh.short_text.words import (
+    BATCH,
+    VERB_TAGS,
+    Word,
+    any_of,
+    is_head,
+    is_participle,
+    listed,
+    tag_words,
+)
 
 Mode = Literal["subject", "subject_with_position"]
+READ = 200
+"""Words in which the subject is sought: the rule's time grows with the square of their number."""
 
 
 @dataclass(frozen=True)
@@ -52,20 +61,23 @@ def shorten(
         mode: "subject" (appearance alone, the published idea) or "subject_with_position" (what the
             authors' pairs do).
         overrides: `folded` long text -> short text, used instead of the rule (step "override").
+
+    Raises:
+        UserError: a sentence is too long, or there is no tagger.
     """
     overrides = overrides or {}
     shorts: dict[str, Short] = {}
     to_tag = []
     for text in dict.fromkeys(sentences):  # datasets repeat their expressions
+        check_length(text)
         if folded(text) in overrides:
             shorts[text] = Short(overrides[folded(text)], "override")
         elif text.strip():
             to_tag.append(text)
         else:
             shorts[text] = Short(text, "whole")
-    # None: hidden where there is no terminal.
-    hide = None if len(to_tag) > BATCH else True
-    bar = tqdm(tag_words(to_tag), "parse_text", len(to_tag), unit="sentence", disable=hide)
+    hide = len(to_tag) <= BATCH
+    bar = Progress(tag_words(to_tag), "parse_text", len(to_tag), unit="sentence", disable=hide)
     for text, words in zip(to_tag, bar, strict=True):
         shorts[text] = _shorten_words(words, mode)
     return [shorts[text] for text in sentences]
@@ -74,9 +86,11 @@ def shorten(
 def _shorten_words(words: list[Word], mode: Mode) -> Short:
     """Shorten one tagged expression.
 
-    The result is never empty, and its words are a subsequence of the expression's.
+    The result is never empty, and its words are a subsequence of the expression's, but for signs
+    and the end of a contraction.
     """
-    steps = []
+    whole = Short(" ".join(word.text for word in words if word.text), "whole")
+    words, steps = corrected(words[:READ]), []
     start = opening(words)
     if start:
         steps.append("opening")
@@ -88,6 +102,8 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
     elif location := locations(words, subject):
         subject = trimmed(words, [i for i in subject if i not in location])
         steps.append("relation")
+    if not names_something([words[i] for i in subject], kind == "auxiliary"):
+        return whole
     if clothes := appearance_phrase(words, end):
         subject += trimmed(words, clothes)
         steps.append("appearance")
@@ -96,27 +112,38 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
             dropped = find(words, subject)
             rest = trimmed(words, [i for i in subject if i not in dropped])
             # "the leftmost" and "second from the left in red" stay whole.
-            if rest != subject and stands_alone([words[i] for i in rest]):
+            left = [words[i] for i in rest]
+            if rest != subject and stands_alone(left) and names_something(left):
                 subject = rest
                 steps.append(name)
     elif position := position_phrase(words, subject, end):
         subject = sorted({*subject, *position})
         steps.append("position")
-    if not subject or not steps:
-        return Short(" ".join(word.text for word in words), "whole")
-    text = " ".join(words[i].text for i in subject)
-    return Short(text if subject[-1] == len(words) - 1 else text.rstrip(",;:"), "+".join(steps))
+    text = _written(words, subject)
+    return Short(text, "+".join(steps)) if text and steps else whole
 
 
-def _any(names: Iterable[str]) -> str:
-    return "(?:" + "|".join(sorted(names)) + ")"
+def _written(words: list[Word], chosen: list[int]) -> str:
+    """Join words as they were typed, without the signs at both ends and the "'s" of a verb."""
+    texts = []
+    for i in chosen:
+        text = words[i].text
+        if i + 1 < len(words) and not words[i + 1].text and i + 1 not in chosen:
+            text = text[: len(text.translate(lists.APOSTROPHES).rsplit("'", 1)[0])]
+        texts.append(text)
+    text = " ".join(filter(None, texts)).rstrip(_STOPS)
+    if text.startswith(tuple(_QUOTES)) and not re.search(f"[{_QUOTES}] ", text):
+        text = text.strip(_QUOTES + _STOPS)
+    return text
 
 
-_ORDINAL = _any(lists.ORDINALS)
-_PLACE = _any(lists.PLACES - {"behind"})
-_SIDE = rf"(?:{_any(lists.PLACE_DEGREES)} )*{_PLACE}(?: {_PLACE}| behind)*"
+_STOPS = " ,;:.?!…(-–—"
+_QUOTES = "\"'“”‘’"
+_ORDINAL = any_of(lists.ORDINALS)
+_PLACE = any_of(lists.PLACES - {"behind"})
+_SIDE = rf"(?:{any_of(lists.PLACE_DEGREES)} )*{_PLACE}(?: {_PLACE}| behind)*"
 _FROM = rf"from (?:(?:the )?{_SIDE}|behind)"
-_RANK = rf"(?:on|in) (?:the )?(?:{_ORDINAL}|middle) {_any(lists.RANKS)}"
+_RANK = rf"(?:on|in) (?:the )?(?:{_ORDINAL}|middle) {any_of(lists.RANKS)}"
 _FIRST = rf"at (?:the )?{_ORDINAL}(?: position)?"
 _AT = rf"(?:in|on|at) (?:the )?{_SIDE}"
 # One phrase or several in a row: "in the front on the left".
@@ -218,6 +245,8 @@ def positions(words: list[Word], subject: list[int]) -> set[int]:
     for i, after in pairwise(subject):
         if is_head(words[i]) or words[after].lower in lists.PREPOSITIONS:
             break
+        if words[after].lower in {"naked", "hat", "handed"}:  # "top naked", "left handed"
+            continue
         if words[i].lower in lists.PLACE_ADJECTIVES | lists.ORDINALS:
             dropped.add(i)
     return dropped

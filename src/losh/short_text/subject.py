@@ -1,14 +1,20 @@
-"""Find the subject of an expression: where it begins and where it ends."""
+"""Find the subject of an expression: whether it has one, and where it ends."""
 
 import re
 from itertools import takewhile
 
 from losh.short_text import words as lists
-from losh.short_text.words import Word
+from losh.short_text.openings import opening as opening
+from losh.short_text.words import (
+    NOUN_TAGS,
+    VERB_TAGS,
+    Word,
+    is_head,
+    is_modifier,
+    is_participle,
+    listed,
+)
 
-NOUN_TAGS = {"NN", "NNS", "NNP", "NNPS", "PRP", "EX", "FW"}
-VERB_TAGS = {"VBZ", "VBD", "VBP", "VBN", "VB"}
-MODIFIER_TAGS = {"DT", "PDT", "JJ", "JJR", "JJS", "CD", "PRP$", "POS"}
 # "on the left side of the road", "in front of a car"; not "on the left of the image", which is a
 # position in the picture.
 _PICTURE = "|".join(sorted(lists.PICTURE))
@@ -16,56 +22,30 @@ BESIDE = re.compile(
     rf"(?:(?:on|to|at) (?:the )?(?:left|right)(?: hand)?(?: side)?|in front|on top) of (?!(?:the "
     rf")?(?:{_PICTURE})\b)"
 )
-# "on the left a man ...", "in the middle of the picture there is a ...": the subject follows.
-LEADING_PLACE = re.compile(
-    rf"(?:in|on|at|to) (?:the )?(?:(?:{'|'.join(sorted(lists.PLACES | lists.PLACE_DEGREES))}) )+"
-    rf"(?:of the (?:{_PICTURE}) )?(?=(?:there|here|{'|'.join(sorted(lists.DETERMINERS))})\b)"
-)
-# A present participle by its form, with common misspellings ("walkng", "runnig").
-PARTICIPLE = re.compile(r"\w{2,}(?:ing|[^aeiou\W]ng|nig)")
-BE = {"is", "are", "was", "were"}
+# A full stop, but not that of "Mr." or "no. 7".
+STOP = re.compile(r"(?!(?:mrs?|ms|dr|st|no|nr|approx|\w)\.)[^.]*[.?!;]", re.IGNORECASE)
 
 
-def opening(words: list[Word]) -> int:
-    """Return the index of the first word after an opening such as "there is" or "we can see"."""
-    lower = [word.lower for word in words]
-    leading = LEADING_PLACE.match(" ".join(lower))
-    start = leading.group().count(" ") if leading else 0
-    first, after = lower[start], lower[start + 1 : start + 3]
-    if len(lower) - start < 3:
-        return start
-    if first in {"there's", "here's"}:
-        return start + 1
-    if first in {"there", "here"} and after[0] in BE:
-        return start + 2
-    # "that is a dog" but not "that is running", whose subject is "that".
-    if (
-        first in {"this", "it", "that", "these", "those"}
-        and after[0] in BE
-        and after[1] in lists.DETERMINERS
-    ):
-        return start + 2
-    if first in {"i", "we", "you"} and "see" in after:
-        noun = start + after.index("see") + 2
-        return noun if len(lower) > noun else start
-    return start
+def names_something(words: list[Word], before_be: bool = False) -> bool:
+    """Whether words can be a subject: not "he", "the one", "who", "after" or "jumping".
 
-
-def is_modifier(word: Word) -> bool:
-    """Whether a word can stand before a noun: determiner, adjective, number, colour, place."""
-    return (
-        word.tag in MODIFIER_TAGS
-        or word.lower in lists.COLOURS | lists.PLACES | lists.DETERMINERS | lists.ORDINALS
-    )
-
-
-def is_head(word: Word) -> bool:
-    """Whether a word can be what an expression is about."""
-    if word.lower in lists.PLACES | lists.ORDINALS | lists.COLOURS:
+    Args:
+        before_be: "is" or the like follows them, so that they are no verb.
+    """
+    first = words[0]
+    if first.lower in lists.AUXILIARIES | {"what", "who", "whoever", "whatever"}:
         return False
-    return (
-        word.tag in NOUN_TAGS or listed(word.lower, lists.BEINGS) or word.lower in {"one", "ones"}
+    content = {word.lower for word in words} - lists.FUNCTION_WORDS
+    if content and content <= lists.COLOURS:  # "in blue"
+        return True
+    acts = is_participle(first) or (
+        first.lower in lists.VERBS - {"fly", "swing", "slide", "leaves"} and not before_be
     )
+    if acts or first.lower in lists.PREPOSITIONS | lists.SUBORDINATORS:
+        after = takewhile(lambda word: word.lower not in lists.FUNCTION_WORDS, words[1:])
+        return any(is_head(word) and word.lower not in lists.DIRECTIONS for word in after)
+    empty = lists.FUNCTION_WORDS | lists.ADVERBS | lists.COMMANDS
+    return any(word.lower not in empty and any(map(str.isalnum, word.lower)) for word in words)
 
 
 def stands_alone(words: list[Word]) -> bool:
@@ -78,33 +58,26 @@ def stands_alone(words: list[Word]) -> bool:
     return any(word.lower not in empty for word in start)
 
 
-def listed(word: str, names: frozenset[str]) -> bool:
-    """Whether a list has the word or its singular."""
-    return (
-        word in names
-        or (word.endswith("s") and word[:-1] in names)
-        or (word.endswith("es") and word[:-2] in names)
-    )
-
-
-def is_participle(word: Word) -> bool:
-    """Whether a word is a present participle by its form; the tagger misses many of them."""
-    return bool(PARTICIPLE.fullmatch(word.lower)) and word.lower not in lists.ING_NOUNS
-
-
 def predicate(words: list[Word], start: int) -> tuple[int, str]:
     """Return the index of the first word after the subject, and its kind.
 
     Kinds: "auxiliary" (is, has, can), "relative" (who, that), "participle" (running), "verb"
-    (jumps, held), "relation" (under, next to), and "" if all words belong to the subject.
+    (jumps, held), "relation" (under, next to), "closing" (please, another sentence), and "" if all
+    words belong to the subject.
     """
     head = False  # whether a head noun, or a preposition that must follow one, came before
     for i in range(start + 1, len(words)):
         head = head or is_head(words[i - 1]) or words[i - 1].lower in lists.PREPOSITIONS
         word = words[i]
+        if head and closes(words, i):
+            return i, "closing"
+        if word.lower == "being" and words[i - 1].lower == "human":
+            continue
         if word.lower in lists.AUXILIARIES or word.tag == "MD":
             return i, "auxiliary"
-        if word.lower in lists.RELATIVES:
+        if word.lower in lists.RELATIVES or (
+            head and word.lower in {"i", "you", "we", "he", "she", "they"}
+        ):
             return i, "relative"
         if word.lower in lists.WEARING | lists.COLOURS or listed(word.lower, lists.GARMENTS):
             continue
@@ -117,15 +90,24 @@ def predicate(words: list[Word], start: int) -> tuple[int, str]:
         if is_participle(word):
             if not participle_describes(words, start, i):
                 return i, "participle"
-        elif word.lower in lists.MOVES or (head and is_verb(words, i)):
+        elif (head or listed(word.lower, lists.VERBS)) and is_verb(words, i):
             return i, "verb"
     return len(words), ""
+
+
+def closes(words: list[Word], i: int) -> bool:
+    """Whether thanks, or another sentence, begin at `i`."""
+    polite = words[i].lower in {"please", "pls", "plz", "thanks", "thank"}
+    return polite or bool(STOP.fullmatch(words[i - 1].text))
 
 
 def is_the_noun(words: list[Word], start: int, i: int) -> bool:
     """Whether only articles and colours are before `i`: "the red skis", "with pink frosting"."""
     if i + 1 < len(words) and words[i + 1].lower in lists.DETERMINERS:
         return False  # "licking her paws"
+    is_thing = words[i].lower in {"drawing", "carving", "opening", "crossing", "bearing"}
+    if is_thing and not any(is_head(word) for word in words[start:i]):
+        return True
     first = i
     while first > start and words[first - 1].lower in lists.DETERMINERS | lists.COLOURS:
         first -= 1
@@ -139,11 +121,11 @@ def is_the_noun(words: list[Word], start: int, i: int) -> bool:
 def is_verb(words: list[Word], i: int) -> bool:
     """Whether a verb is at `i`: finite, or a past participle without a noun after it.
 
-    A bare form at the end is more often a noun.
+    An unknown bare form at the end is more often a noun.
     """
     tag = words[i].tag
     if tag in {"VB", "VBP"} and i + 1 == len(words):
-        return False
+        return words[i].lower in lists.VERBS or words[i - 1].tag == "NNS"
     return tag in VERB_TAGS and not (words[i].lower.endswith("ed") and past_describes(words, i))
 
 

@@ -1,0 +1,83 @@
+"""Tell nouns from verbs where the tagger fails: it learnt from full sentences, not captions."""
+
+from dataclasses import replace
+
+from losh.short_text import words as lists
+from losh.short_text.words import Word, is_being, is_head, is_modifier, is_participle, listed
+
+END = Word("", "", "")
+"""What stands before the first word and after the last."""
+
+
+def corrected(words: list[Word]) -> list[Word]:
+    """Return the words with better tags: "can" in "a red can", "graze" in "cows graze"."""
+    result = [END, END]
+    for word, after in zip(words, [*words[1:], END], strict=True):
+        result.append(replace(word, tag=_tag(result, word, after)))
+    return result[2:]
+
+
+def _tag(past: list[Word], word: Word, after: Word) -> str:
+    """Return a word's tag; `past` are the corrected words before it."""
+    before = past[-1]
+    noun, verb = ("NNS", "VBZ") if word.lower.endswith("s") else ("NN", "VBP")
+    if word.lower == "square" and (listed(after.lower, lists.VERBS) or not is_head(after)):
+        return noun
+    if word.lower == "can":
+        helps = after.lower in lists.VERBS | {"be", "not", "you"} or after.tag in {"VB", "RB"}
+        is_tin = before.lower in lists.CANS or is_modifier(before) or is_participle(after)
+        return "MD" if is_being(before) or (helps and not is_tin) else noun
+    if word.lower in lists.FUNCTION_WORDS | lists.PLACES | lists.COLOURS or is_participle(word):
+        return word.tag
+    known = listed(word.lower, lists.VERBS)
+    if is_being(word) or (listed(word.lower, lists.MOVERS) and not known):
+        has_object = is_head(before) and after.lower in lists.DETERMINERS  # "a man trains a dog"
+        return word.tag if has_object or word.tag == "NNS" else noun
+    if word.tag in {"VBD", "VBN"} and not known:
+        return noun if before.lower in {"a", "an", "the"} and not is_head(after) else word.tag
+    if not known and word.tag not in lists.VERB_TAGS | lists.NOUN_TAGS:
+        return word.tag
+    if before is END:
+        return noun if after.lower in lists.BE or is_participle(after) else word.tag
+    if after.lower in lists.BE | {"has", "of"} or before.lower.endswith("'s"):
+        return noun
+    if after.lower in lists.MOVES and noun == "NN":  # "the baby swing moves"
+        return noun
+    if f"{before.lower} {word.lower.removesuffix('s')}" in lists.NOUN_PAIRS and is_head(before):
+        return word.tag if is_being(before) else noun
+    directed = after.lower in lists.DETERMINERS | lists.DIRECTIONS
+    ended = _ends_phrase(past)
+    if is_modifier(before) and not (is_head(before) or ended):
+        moves = word.lower in lists.MOVES and directed  # "the leftmost goes up"
+        return verb if moves else word.tag if after.lower in lists.DETERMINERS else noun
+    plural = before.tag == "NNS" and before.lower not in {"sports", "kids", "clothes", "arts"}
+    acts = plural or is_being(before) or listed(before.lower, lists.MOVERS)
+    if not known:
+        is_thing = word.lower in lists.COMMANDS_OR_NOUNS and not acts  # "the wrist watch"
+        if (is_thing or listed(word.lower, lists.PARTS)) and is_head(before) and not directed:
+            return noun
+        goes_on = directed or after.lower in lists.PREPOSITIONS or (plural and after is END)
+        agrees = plural != word.lower.endswith("s") and not word.lower.endswith("ss")
+        sure = plural or past[-2].lower in {"a", "an"} or after.lower in lists.DETERMINERS
+        is_verb = acts and goes_on and agrees and sure and not listed(word.lower, lists.GARMENTS)
+        return verb if is_verb else word.tag
+    if listed(after.lower, lists.GARMENTS):  # "in blue jump suit"
+        return word.tag if acts else noun
+    if acts or ended:
+        return verb
+    if not is_head(before):
+        return word.tag
+    if directed or word.lower in lists.MOVES or not listed(word.lower, lists.THINGS):
+        return verb
+    return noun if noun == "NN" else word.tag
+
+
+def _ends_phrase(past: list[Word]) -> bool:
+    """Whether a noun phrase can end here: "in red", "on the left"; not "a red", "the left"."""
+    last = past[-1].lower
+    if last not in lists.COLOURS | lists.PLACES:
+        return listed(last, lists.GARMENTS)
+    inside = lists.COLOURS | lists.CONJUNCTIONS
+    if last in lists.PLACES:
+        inside |= lists.PLACES | lists.PLACE_DEGREES | {"the", "a"}
+    return next(w.lower for w in reversed(past) if w.lower not in inside) in lists.PREPOSITIONS
