@@ -104,7 +104,9 @@ def predict(
     masks: Annotated[Path | None, typer.Option(help="folder for 0/255 PNGs, one per frame")] = None,
     rle: Annotated[Path | None, typer.Option(help="masks as COCO run lengths, .json")] = None,
     scores: Annotated[Path | None, typer.Option(help="scores per frame, .json")] = None,
-    overwrite: Annotated[bool, typer.Option("--overwrite", help="replace outputs")] = False,
+    overwrite: Annotated[
+        bool, typer.Option("--overwrite", help="also replace files of other programs")
+    ] = False,
     model: Model = DEFAULT_MODEL,
     short: Annotated[
         list[str] | None,
@@ -151,13 +153,16 @@ def demo(
     mode: Mode = DEFAULTS.mode,
     max_megabytes: Annotated[float, typer.Option(min=0.1, help="largest file")] = 100,
     max_seconds: Annotated[float, typer.Option(min=0.1, help="longest clip")] = 30,
+    max_side: Annotated[
+        int | None, typer.Option(min=1, help="longest side of a frame, in px")
+    ] = None,
 ) -> None:
     """Try a model in the browser: a clip, a sentence, masks."""
     chosen = Settings(rule, threshold, chunk, mode)
     check_model_file(model)
     from losh.demo import serve
 
-    serve(model, chosen, host, port, not no_browser, max_megabytes, max_seconds)
+    serve(model, chosen, host, port, not no_browser, max_megabytes, max_seconds, max_side)
 
 
 @app.command()
@@ -305,12 +310,14 @@ def report(
 
 
 @app.command()
-def summary() -> None:
+def summary(
+    brief: Annotated[bool, typer.Option("--brief", help="the main scores, on one screen")] = False,
+) -> None:
     """Print the last run's scores and where its pictures are."""
     require_repository("losh summary")
     from losh.commands.summary import print_summary
 
-    print_summary()
+    print_summary(brief)
 
 
 @app.command()

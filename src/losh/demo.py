@@ -16,7 +16,6 @@ import cv2
 import numpy as np
 import pandas as pd
 
-import losh
 from losh.errors import UserError, first_line
 from losh.media.drawing import overlay
 from losh.media.resizing import resize_frame
@@ -26,11 +25,12 @@ from losh.predict.outputs import OutputPaths
 from losh.predict.predict import mask_into_files, warnings_about
 from losh.predict.settings import Settings
 from losh.predict.video import COLOURS, legend, video_writer
+from losh.runtime.layout import ROOT
 
 INSTALL = "pip install 'gradio>=6.24,<7'"
 SENTENCE = "the large orange square that is right of the red square"
 """Of the example clip, examples/shapes.mp4."""
-EXAMPLE = Path(losh.__file__).resolve().parents[2] / "examples" / "shapes.mp4"
+EXAMPLE = ROOT / "examples" / "shapes.mp4"
 STREAMS = {"long": COLOURS[1], "short": COLOURS[2], "joint": COLOURS[0]}
 PANEL = 480
 """Longest side of one of the pictures side by side, pixels."""
@@ -53,6 +53,7 @@ def serve(
     open_browser: bool,
     max_megabytes: float,
     max_seconds: float,
+    max_side: int | None = None,
 ) -> None:
     """Load the model, show the page, and wait until the command is stopped.
 
@@ -75,7 +76,7 @@ def serve(
         # Gradio reads both when it is imported; without the first it asks the network.
         os.environ["GRADIO_ANALYTICS_ENABLED"] = "False"
         os.environ["GRADIO_TEMP_DIR"] = f"{folder}/uploads"
-        page = build_page(loaded, Path(folder) / "results", max_megabytes, max_seconds)
+        page = build_page(loaded, Path(folder) / "results", max_megabytes, max_seconds, max_side)
         try:
             _, url, _ = page.queue(max_size=MAX_QUEUE).launch(
                 server_name=host,
@@ -111,6 +112,22 @@ def serve(
             page.close(verbose=False)
 
 
+def open_upload(path: Path, max_seconds: float, max_side: int | None) -> VideoFile:
+    """Open a visitor's clip.
+
+    Raises:
+        UserError: it is no video, too long or too large.
+    """
+    clip = VideoFile(path, max_seconds)
+    clip.name = path.name  # where it lies on this machine is not the visitor's business
+    if max_side is not None and max(clip.size) > max_side:
+        raise UserError(
+            f"{clip.name} is {clip.size[1]} x {clip.size[0]}, and this page takes {max_side} px",
+            "Shrink it, or start the demo with a larger --max-side",
+        )
+    return clip
+
+
 def mask_clip(
     model: Model,
     path: Path,
@@ -119,6 +136,7 @@ def mask_clip(
     folder: Path,
     max_seconds: float,
     progress: Callable[[int, int], None] = lambda done, count: None,
+    max_side: int | None = None,
 ) -> tuple[list[str], pd.DataFrame]:
     """Mask a clip; write overlay.mp4, streams.mp4 and masks.zip into `folder`.
 
@@ -134,8 +152,7 @@ def mask_clip(
         UserError: the clip or a text cannot be used.
     """
     expressions = model.expressions(sentence, short.strip() or None)
-    clip, masks = VideoFile(path, max_seconds), folder / "masks"
-    clip.name = path.name  # where it lies on this machine is not the visitor's business
+    clip, masks = open_upload(path, max_seconds, max_side), folder / "masks"
     texts = {"long": expressions[0].long}
     if model.settings.rule != "long" and model.reads_short:
         texts |= {"short": expressions[0].short}
@@ -174,7 +191,13 @@ def mask_clip(
     return notes, pd.DataFrame(rows)
 
 
-def build_page(model: Model, results: Path, max_megabytes: float, max_seconds: float) -> Any:
+def build_page(
+    model: Model,
+    results: Path,
+    max_megabytes: float,
+    max_seconds: float,
+    max_side: int | None = None,
+) -> Any:
     """Return the page, a gradio.Blocks whose `look` holds further arguments of `launch`.
 
     Args:
@@ -207,7 +230,14 @@ def build_page(model: Model, results: Path, max_megabytes: float, max_seconds: f
             if not clip:
                 raise UserError("there is no clip", "Upload one")
             notes, table = mask_clip(
-                model, Path(clip), sentence, short, folder, max_seconds, lambda *n: progress(n)
+                model,
+                Path(clip),
+                sentence,
+                short,
+                folder,
+                max_seconds,
+                lambda *n: progress(n),
+                max_side,
             )
         except UserError as error:
             text = html.escape(str(error).replace(clip or "\0", Path(clip or "").name))

@@ -86,3 +86,8 @@ def test_what_cannot_be_used_is_one_line(model, clip, tmp_path, sentence, short,
     with one_line_error(named):
         mask_clip(model, clip, sentence, short, tmp_path, seconds)
     assert list(tmp_path.iterdir()) == []
+
+
+def test_frames_beyond_the_longest_side_are_refused(model, clip, tmp_path):
+    with one_line_error("80 x 64"):
+        mask_clip(model, clip, SENTENCE, "", tmp_path, 9, max_side=79)

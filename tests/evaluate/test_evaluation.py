@@ -104,6 +104,11 @@ def test_summary_shows_interval_and_kinds(scored: Path, capsys, monkeypatch) -> 
     (row,) = [line for line in shown.splitlines() if line.startswith("looks decide")]
     assert row.split()[2:4] == [str(looks["samples"]), f"{looks['mean_iou']:.3f}"]
     assert row.split()[-1] == "1.000"  # the oracle stands last
+    print_summary(brief=True)
+    brief = capsys.readouterr().out
+    assert line in brief and f"{metrics['overall_iou']:.3f}" in brief
+    # The default's run adds six lines: what LoSh adds, and where the report is.
+    assert brief.count("\n") + 6 < 24 and max(map(len, brief.splitlines())) <= 80
 
 
 def test_rows_are_written_in_one_order_and_read_back(tmp_path: Path) -> None:

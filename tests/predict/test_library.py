@@ -11,6 +11,7 @@ import torch
 
 import losh
 from losh.errors import UserError
+from losh.runtime.tagger import NoTagger
 
 
 @pytest.fixture(scope="module")
@@ -58,3 +59,18 @@ def test_the_example_prints_places_frame_by_frame(place, tmp_path, monkeypatch, 
     assert lines[1].startswith("the large orange square: ")
     assert [line.split(":")[0] for line in lines[3:]] == [f"frame {t}" for t in range(36)]
     assert list(tmp_path.iterdir()) == []
+
+
+def test_attributes_of_earlier_releases(model):
+    assert "MovingShapes" in model.knows and model.chunk == 4
+
+
+def test_without_a_tagger_the_whole_sentence_is_the_short_one(place, monkeypatch, capsys):
+    def refuse(*_):
+        raise NoTagger("no model")
+
+    monkeypatch.setattr("losh.short_text.shorten.shorten", refuse)
+    model = losh.load(place / "model.safetensors", device="cpu")
+    for sentence in ("a dog running", "a cat asleep"):
+        assert model.expressions(sentence) == [(sentence, sentence)]
+    assert capsys.readouterr().err.count("whole sentences") == 1

@@ -97,8 +97,16 @@ def test_a_harmful_or_impossible_output_is_refused_even_to_overwrite(here, clip,
 
 def test_an_existing_output_is_kept_unless_told(here):
     write_black(Path("m"), 2)
+    cv2.imwrite("m/2/00001.png", np.zeros((8, 8), np.uint8))  # corrected in another program
     OUT.write_text("earlier")
-    for files in ({"overlay": OUT}, {"masks": Path("m")}):
+    Path("mine.json").write_text('{"clip": "in.mp4", "frames": []}')
+    video = write_clip(here / "holiday.mp4", [picture(32, 48, 0)])
+    for files in (
+        {"overlay": OUT},
+        {"overlay": video},
+        {"masks": Path("m")},
+        {"rle": Path("mine.json")},
+    ):
         with pytest.raises(UserError, match="--overwrite"):
             OutputPaths(**files).check(Path("in.mp4"))
         OutputPaths(**files, overwrite=True).check(Path("in.mp4"))

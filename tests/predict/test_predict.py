@@ -101,6 +101,10 @@ def test_it_needs_no_params_file_and_says_what_the_weights_know(tmp_path):
             assert 0 <= scored["scores"][n] <= 1
     with av.open(str(tmp_path / "o.mp4")) as video:
         assert sum(1 for _ in video.decode(video=0)) == 6
+    assert masks["said"] == masks["expressions"]
+    predict(Path("clip"), RED, files, MODEL)  # its own outputs need no --overwrite
+    assert len(json.loads(files.rle.read_text())["expressions"]) == 1
+    assert len(list(files.masks.rglob("*.png"))) == 6
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,14 @@ SHOWN = (
     "map_all_queries",
     "map_best_query",
 )
+BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f")
 ORACLE = "best_single_frame_guess"
+NEXT = {
+    "data/evaluate/*/pictures/": "cases (green: truth, red: prediction)",
+    "data/evaluate/*/expressions.csv": "the scores of every expression",
+    "metrics/train/curves.png": "the training's curves (or `dvc plots show`)",
+    "dvc exp run -S train.epochs=20": "change a parameter; then `losh compare`",
+}
 
 
 def recorded_scores() -> dict[str, dict[str, Any]]:
@@ -30,8 +37,12 @@ def recorded_scores() -> dict[str, dict[str, Any]]:
     }
 
 
-def print_summary() -> None:
-    """Print each dataset's scores next to the trivial predictors', and where the tables are."""
+def print_summary(brief: bool = False) -> None:
+    """Print each dataset's scores next to the trivial predictors', and where the tables are.
+
+    Args:
+        brief: only the main scores; those of one dataset fit a screen of 80 x 24.
+    """
     params = load_params()
     base = params.model.base
     digest = params_digest(Path("params.yaml").read_text(encoding="utf-8"), base)
@@ -43,22 +54,19 @@ def print_summary() -> None:
             f"\n{dataset}: {scores['samples']} samples"
             + (f", {scores['skipped']} skipped" if scores["skipped"] else "")
         )
-        _print_scores(scores, name)
+        (_print_main_scores if brief else _print_scores)(scores, name)
         if "mean_iou_interval" in scores:
             print(f"\nmean_iou {_with_interval(scores)}: 95 % interval, bootstrap over clips")
-        if "kinds" in scores:
+        if "kinds" in scores and not brief:
             _print_kinds(scores["kinds"], name)
         alone = effects.get(dataset, {}).get(base)
         if alone and scores["samples"] and name == "LoSh" and alone["settings"] == digest:
             _print_effect(base, alone, scores)
-    print(
-        "\nlook next:\n  data/evaluate/*/pictures/   the worst, middling and best cases "
-        "(green: truth, red: prediction)"
-        "\n  data/evaluate/*/expressions.csv   the scores of every expression"
-        "\n  metrics/train/curves.png   the training's curves (`dvc plots show` makes a page "
-        "of them)"
-        "\n  dvc exp run -S train.epochs=20   change a parameter; then `losh compare`"
-    )
+    print("\nlook next:")
+    if brief:
+        print(f"  {'losh summary':33}all scores")
+    for where, what in NEXT.items():
+        print(f"  {where:33}{what}")
     page = Path("metrics/report/index.html")
     if page.is_file():
         print(f"\nthe whole report, to open in a browser: {page}")
@@ -74,6 +82,23 @@ def _print_effect(base: str, alone: dict[str, Any], scores: dict[str, Any]) -> N
         rows["sentences that mislead"] = (alone["misleading"], values["kinds.misleading.mean_iou"])
     for name, (without, ours) in rows.items():
         print(f"  {name:24}{base} {fmean(without['base']):.3f}, LoSh {ours:.3f}")
+
+
+def _print_main_scores(scores: dict[str, Any], model: str) -> None:
+    """Print three scores each of the model, of its splits or sets, and of trivial predictors."""
+    trivial = {name: row for name, row in scores.get("trivial", {}).items() if name != ORACLE}
+    # DAVIS's parts hold their mean over the expression sets.
+    parts = {name: row.get("mean", row) for name, row in scores.items() if isinstance(row, dict)}
+    others = parts | scores.get("sets", {}) | trivial
+    rows = {model: scores} | {_label(name): row for name, row in others.items()}
+    keys = [key for key in BRIEF if any(key in row for row in rows.values())][:3]
+    table = {"": keys} | {
+        label: [f"{row[key]:.3f}" if key in row else "-" for key in keys]
+        for label, row in rows.items()
+        if row.keys() & keys
+    }
+    for label, cells in table.items():
+        print(f"{label:>30}" + "".join(f"{cell:>16}" for cell in cells))
 
 
 def _print_scores(scores: dict[str, Any], model: str) -> None:

@@ -1,5 +1,6 @@
 """The library's entrance: load a model file, mask frames."""
 
+import sys
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from pathlib import Path
@@ -19,6 +20,7 @@ from losh.predict.settings import (
     check_sentences,
 )
 from losh.runtime.machine import pick_device
+from losh.runtime.tagger import NoTagger
 from losh.segmenters.factory import Options, make_segmenter
 from losh.segmenters.network import describe_training as describe_training
 
@@ -38,6 +40,8 @@ class Model:
         tracker: what follows objects through a clip; another `Tracker` may take its place.
     """
 
+    _has_tagger = True
+
     def __init__(self, path: str, device: torch.device, settings: Settings) -> None:
         """Load; see `load`."""
         options = Options(
@@ -50,9 +54,11 @@ class Model:
         self.device, self.settings = device, settings
         self.tracker = self.segmenter.tracker
         self.reads_short, self.trained_on = self.segmenter.reads_short, self.segmenter.description
+        self.knows = self.trained_on  # `knows` and `chunk` are names of earlier releases
         if network := self.segmenter.network:
             self.predictor, self.config = network.predictor, network.config
             self.window: int = network.config["window"]
+            self.chunk = settings.chunk
         else:
             self.settings = Settings(mode=settings.mode)  # the others are a network's
 
@@ -156,10 +162,15 @@ class Model:
         sentences = [sentence] if isinstance(sentence, str) else list(sentence)
         shorts = [short] if isinstance(short, str) else short
         check_sentences(sentences, shorts)
-        if shorts is None and self.reads_short:
+        if shorts is None and self.reads_short and self._has_tagger:
             from losh.short_text.shorten import shorten  # spaCy takes a second
 
-            shorts = [text.text for text in shorten(sentences, self.settings.mode)]
+            try:
+                shorts = [text.text for text in shorten(sentences, self.settings.mode)]
+            except NoTagger as error:
+                self._has_tagger = False  # the demo asks at each key press
+                note = "whole sentences are used as short expressions (--short gives others)"
+                print(f"note: {note}: {error}", file=sys.stderr)
         return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
 
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:

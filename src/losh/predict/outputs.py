@@ -15,6 +15,7 @@ import cv2
 import numpy as np
 
 from losh.errors import UserError, reason
+from losh.predict.ownership import is_own, marked_png
 from losh.runtime.files import atomic_write
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
@@ -35,7 +36,7 @@ class OutputPaths:
     scores: Path | None = None
     """Scores per frame, .json."""
     overwrite: bool = False
-    """Replace earlier outputs; never the clip, nor a folder that holds other files."""
+    """Also replace files of other programs; never the clip, nor a folder of more than masks."""
 
     def requested(self) -> dict[str, Path]:
         """Return the requested outputs by their options."""
@@ -44,7 +45,7 @@ class OutputPaths:
         return {option: path for option, path in zip(options, paths, strict=True) if path}
 
     def check(self, clip: Path) -> None:
-        """Refuse outputs that exist, overwrite the clip or each other, or cannot be written.
+        """Refuse outputs that overwrite others' files, the clip or each other, or are unwritable.
 
         Raises:
             UserError: names the path, the option and the reason; or there is no output.
@@ -72,8 +73,11 @@ class OutputPaths:
             if target in (file.resolve(), *file.resolve().parents):
                 raise UserError(f"{option} {path} would overwrite the clip {clip}", ELSEWHERE)
         if path.exists() and (suffix or any(path.iterdir())):
-            if not self.overwrite:
-                raise UserError(f"{option} {path} exists", "Name another place, or add --overwrite")
+            if not (self.overwrite or is_own(path)):
+                raise UserError(
+                    f"{option} {path} exists, and is not marked as an output of `losh predict`",
+                    "Name another place, or add --overwrite",
+                )
             _refuse_other_files(path)
         parent = next(folder for folder in target.parents if folder.exists())
         with tempfile.NamedTemporaryFile(dir=parent, prefix=".part-"):
@@ -122,8 +126,7 @@ def write_masks(folder: Path, name: str, masks: np.ndarray) -> None:
     for n, mask in enumerate(masks, 1):
         place = folder / str(n) if len(masks) > 1 else folder
         place.mkdir(exist_ok=True)
-        png = cv2.imencode(".png", mask.astype(np.uint8) * 255)[1]
-        (place / f"{name}.png").write_bytes(png.tobytes())
+        (place / f"{name}.png").write_bytes(marked_png(mask.astype(np.uint8) * 255))
 
 
 def write_frames(path: Path, head: dict[str, Any], rows: Sequence[dict[str, Any]]) -> None:

@@ -20,6 +20,7 @@ from losh.media.drawing import overlay
 from losh.media.resizing import resize_frame
 from losh.predict.clips import Clip, MaskedFrame, open_clip, spans
 from losh.predict.outputs import OutputPaths, mask_folder, write_frames, write_masks
+from losh.predict.ownership import VIDEO_MARK
 from losh.predict.settings import Expression, Settings, check_model_file, check_sentences
 from losh.predict.video import COLOURS, legend, video_writer
 from losh.runtime.progress import Progress
@@ -121,6 +122,7 @@ def mask_into_files(
     """
     sentences = [{"sentence": long, "short": short} for long, short in expressions]
     head = {"clip": clip.name, "frames_per_second": float(clip.rate), "expressions": sentences}
+    head["said"] = sentences  # the key of earlier releases
     scores, rles, notes = [], [], [*clip.notes]
     try:
         with ExitStack() as stack:
@@ -128,6 +130,8 @@ def mask_into_files(
             video = (
                 stack.enter_context(video_writer(files.overlay, clip)) if files.overlay else None
             )
+            if video:
+                video.container.metadata.update(VIDEO_MARK)
             strip = legend([pair.long for pair in expressions], *clip.size)
             stream = stack.enter_context(closing(model.mask(clip, expressions, watch is not None)))
             # The search for the objects ends with the first frame, and has a bar of its own.
