@@ -104,6 +104,7 @@ def test_another_checkpoint_of_the_same_name_is_not_passed_over(tmp_path, monkey
         return "a model"
 
     monkeypatch.setattr("losh.released.convert.import_checkpoint", convert)
+    monkeypatch.setattr("losh.released.convert.refresh_import", lambda *_: False)
     checkpoint, made = tmp_path / "m.pth", tmp_path / "m.safetensors"
     params = params_with(train__start_from=str(checkpoint))
     checkpoint.write_text("first")

@@ -8,11 +8,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from losh.configuration import read_yaml
 from losh.errors import UserError
 from losh.params import Params
 from losh.runtime.files import content_digest, resolve_in_repo, write_json
 from losh.runtime.hub import fetch_model
-from losh.runtime.machine import check_numbers, opencv_problem
+from losh.runtime.machine import check_device, check_numbers, opencv_problem
+from losh.runtime.stage import missing_params
+from losh.runtime.tagger import fetch_tagger
 from losh.zero_shot import MODELS
 
 STAGES = ("download", "parse_text", "compute_flow", "find_candidates", "train", "evaluate")
@@ -39,7 +42,9 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             number, OpenCV cannot be imported, or a folder of outputs is a link out of the
             repository.
     """
+    require_watched_params()
     check_numbers()
+    check_device()
     problem = opencv_problem()
     if problem:
         raise UserError(f"OpenCV {problem}")
@@ -50,7 +55,9 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     import_released(params)
     for name in hub_models(params):
         fetch_model(name)
-    digest_of = {file.key: content_digest(file.path) for file in named}
+    fetch_tagger()
+    read = {"train.start_from": params.start_file}  # of a released checkpoint, its conversion
+    digest_of = {file.key: content_digest(read.get(file.key, file.path)) for file in named}
     for stage in STAGES:
         content: dict[str, Any] = {
             "files": {file.key: digest_of[file.key] for file in named if stage in file.stages}
@@ -60,6 +67,20 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         if stage == "find_candidates":
             content["model"] = params.zero_shot_model
         write_json(out / f"{stage}.json", content)
+
+
+def require_watched_params(path: Path = Path("params.yaml")) -> None:
+    """Refuse a params.yaml without a key that dvc.yaml names: DVC knows no defaults.
+
+    Raises:
+        UserError: names the keys and the command that adds them.
+    """
+    missing = missing_params(read_yaml(path)) if path.is_file() else []
+    if missing:
+        raise UserError(
+            f"{path} lacks {', '.join(missing)}, which DVC needs",
+            "Run `losh upgrade`; your values and comments stay",
+        )
 
 
 def import_released(params: Params) -> None:
@@ -73,17 +94,19 @@ def import_released(params: Params) -> None:
     source, out = resolve_in_repo(Path(params.train.start_from)), params.start_file
     if source == out:
         return
-    if out.exists():
-        if out.stat().st_mtime_ns == source.stat().st_mtime_ns:  # `import_checkpoint` sets it
-            return
+    # `import_checkpoint` gives its output the time of its source.
+    if out.exists() and out.stat().st_mtime_ns != source.stat().st_mtime_ns:
         raise UserError(
             f"{out} exists, but is not made of {source} as it is now",
             "Name it in train.start_from, or remove it",
         )
-    from losh.released.convert import import_checkpoint  # slow, and seldom needed
+    from losh.released.convert import import_checkpoint, refresh_import  # slow, and seldom needed
 
-    print(f"{source}: {import_checkpoint(source, out)}")
-    print(f"wrote {out}. Other sizes: `losh import-checkpoint`")
+    if not out.exists():
+        print(f"{source}: {import_checkpoint(source, out)}")
+        print(f"wrote {out}. Other sizes: `losh import-checkpoint`")
+    elif refresh_import(source, out):
+        print(f"wrote {out} again: the code that converts {source} has changed")
 
 
 def refuse_links(data: Path) -> None:

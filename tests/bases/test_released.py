@@ -168,6 +168,25 @@ def test_a_training_takes_the_released_file(made: tuple, tmp_path: Path) -> None
     assert all(torch.equal(taken[name], value) for name, value in model.state_dict().items())
 
 
+@pytest.mark.parametrize("made", ["mttr"], indirect=True)
+def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
+    base, _, state = made
+    path = written(base, state, tmp_path / "in.pth")
+    params = tiny_params(train__start_from=str(path))
+
+    def watched():
+        check_inputs(params, tmp_path / "inputs")
+        return (tmp_path / "inputs/train.json").read_text()
+
+    first = watched()
+    import_checkpoint(path, params.start_file, window=12)
+    other_sizes = watched()
+    assert first != other_sizes == watched()
+    monkeypatch.setattr("losh.released.convert._code", lambda: "corrected")
+    assert watched() != other_sizes
+    assert load_model(params.start_file, tokenizer=False)[1]["window"] == 12
+
+
 def test_an_imported_model_is_evaluated(made: tuple, copied_data: Path, tmp_path: Path) -> None:
     base, _, state = made
     out = tmp_path / "model.safetensors"

@@ -3,23 +3,30 @@
 import copy
 import difflib
 import shutil
+import sys
 from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
 from itertools import chain, count
 from pathlib import Path
 from typing import Any
 
-from ruamel.yaml import YAMLError
-
+from losh import legacy
+from losh.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
 from losh.errors import UserError
-from losh.params import check_params, parse_yaml
+from losh.legacy.parameters import earlier_format, translate
 from losh.runtime.files import atomic_write
 
 RECIPES = Path("recipes")
 DEFAULT = "moving_shapes"
 """The recipe that is a whole params.yaml. The others only name what they change."""
-SHIPPED = "The shipped params.yaml: LoSh on MovingShapes, 20 minutes on two cores."
+SHIPPED = "The shipped params.yaml: LoSh on MovingShapes."
 PARAMS = Path("params.yaml")
 PREVIOUS = Path("params.previous.yaml")
+FROZEN = Path(legacy.__file__).with_name("recipes")
+"""The defaults of each format, and recipes that have successors."""
+UNPINNED = 3
+"""The defaults of a recipe that names none. Changing this would change users' recipes."""
 
 
 def list_recipes(folder: Path = RECIPES) -> None:
@@ -27,7 +34,7 @@ def list_recipes(folder: Path = RECIPES) -> None:
     paths = sorted(folder.glob("*.yaml"))
     width = max((len(path.stem) for path in paths), default=0)
     for path in paths:
-        what = path.read_text(encoding="utf-8").splitlines()[0].lstrip("# ")
+        what = path.read_text("utf-8-sig", errors="replace").partition("\n")[0].lstrip("# ")
         print(f"{path.stem:{width}}  {SHIPPED if path.stem == DEFAULT else what}")
 
 
@@ -39,42 +46,76 @@ def use_recipe(
     The file as it was is copied to params.previous.yaml, or where that exists to
     params.previous.2.yaml and so on, unless a recipe wrote it.
 
-    Values that a recipe does not name are the shipped defaults, whatever params.yaml held before,
-    so that a recipe means the same each time.
+    Values that a recipe does not name are frozen defaults, so that it means the same whatever
+    params.yaml held before and whatever is shipped as the default.
 
     Raises:
         UserError: there is no such recipe, or it does not fit the schema.
     """
     from dvc.utils.serialize import dumps_yaml
 
-    document = _parsed((folder / f"{DEFAULT}.yaml").read_text(encoding="utf-8"))
+    document = read_recipe(DEFAULT, folder)
+    values, changes = _with_defaults(read_recipe(name, folder), name)
+    if changes:
+        print(f"note: recipe {name} has an earlier format ({'; '.join(changes)})", file=sys.stderr)
     if name != DEFAULT:
-        merge(document, read_recipe(name, folder))
+        merge(document, values)
     text = dumps_yaml(document)
     check_params(parse_yaml(text), f"recipe {name}")
     saved = ""
-    if params.exists() and not _is_a_recipe(params.read_text(encoding="utf-8"), folder):
-        same = (previous.with_stem(f"{previous.stem}.{n}") for n in count(2))
-        previous = next(path for path in chain([previous], same) if not path.exists())
-        shutil.copyfile(params, previous)
-        saved = f" (before: {previous})"
+    if params.exists() and not _is_a_recipe(params, folder):
+        saved = f" (before: {keep_copy(params, previous)})"
     with atomic_write(params) as part:
         part.write_text(text, encoding="utf-8")
     print(f"{params} now holds the recipe {name}{saved}. Next: `dvc repro`")
 
 
-def _is_a_recipe(text: str, folder: Path) -> bool:
+def keep_copy(params: Path, previous: Path) -> Path:
+    """Copy a file to `previous`, with a number where that exists; return the copy's path."""
+    numbered = (previous.with_stem(f"{previous.stem}.{n}") for n in count(2))
+    free = next(path for path in chain([previous], numbered) if not path.exists())
+    return shutil.copyfile(params, free)
+
+
+def _with_defaults(recipe: dict[str, Any], name: str) -> tuple[dict[str, Any], list[str]]:
+    """Return a recipe's values on its frozen defaults in the current format, and what changed."""
+    version = str(recipe.pop("defaults", earlier_format(recipe) or UNPINNED))
+    known = sorted(path.stem.removeprefix("defaults_") for path in FROZEN.glob("defaults_*.yaml"))
+    if version not in known:
+        raise UserError(
+            f"recipe {name}: defaults is {version}", f"Take {', '.join(known)}, or upgrade LoSh"
+        )
+    values = copy.deepcopy(_frozen_defaults(version))
+    if "mttr" in recipe:  # today's keys, on defaults that may lack this section
+        values = translate(values)[0]
+    merge(values, recipe)
+    values, changes = translate(values)
+    add_defaults(values)
+    return values, changes
+
+
+@cache
+def _frozen_defaults(version: str) -> dict[str, Any]:
+    return read_yaml(FROZEN / f"defaults_{version}.yaml")
+
+
+def _is_a_recipe(params: Path, folder: Path) -> bool:
     """Return True if the values are those of some recipe, so that nothing is lost with them."""
     try:
-        values = parse_yaml(text)
-    except YAMLError:  # a slip, or marks of a merge conflict
+        values = read_yaml(params)
+    except UserError:  # a slip, or marks of a merge conflict
         return False
-    default = parse_yaml((folder / f"{DEFAULT}.yaml").read_text(encoding="utf-8"))
+    default = read_yaml(folder / f"{DEFAULT}.yaml")
+    if values == default:
+        return True
+    if not isinstance(values, dict) or "datasets" not in values:
+        return False
     for path in folder.glob("*.yaml"):
-        whole = copy.deepcopy(default)
-        merge(whole, read_recipe(path.stem, folder, parse_yaml))
-        if whole == values:
-            return True
+        with suppress(UserError):  # a fault in another recipe does not matter now
+            whole = copy.deepcopy(default)
+            merge(whole, _with_defaults(read_recipe(path.stem, folder, parse_yaml), path.stem)[0])
+            if whole == values:
+                return True
     return False
 
 
@@ -87,21 +128,35 @@ def read_recipe(
         parse: reads YAML; None: keeps comments and how numbers are written.
 
     Raises:
-        UserError: there is no such recipe.
+        UserError: there is no such recipe, it is not a YAML mapping, or it is its own base.
     """
-    path = folder / f"{name}.yaml"
-    if not path.is_file():
-        names = [p.stem for p in folder.glob("*.yaml")]
-        close = difflib.get_close_matches(name, names, n=3, cutoff=0.4)
-        meant = f"Did you mean {' or '.join(close)}? " if close else ""
-        raise UserError(f"there is no recipe {name!r}", f"{meant}`losh recipe` lists all")
-    values = (parse or _parsed)(path.read_text(encoding="utf-8"))
-    base = values.pop("base", None)
-    if base is None:
-        return values
-    merged = read_recipe(base, folder, parse)
-    merge(merged, values)
+    recipes: dict[str, dict[str, Any]] = {}
+    base: Any = name
+    while base is not None:
+        path = _find(str(base), folder)
+        if str(base) in recipes:
+            raise UserError(f"recipe {base} is its own base", f"Change `base` in {path}")
+        values = read_yaml(path)
+        if not isinstance(values, dict):
+            raise UserError(f"{path} names no parameters", "Write them as in params.yaml")
+        if parse is not parse_yaml:
+            values = (parse or _parsed)(read_text(path))
+        recipes[str(base)] = values
+        base = values.pop("base", None)
+    merged, *others = reversed(recipes.values())
+    for values in others:
+        merge(merged, values)
     return merged
+
+
+def _find(name: str, folder: Path) -> Path:
+    for path in (folder / f"{name}.yaml", FROZEN / f"{name}.yaml"):
+        if path.is_file():
+            return path
+    names = [path.stem for path in folder.glob("*.yaml")]
+    close = difflib.get_close_matches(name, names, n=3, cutoff=0.4)
+    meant = f"Did you mean {' or '.join(close)}? " if close else ""
+    raise UserError(f"there is no recipe {name!r}", f"{meant}`losh recipe` lists all")
 
 
 def _parsed(text: str) -> Any:
@@ -116,5 +171,5 @@ def merge(into: Any, values: dict[str, Any]) -> None:
     for key, value in values.items():
         if isinstance(value, dict) and isinstance(into.get(key), dict) and key != "datasets":
             merge(into[key], value)
-        else:
+        elif key not in into or into[key] != value:  # an equal one keeps its comments and style
             into[key] = value

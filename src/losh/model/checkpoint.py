@@ -18,12 +18,15 @@ from torch import Tensor
 from losh.backbones.weights import misfits
 from losh.bases import names, parameters_class, pipeline_class
 from losh.errors import UserError
+from losh.legacy.model_files import match_cross_blocks, translate_config
 from losh.model.losh import LoSh
 from losh.model.text_encoder import TextEncoder, load_tokenizer
 from losh.params import ModelParams, PipelineParams
 from losh.runtime.files import atomic_write
 
 METADATA = "losh"
+FORMAT = 4
+"""The configuration's `format`. Formats 1 to 3 lack that key (docs/upgrading.md)."""
 TEXT_CONFIG = "text_encoder_config"
 ADVICE = (
     "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
@@ -72,7 +75,7 @@ def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
             `config["pipeline"]` that of the base pipeline.
     """
     sections_of(config)
-    whole = {**config, TEXT_CONFIG: text_config(model.text_encoder)}
+    whole = {**config, "format": FORMAT, TEXT_CONFIG: text_config(model.text_encoder)}
     # One metadata key: safetensors writes several in random order.
     metadata = {METADATA: json.dumps(whole, sort_keys=True)}
     with atomic_write(path) as part:
@@ -90,16 +93,19 @@ def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], d
         weights: False: the configuration alone, which takes no time.
 
     Raises:
-        UserError: a missing file, or one that is not a LoSh model file.
+        UserError: a missing file, one that is not a LoSh model file, or one of a newer format.
     """
     if not path.is_file():
         raise UserError(f"{path} is missing", ADVICE)
     try:
         with safe_open(path, "pt") as file:
             config = json.loads((file.metadata() or {})[METADATA])
-            return config, {name: file.get_tensor(name) for name in list(file.keys()) if weights}
-    except (SafetensorError, KeyError, json.JSONDecodeError) as error:
+            if config.get("format", FORMAT) > FORMAT:
+                raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")
+            state = {name: file.get_tensor(name) for name in list(file.keys()) if weights}
+    except (SafetensorError, KeyError, AttributeError, TypeError, json.JSONDecodeError) as error:
         raise _not_ours(path, error) from None
+    return translate_config(config), state
 
 
 def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]]:
@@ -117,6 +123,7 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         model = model_from(config)
     except (KeyError, ValidationError) as error:
         raise _not_ours(path, error) from None
+    match_cross_blocks(model, state)
     faults = misfits(model.state_dict(), state)
     if faults:
         raise UserError(

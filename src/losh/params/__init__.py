@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import re
+from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pydantic import SerializeAsAny, ValidationError, field_validator, model_validator
-from ruamel.yaml import YAML, YAMLError
+from pydantic import SerializeAsAny, field_validator, model_validator
 
-from losh import bases
-from losh.errors import UserError
 from losh.params.data import (
     DATASET_NAME,
     DatasetParams,
@@ -43,6 +40,9 @@ from losh.params.zero_shot import ZeroShotParams
 from losh.runtime.files import resolve_in_repo
 from losh.zero_shot import MODELS
 
+if TYPE_CHECKING:
+    from losh.configuration import check_params, check_pipeline, load_params, parse_yaml
+
 RELEASED = (".pth", ".pt", ".tar", ".ckpt")
 """Endings of released checkpoints."""
 
@@ -64,7 +64,7 @@ class Params(Section):
     """The sections that have a base pipeline's name, by that name."""
     train: TrainParams
     """Stage train."""
-    zero_shot: ZeroShotParams
+    zero_shot: ZeroShotParams = ZeroShotParams()
     """Stage find_candidates: zero-shot models, named by train.start_from."""
     evaluate: EvaluateParams
     """Stage evaluate."""
@@ -203,79 +203,8 @@ class Params(Section):
         return self
 
 
-def parse_yaml(text: str) -> Any:
-    """Parse YAML 1.2, as DVC does: `1e-4` is a number, and a key given twice is an error."""
-    return YAML(typ="safe").load(text)
-
-
-def load_params(path: Path = Path("params.yaml")) -> Params:
-    """Read and check params.yaml.
-
-    Raises:
-        UserError: a missing file, bad YAML, or the first wrong key, type or value, named with what
-            it takes.
-    """
-    try:
-        text = path.read_text(encoding="utf-8")
-        if re.search("^<{7} ", text, re.MULTILINE):
-            raise UserError(f"{path} has the marks of a merge conflict", "Resolve it first")
-        raw = parse_yaml(text)
-    except FileNotFoundError:
-        raise UserError(f"{path} is missing", "Run from the repository's root") from None
-    except YAMLError as error:
-        mark = getattr(error, "problem_mark", None)
-        where = f"{path}:{mark.line + 1}" if mark else str(path)
-        # Of a key given twice the message goes on with both values.
-        why = str(getattr(error, "problem", error)).partition(" with value ")[0]
-        raise UserError(f"{where} is not valid YAML ({why})", "Fix that line") from None
-    return check_params(raw, str(path))
-
-
-def check_params(raw: Any, where: str = "params.yaml") -> Params:
-    """Check parameters that are already parsed; `where` names their origin in the error."""
-    known = bases.names()
-    sections = dict(raw) if isinstance(raw, dict) else raw
-    try:
-        if isinstance(raw, dict):
-            if "pipelines" in raw:
-                raise UserError(f"{where}: pipelines is not a parameter", "Remove it")
-            own = {name: sections.pop(name) for name in known if name in raw}
-            sections["pipelines"] = {
-                name: check_pipeline(name, value, where) for name, value in own.items()
-            }
-            base = raw["model"].get("base") if isinstance(raw.get("model"), dict) else None
-            if base is not None and not (isinstance(base, str) and base in own):
-                raise _no_pipeline(base, where)
-            train = raw.get("train")
-            if base is not None and isinstance(train, dict) and train.get("epochs", 0) is None:
-                ready = str(train.get("start_from")) in MODELS
-                epochs = 0 if ready else sections["pipelines"][base].epochs
-                if epochs is None:
-                    raise UserError(
-                        f"{where}: train.epochs is null, and so is {base}.epochs", "Set one of them"
-                    )
-                sections["train"] = train | {"epochs": epochs}
-        return Params.model_validate(sections)
-    except ValidationError as error:
-        raise UserError(f"{where}: {explain(error)}") from None
-
-
-def check_pipeline(name: str, raw: Any, where: str) -> PipelineParams:
-    """Check a base pipeline's own section, or what a checkpoint says of it."""
-    try:
-        return bases.parameters_class(name).model_validate(raw)
-    except ValidationError as error:
-        raise UserError(f"{where}: {explain(error, name)}") from None
-
-
-def _no_pipeline(base: Any, where: str) -> UserError:
-    """Make the error where `model.base` names no pipeline, or one without its section."""
-    known = bases.names()
-    if base in known:
-        return UserError(
-            f"{where}: model.base is {base}, but there is no section {base}",
-            "Copy it from the shipped params.yaml",
-        )
-    return UserError(
-        f"{where}: model.base: {base!r} is not a base pipeline", f"Take one of {', '.join(known)}"
-    )
+def __getattr__(name: str) -> Any:
+    # Reading a file needs the base pipelines' sections, and those import this package.
+    if name in ("check_params", "check_pipeline", "load_params", "parse_yaml"):
+        return getattr(import_module("losh.configuration"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -148,8 +148,8 @@ class TrainParams(Section):
     """The training."""
 
     start_from: str | None = None
-    """Model file or released checkpoint; clipseg, grounded_sam2, sam3: as they are; null: none.
-    Published: their pretraining (ReferFormer, SgMg)"""
+    """Model file or released checkpoint; clipseg, grounded_sam2, losh_sam2, sam3: as they are;
+    null: none. Published: their pretraining (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
     """Name prefixes of its weights to leave out. Published:
     [base.class_heads] (ReferFormer, SgMg)"""

@@ -13,7 +13,8 @@ from dvc.utils.serialize import dumps_yaml, parse_yaml_for_update
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from losh.params import FolderParams, PairsParams, Params, PublishedParams, Section, check_params
+from losh.configuration import check_params
+from losh.params import FolderParams, PairsParams, Params, PublishedParams, Section
 
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")

@@ -18,11 +18,11 @@ from torch import Tensor
 from losh.backbones.video_swin import WindowAttention, relative_position_index
 from losh.backbones.weights import misfits
 from losh.errors import UserError
-from losh.model.checkpoint import load_model, model_from, save_model
+from losh.model.checkpoint import load_model, model_from, read_model_file, save_model
 from losh.model.losh import LoSh
 from losh.model.text_encoder import encoder_config
 from losh.released.formats import FORMATS, ReleasedFormat, Shapes
-from losh.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
+from losh.runtime.files import UNREADABLE, atomic_write, content_digest, load_tensors, reason_of
 
 POSITION_IDS = "embeddings.position_ids"
 TABLE, INDEX = "relative_position_bias_table", "relative_position_index"
@@ -184,7 +184,8 @@ def import_checkpoint(
     if text_encoder is not None:
         config["model"]["text_encoder"] = text_encoder
     config |= {"resize_filter": "pil_bilinear"}
-    config |= {name: value for name, value in given.items() if value is not None}
+    chosen = {name: value for name, value in given.items() if value is not None}
+    config |= chosen | {"imported": {"code": _code(), "text_encoder": text_encoder, **chosen}}
     save_model(out, model, config)
     os.utime(out, ns=(changed, changed))
     sizes = [
@@ -193,6 +194,24 @@ def import_checkpoint(
     ]
     backbone = config["model"]["backbone"]["name"]
     return f"{config['model']['base']} on {backbone}; {', '.join(sizes)}"
+
+
+def refresh_import(source: Path, out: Path) -> bool:
+    """Convert `source` again, with the same options, if other code made `out`; return whether."""
+    config, _ = read_model_file(out, weights=False)
+    options = config.get("imported")
+    if options is None:  # formats 1 to 3 do not say which values were given: keep all
+        options = {name: config.get(name) for name in ("window", "short_side", "long_side")}
+        if config["model"]["text_encoder"] not in ("roberta-base", "roberta"):
+            options["text_encoder"] = config["model"]["text_encoder"]
+    if options.pop("code", None) == _code():
+        return False
+    import_checkpoint(source, out, **options)
+    return True
+
+
+def _code() -> str:
+    return content_digest(Path(__file__).parent)
 
 
 def export_checkpoint(source: Path, out: Path) -> None:

@@ -11,30 +11,34 @@ import functools
 import hashlib
 import json
 import os
+import platform
 import resource
 import shutil
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass
+from importlib import metadata
 from pathlib import Path
 from typing import IO, Any
 
 import yaml
 
+from losh.configuration import check_params, read_yaml
 from losh.errors import UserError, friendly
-from losh.params import Params, load_params
+from losh.params import Params
 from losh.runtime.files import content_digest, write_json
+from losh.runtime.layout import ROOT, code_path
 from losh.runtime.machine import core_count, keep_freed_memory
 
 SCRATCH = Path("scratch")
-ROOT = Path(__file__).parents[3]
-"""The repository that holds this code."""
+PARAMS = Path("params.yaml")
 CODE = ("stages/", "src/")
 """Folders of code and embedded weights; other deps are a stage's inputs."""
 RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one of metrics/"
 """DVC removes a stage's outputs before it runs the stage; its cache or git still has them."""
 RECORDS = SCRATCH / "stages"
+ABSENT = object()
 
 
 @friendly
@@ -42,11 +46,49 @@ def run_stage(work: Callable[[Params], object]) -> None:
     """Run a stage without arguments, with the parameters of params.yaml."""
     keep_freed_memory()
     try:
-        params = load_params()
-        with recorded():
+        values = read_yaml(PARAMS)
+        params = check_params(values)
+        with recorded(), _unedited(values):
             work(params)
     except UserError as error:
         raise UserError(str(error), RESTORE) from None
+
+
+@contextlib.contextmanager
+def _unedited(values: dict[str, Any]) -> Iterator[None]:
+    """Fail after the block if this stage's parameters or code were edited during it.
+
+    DVC reads both again when a stage ends, and would record the new ones as if they had been used.
+
+    Args:
+        values: of params.yaml, as the stage has read them.
+    """
+    stage, dataset = Path(sys.argv[0]).stem, "".join(sys.argv[1:2])
+    if stage not in _stages():  # a user's own script
+        yield
+        return
+    keys = [key.replace("${key}", dataset) for key in _of_stage(stage, "params", values)]
+    code = stage_digest(stage, **values)
+    yield
+    now = read_yaml(PARAMS)
+    edited = [name for key in keys for name in _edits(key, _value(values, key), _value(now, key))]
+    if stage_digest(stage, **values) != code:
+        edited.append("the code")
+    if edited:
+        raise UserError(
+            f"{', '.join(edited)} changed while {stage} ran, so DVC must not record its result",
+            "Undo that and run it again to take the finished work from scratch/, or run it again "
+            "with the change",
+        )
+
+
+def _edits(key: str, old: Any, new: Any) -> Iterator[str]:
+    """Yield the dotted keys whose values differ, each with its old value."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name in old | new:
+            yield from _edits(f"{key}.{name}", old.get(name, ABSENT), new.get(name, ABSENT))
+    elif old != new:
+        yield key if old is ABSENT or isinstance(old, dict) else f"{key} (was {json.dumps(old)})"
 
 
 def run_dataset_stage(work: Callable[[Params, str], object]) -> None:
@@ -110,6 +152,9 @@ def _peak_memory() -> int:
     Linux's getrusage includes what this process was before it became Python, a fork of DVC; VmHWM
     does not (proc(5)).
     """
+    if platform.system() == "Darwin":  # no /proc, and getrusage counts bytes
+        users = (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)
+        return max(resource.getrusage(who).ru_maxrss for who in users)
     status = Path("/proc/self/status").read_text()
     own = int(status.partition("VmHWM:")[2].split()[0])
     return 1024 * max(own, resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
@@ -131,6 +176,15 @@ def fingerprint(*parts: Any) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
+def library_versions(*names: str) -> dict[str, str]:
+    """Return the versions of those of the named distributions that are installed."""
+    versions = {}
+    for name in names:
+        with contextlib.suppress(metadata.PackageNotFoundError):
+            versions[name] = metadata.version(name)
+    return versions
+
+
 def stage_digest(stage: str, **sections: Any) -> str:
     """Digest the code and weight files that a stage depends on: 16 hex digits.
 
@@ -142,8 +196,8 @@ def stage_digest(stage: str, **sections: Any) -> str:
         UserError: there is no dvc.yaml next to src/.
     """
     names = sorted(dep for dep in _of_stage(stage, "deps", sections) if dep.startswith(CODE))
-    existing = [name for name in names if (ROOT / name).exists()]  # DVC stops for the others
-    return fingerprint([(name, content_digest(ROOT / name)) for name in existing])
+    existing = [name for name in names if code_path(ROOT, name).exists()]  # else DVC stops
+    return fingerprint([(name, content_digest(code_path(ROOT, name))) for name in existing])
 
 
 def stage_params(stage: str, **sections: Any) -> dict[str, Any]:
@@ -152,19 +206,38 @@ def stage_params(stage: str, **sections: Any) -> dict[str, Any]:
     return {key: functools.reduce(dict.__getitem__, key.split("."), sections) for key in keys}
 
 
-def _of_stage(stage: str, part: str, sections: dict[str, Any]) -> list[str]:
+def missing_params(values: dict[str, Any]) -> list[str]:
+    """Return the keys that stages depend on and the values of a params.yaml lack."""
+    keys = {key for stage in _stages() for key in _of_stage(stage, "params", values)}
+    return sorted(key for key in keys if "${" not in key and _value(values, key) is ABSENT)
+
+
+def _value(values: Any, key: str) -> Any:
+    for part in key.split("."):
+        values = values.get(part, ABSENT) if isinstance(values, dict) else ABSENT
+    return values
+
+
+def _stages() -> dict[str, Any]:
     path = ROOT / "dvc.yaml"
     if not path.is_file():
         raise UserError(
             f"{path} is missing", "Run stages in a clone of the repository, with src/ and dvc.yaml"
         )
-    entry = yaml.safe_load(path.read_text(encoding="utf-8"))["stages"][stage]
+    return _parse(path.read_text(encoding="utf-8"))["stages"]
+
+
+_parse = functools.lru_cache(maxsize=1)(yaml.safe_load)
+
+
+def _of_stage(stage: str, part: str, sections: dict[str, Any]) -> list[str]:
+    entry = _stages()[stage]
     base = sections.get("model", {}).get("base", "")
     return [text.replace("${model.base}", base) for text in entry.get("do", entry).get(part, [])]
 
 
 def warn_if_changed(digest: str, stage: str, **sections: Any) -> None:
-    """Warn if the code was edited while the stage ran: DVC records it as it is at the end.
+    """Warn if the code was edited while the stage ran; for scripts that do not use `run_stage`.
 
     Args:
         digest: `stage_digest` when the stage began.

@@ -16,8 +16,9 @@ from losh.clips.samples import Sample, build_samples, read_expressions
 from losh.clips.transform import mirror_words
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
+from losh.legacy.model_files import match_cross_blocks
 from losh.media.stores import FrameStore
-from losh.model.checkpoint import METADATA, read_model_file, sections_of
+from losh.model.checkpoint import FORMAT, METADATA, read_model_file, sections_of
 from losh.model.losh import LoSh
 from losh.model.text_encoder import SentenceFeatures
 from losh.params import ModelParams, Params, PipelineParams
@@ -32,12 +33,17 @@ from losh.runtime.files import (
     sha256_of,
     write_json,
 )
-from losh.runtime.stage import fingerprint, stage_params
+from losh.runtime.stage import fingerprint, library_versions, stage_params
 
 BATCH = 64
 """Sentences encoded at once. The last bits of a sentence's features depend on its batch, so the
 batches do not depend on the number of processes.
 """
+LIBRARIES = (
+    *("torch", "torchvision", "timm", "transformers", "tokenizers", "numpy", "scipy"),
+    *("pillow", "opencv-python", "opencv-python-headless"),
+)
+"""Distributions whose versions can change the result of a training."""
 
 
 def load_train_samples(
@@ -168,8 +174,8 @@ def _load_features(path: Path) -> dict[str, SentenceFeatures]:
 def training_fingerprint(params: Params, root: Path, code: str) -> str:
     """Return 16 hex digits that name a training's folder in scratch/train.
 
-    They change with the parameters that the stage train depends on, the data, and the contents of
-    the files that parameters name.
+    They change with the parameters that the stage train depends on, the data, the contents of
+    the files that parameters name, and the versions of libraries.
 
     Args:
         params: all parameters.
@@ -182,9 +188,11 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
     free = ("checkpoint_blocks", "on_error")
     values["train"] = {k: v for k, v in values["train"].items() if k not in free}
     data = read_json(root / "train_data.json", "dvc repro train_data")
-    named = (params.model.backbone.checkpoint, params.model.text_encoder, params.train.start_from)
+    named = (params.model.backbone.checkpoint, params.model.text_encoder)
     paths = [resolve_in_repo(Path(name)) for name in named if name is not None]
-    return fingerprint(code, values, data, [content_digest(p) for p in paths if p.exists()])
+    paths += [params.start_file] if params.train.start_from else []
+    files = [content_digest(path) for path in paths if path.exists()]
+    return fingerprint(code, values, data, files, library_versions(*LIBRARIES))
 
 
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
@@ -207,7 +215,6 @@ def start_from(model: LoSh, params: Params) -> list[str]:
     path = params.start_file
     config, state = read_model_file(path)
     _require_same_sizes(path, config, params)
-    current = model.state_dict()
     unwanted = set()
     for part in params.train.start_without:
         matching = {name for name in state if _is_of(name, part)}
@@ -217,6 +224,8 @@ def start_from(model: LoSh, params: Params) -> list[str]:
                 f"Its parts are {', '.join(sorted(_parts(state)))}",
             )
         unwanted |= matching
+    match_cross_blocks(model, state.keys() - unwanted)
+    current = model.state_dict()
     surplus = state.keys() - current.keys()
     fresh = (current.keys() - state.keys()) | (unwanted & current.keys())
     taken = {name: state[name] for name in state.keys() - surplus - unwanted}
@@ -262,7 +271,8 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
         if params.zero_shot_model is None:
             shutil.copyfile(path, part)  # not a link: DVC protects its outputs
         else:
-            save_file({}, part, {METADATA: json.dumps({"zero_shot_model": params.zero_shot_model})})
+            config = {"format": FORMAT, "zero_shot_model": params.zero_shot_model}
+            save_file({}, part, {METADATA: json.dumps(config)})
     link(out / "model.safetensors", out / "last.safetensors")
     (metrics / "train").mkdir(parents=True, exist_ok=True)  # an output of the stage
     summary: dict[str, Any] = {"epochs": 0, "loss": {}, "validation": {}}

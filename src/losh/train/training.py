@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from tqdm import tqdm
 
 from losh.clips.augmentation import AugmentedClips
 from losh.clips.batches import GlobalBatches
 from losh.clips.samples import Sample, group_samples, without_copies
+from losh.errors import UserError
 from losh.inference.overlap import Overlap
 from losh.inference.predictor import Predictor
 from losh.media.resizing import InputSize
@@ -21,7 +21,9 @@ from losh.model.structures import FrameSizes, size_of
 from losh.params import Params
 from losh.runtime.distributed import Processes, require_shared_folder, start, stop
 from losh.runtime.files import link, resolve_in_repo, write_json
-from losh.runtime.stage import SCRATCH, keep_newest, locked, stage_digest, warn_if_changed
+from losh.runtime.machine import whole_number
+from losh.runtime.progress import Progress
+from losh.runtime.stage import SCRATCH, keep_newest, locked, prune, stage_digest
 from losh.train.curves import draw_curves, write_curves
 from losh.train.inputs import (
     load_train_samples,
@@ -48,6 +50,8 @@ def train(
 ) -> dict[str, Any]:
     """Train, or resume a stopped training; return the summary that train.json holds.
 
+    A finished training of the same inputs is reused, unless LOSH_REUSE is 0.
+
     Args:
         params: all parameters.
         out: folder of the best and the last checkpoint.
@@ -64,6 +68,7 @@ def train(
     code = stage_digest("train", **params.by_section())
     # An experiment's copy of the repository does not outlive it: the state stays in the original.
     work = resolve_in_repo(scratch / "train") / training_fingerprint(params, root, code)
+    reuse = whole_number("LOSH_REUSE", least=0) != 0
     processes = start()
     try:
         require_shared_folder(work, processes)
@@ -72,6 +77,9 @@ def train(
             keep_newest([path.parent for path in work.parent.glob(f"*/{LAST}")], KEPT)
         # Another experiment may be at the same training: then its result is taken.
         with locked(work, wait=True) if processes.is_main else nullcontext():
+            if processes.is_main and not reuse and (work / LAST).exists():
+                prune(work, keep={LAST})
+                (work / LAST).unlink()  # last: after a kill the old state must not be resumed
             processes.wait()
             trainer = _train(params, root, work, processes)
             if not processes.is_main:
@@ -79,7 +87,6 @@ def train(
             summary = _write_outputs(trainer, work, out, metrics)
     finally:
         stop()
-    warn_if_changed(code, "train", **params.by_section())
     return summary
 
 
@@ -129,6 +136,14 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
         options.last_batch == "keep",
     )
     trainer = Trainer(model, texts, dataset, batches, options, processes, work / "state.pt")
+    if trainer.progress.skipped and options.on_error == "stop":
+        raise UserError(
+            f"train.on_error is stop, but the same training in {work} skipped "
+            f"{trainer.progress.skipped} step(s) whose loss was not finite",
+            "Lower train.learning_rate, set train.on_error to skip, or remove that folder",
+        )
+    if processes.is_main and trainer.progress.epoch == options.epochs:
+        print(f"train: reused the finished training in {work}; LOSH_REUSE=0 trains again")
     config = {
         "model": params.model.model_dump(),
         "pipeline": params.pipeline.model_dump(),
@@ -150,7 +165,7 @@ def _run_epochs(
     size = InputSize.from_config(config)
     predictor = Predictor(trainer.model, trainer.texts, size, trainer.dtype)
     done = progress.epoch * steps + progress.step
-    with tqdm(
+    with Progress(
         total=options.epochs * steps, initial=done, desc="train", unit="step", disable=not is_main
     ) as bar:
         while progress.epoch < options.epochs:

@@ -1,0 +1,1 @@
+"""Adapters for what users wrote or stored with earlier releases (docs/upgrading.md)."""

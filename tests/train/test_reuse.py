@@ -1,0 +1,69 @@
+"""When a finished training in scratch/ is taken instead of training again."""
+
+import shutil
+from importlib import metadata
+
+import pytest
+import torch
+from fixtures.dataset_fixtures import one_line_error
+from fixtures.tiny_training import tiny_params
+
+from losh.train.inputs import training_fingerprint
+from losh.train.trainer import Trainer
+from losh.train.training import train
+
+
+def run(data, folder, **changes):
+    params = tiny_params(train__epochs=1, train__validation_fraction=0.0, **changes)
+    return train(params, folder / "model", folder / "metrics", data, folder / "scratch")
+
+
+@pytest.fixture(scope="module")
+def trained(tiny_data, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("trained")
+    run(tiny_data, folder)
+    return folder
+
+
+@pytest.fixture
+def finished(trained, tmp_path, monkeypatch):
+    """A copy of it, where any further epoch raises."""
+
+    def run_epoch(trainer, _):
+        raise RuntimeError(f"trains epoch {trainer.progress.epoch}")
+
+    monkeypatch.setattr(Trainer, "run_epoch", run_epoch)
+    return shutil.copytree(trained, tmp_path / "copy")
+
+
+def test_reuse_is_announced_and_can_be_turned_off(tiny_data, finished, capsys, monkeypatch):
+    run(tiny_data, finished)
+    assert "reused the finished training" in capsys.readouterr().out
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    with pytest.raises(RuntimeError, match="trains epoch 0"):
+        run(tiny_data, finished)
+
+
+def test_stop_takes_no_training_that_skipped_steps(tiny_data, finished):
+    (path,) = finished.glob("scratch/train/*/state.pt")
+    state = torch.load(path, weights_only=True)
+    state["progress"]["skipped"] = 2
+    torch.save(state, path)
+    with one_line_error("train.on_error is stop", "skipped 2"):
+        run(tiny_data, finished, train__on_error="stop")
+    assert run(tiny_data, finished, train__on_error="skip")["skipped_steps"] == 2
+
+
+def test_other_libraries_make_another_training(tiny_data, monkeypatch):
+    before = training_fingerprint(tiny_params(), tiny_data, "code")
+    monkeypatch.setattr(metadata, "version", lambda _: "99")
+    assert training_fingerprint(tiny_params(), tiny_data, "code") != before
+
+
+def test_another_conversion_of_a_checkpoint_makes_another_training(tiny_data, tmp_path):
+    params = tiny_params(train__start_from=str(tmp_path / "released.pth"))
+    names = set()
+    for content in ("window 10", "window 12"):
+        (tmp_path / "released.safetensors").write_text(content)
+        names.add(training_fingerprint(params, tiny_data, "code"))
+    assert len(names) == 2
