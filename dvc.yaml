@@ -56,6 +56,7 @@ stages:
         - src/losh/datasets
         - src/losh/moving_shapes
         - src/losh/media/decoding.py
+        - src/losh/params/data.py
         - data/inputs/download.json # constant: it makes `check` run first
       outs:
         - data/raw/${key}
@@ -73,6 +74,7 @@ stages:
         - src/losh/datasets
         - src/losh/media/decoding.py
         - src/losh/media/windows.py
+        - src/losh/params/data.py
         - data/raw/${key}
       outs:
         - data/frames/${key}
@@ -128,6 +130,8 @@ stages:
         - src/losh/media/stores.py
         - src/losh/media/videos.py
         - src/losh/media/windows.py
+        - src/losh/params/zero_shot.py
+        - src/losh/runtime/precision.py
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/inputs/find_candidates.json
@@ -172,6 +176,13 @@ stages:
       - src/losh/media/resizing.py
       - src/losh/media/stores.py
       - src/losh/media/windows.py
+      - src/losh/configuration.py
+      - src/losh/legacy/model_files.py
+      - src/losh/legacy/parameters.py
+      - src/losh/params/model.py
+      - src/losh/params/training.py
+      - src/losh/runtime/distributed.py
+      - src/losh/runtime/precision.py
       - data/train_data.json
       - data/inputs/train.json
     outs:
@@ -207,6 +218,11 @@ stages:
         - src/losh/clips/samples.py
         - src/losh/clips/transform.py
         - src/losh/media
+        - src/losh/legacy/model_files.py
+        - src/losh/params/evaluate.py
+        - src/losh/params/model.py
+        - src/losh/runtime/distributed.py
+        - src/losh/runtime/precision.py
         - data/model
         - data/frames/${key}
         - data/short_text/${key}.csv

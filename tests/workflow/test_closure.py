@@ -15,8 +15,11 @@ ROOT = Path(__file__).parents[2]
 PIPELINE = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
 BASE = "sgmg"
 """The default's. With MTTR bases/deformable is idle: DVC cannot name it for two of three bases."""
-# How a stage fails, waits, resumes and reports, not what its outputs hold: DVC does not watch it.
-UNWATCHED = ("__init__.py", "errors.py", "params/", "runtime/")  # fmt: skip
+# Every stage imports these; test_watched_logic.py says which of them decide a stage's result.
+UNWATCHED = (
+    *("__init__.py", "errors.py", "params/", "runtime/"),
+    *("configuration.py", "legacy/parameters.py"),
+)
 
 EMBEDDED = {
     "train": {
