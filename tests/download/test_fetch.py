@@ -7,6 +7,7 @@ import os
 import random
 import tarfile
 import threading
+import time
 import zipfile
 
 import pytest
@@ -204,3 +205,70 @@ def test_archives_fill_one_folder_once_and_loose_folders_are_never_written_into(
     assert sorted(os.listdir(out / "d")) == ["1", "2", "own"]
     monkeypatch.setattr(fetching, "unpack", lambda *_: pytest.fail("unpacked twice"))
     unpack_all(archives, [mine / "d"], out)
+
+
+@pytest.mark.parametrize("name", ["x.zip", "x.tar.gz"])
+@pytest.mark.parametrize("cause", ["2 files", "above the limit", "GB free"])
+def test_too_large_an_archive_leaves_nothing(tmp_path, monkeypatch, name, cause):
+    archive = make_archive(tmp_path / name, [(f"{i}", bytes(1000)) for i in range(3)])
+    small_disk = fetching.shutil.disk_usage(tmp_path)._replace(free=2999)
+    limits = {
+        "2 files": (fetching, "MAX_ARCHIVE_FILES", 2),
+        "above the limit": (fetching, "MAX_UNPACKED_BYTES", 2999),
+        "GB free": (fetching.shutil, "disk_usage", lambda _: small_disk),
+    }
+    monkeypatch.setattr(*limits[cause])
+    with one_line_error(name, cause):
+        unpack_all([archive], [], tmp_path / "out")
+    assert files_in(tmp_path / "out") == {}
+
+
+@pytest.fixture
+def hub(monkeypatch):
+    """Two revisions of a dataset; files are recorded by the hub's own client."""
+    revisions = {
+        "v1": {"train/Masks.tar": {"a": b"1", "gone": b"1"}, "valid/Masks.tar": {"b": b"1"}},
+        "v2": {"train/Masks.tar": {"a": b"2"}},
+    }
+    fetched = {}
+
+    def snapshot_download(repository, repo_type, revision, local_dir):
+        for name, entries in revisions[revision].items():
+            if fetched.get(name) != entries or not (local_dir / name).exists():
+                (local_dir / name).parent.mkdir(exist_ok=True)
+                time.sleep(0.02)  # the times of files are coarse
+                make_archive(local_dir / name, entries.items())
+                time.sleep(0.02)
+                fetched[name] = entries
+            file_download.write_download_metadata(local_dir, name, revision, "etag")
+
+    monkeypatch.setattr(fetching, "snapshot_download", snapshot_download)
+
+
+def test_nothing_is_removed_where_nothing_was_fetched(tmp_path, hub, monkeypatch):
+    fetching.fetch_repository("a/b@v1", tmp_path)
+    file_download.write_download_metadata(tmp_path, "new.json", "interrupted", "etag")
+    monkeypatch.setattr(fetching, "snapshot_download", lambda *_, **__: None)
+    fetching.fetch_repository("a/b@v1", tmp_path)
+    assert files_in(tmp_path / "valid/Masks") == {"b": b"1"}
+
+
+def test_another_revision_replaces_all_of_the_old_one(tmp_path, hub):
+    fetching.fetch_repository("a/b@v1", tmp_path)
+    (tmp_path / "valid/mine.txt").write_text("mine")
+    fetching.fetch_repository("a/b@v2", tmp_path)
+    assert files_in(tmp_path / "train/Masks") == {"a": b"2"}
+    assert files_in(tmp_path / "valid") == {"mine.txt": b"mine"}
+    fetching.fetch_repository("a/b@v1", tmp_path)
+    assert files_in(tmp_path / "valid/Masks") == {"b": b"1"}
+
+
+@pytest.mark.parametrize("marked", [True, False])
+def test_a_folder_stays_until_its_archive_changes(tmp_path, hub, marked):
+    fetching.fetch_repository("a/b@v1", tmp_path)
+    (tmp_path / "train/Masks/a").write_bytes(b"kept")
+    for revision, expected in (("v1", b"kept"), ("v2", b"2")):
+        if not marked:  # as earlier releases left it
+            fetching.shutil.rmtree(tmp_path / fetching.MARKS)
+        fetching.fetch_repository(f"a/b@{revision}", tmp_path)
+        assert (tmp_path / "train/Masks/a").read_bytes() == expected

@@ -1,20 +1,30 @@
 """Fetch published files and unpack archives; unfinished files never have their final name."""
 
+import errno
 import hashlib
 import json
 import os
 import shutil
 import tarfile
+import time
 import zipfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
 
 from huggingface_hub import snapshot_download
 from huggingface_hub.errors import HfHubHTTPError
 from huggingface_hub.file_download import http_get
-from tqdm import tqdm
 
 from losh.errors import UserError, first_line
+from losh.runtime.files import write_json
 from losh.runtime.hub import explained
+from losh.runtime.limits import MAX_ARCHIVE_FILES, MAX_UNPACKED_BYTES
+from losh.runtime.progress import Progress
+
+MAKE_ROOM = "Make room, or unpack it on another disk and name that folder as the source"
+MARKS = ".unpacked"
+"""The folder that records which version of each archive was unpacked."""
 
 
 def fetch(url: str, target: Path, md5: str = "") -> None:
@@ -59,6 +69,7 @@ def fetch_repository(name: str, folder: Path) -> None:
     """Fetch a dataset's repository from the Hugging Face hub; an interrupted run is continued.
 
     An archive in a folder, such as train/JPEGImages.tar, becomes the folder train/JPEGImages.
+    What an earlier revision left is replaced or removed.
 
     Args:
         name: `owner/name`, or `owner/name@revision`.
@@ -67,17 +78,80 @@ def fetch_repository(name: str, folder: Path) -> None:
         UserError: it cannot be fetched.
     """
     repository, _, revision = name.partition("@")
+    start = time.time()
     with explained(f"datasets/{name}"):
         snapshot_download(
             repository, repo_type="dataset", revision=revision or None, local_dir=folder
         )
+    _remove_other_revisions(folder, start)
     for archive in sorted(folder.glob("*/*.tar*")):
-        name = archive.name.partition(".")[0]
-        target, part = archive.with_name(name), archive.with_name(f".part-{name}")
-        if not target.exists():
-            shutil.rmtree(part, ignore_errors=True)
-            unpack(archive, part)
-            os.replace(part / name if (part / name).is_dir() else part, target)
+        target, mark = _folder_of(archive), folder / MARKS / archive.relative_to(folder)
+        if not _is_current(target, archive, mark):
+            with _unpacked(archive, archive.with_name(f".part-{target.name}")) as part:
+                write_json(mark, None)  # a folder that is half removed fits no archive
+                _remove(target)
+                os.replace(part / target.name if (part / target.name).is_dir() else part, target)
+        write_json(mark, _identity(archive))
+
+
+def _folder_of(archive: Path) -> Path:
+    return archive.with_name(archive.name.partition(".")[0])
+
+
+def _identity(archive: Path) -> dict[str, int]:
+    stat = archive.stat()
+    return {"bytes": stat.st_size, "mtime_ns": stat.st_mtime_ns}
+
+
+def _is_current(target: Path, archive: Path, mark: Path) -> bool:
+    """Whether a folder holds this version of an archive; one without a mark, if it is newer."""
+    if not target.exists():
+        return False
+    if mark.exists():
+        return json.loads(mark.read_text()) == _identity(archive)
+    return target.stat().st_ctime_ns > archive.stat().st_mtime_ns
+
+
+def _remove_other_revisions(folder: Path, start: float) -> None:
+    """Remove files that the revision fetched since `start` lacks, and what they unpacked to.
+
+    The hub's client removes nothing, but records each file's commit, ETag and time. Files that the
+    user added have no record, and stay.
+    """
+    root = folder / ".cache/huggingface/download"
+    read = ((path, path.read_text().split()) for path in root.rglob("*.metadata"))
+    records = [(float(lines[2]), lines[0], path) for path, lines in read if len(lines) == 3]
+    if not records or max(records)[0] < start:  # up to date, or offline
+        return
+    current = max(records)[1]
+    files = {path: path.relative_to(root).with_suffix("") for _, _, path in records}
+    in_use = {up for _, commit, path in records if commit == current for up in files[path].parents}
+    for _, commit, path in records:
+        if commit != current:
+            file = files[path]
+            if (folder / MARKS / file).is_file() and _folder_of(file) not in in_use:
+                _remove(folder / _folder_of(file))
+            (folder / file).unlink(missing_ok=True)
+            path.unlink()
+
+
+def _remove(folder: Path) -> None:
+    """Remove a folder; of a link to a user's folder, only the link."""
+    if folder.is_symlink():
+        folder.unlink()
+    elif folder.exists():
+        shutil.rmtree(folder)
+
+
+@contextmanager
+def _unpacked(archive: Path, part: Path) -> Iterator[Path]:
+    """Unpack into the folder `part`, which is gone after the block, however it ends."""
+    shutil.rmtree(part, ignore_errors=True)
+    try:
+        unpack(archive, part)
+        yield part
+    finally:
+        shutil.rmtree(part, ignore_errors=True)
 
 
 def unpack_all(archives: list[Path], loose: list[Path], target: Path) -> None:
@@ -88,20 +162,15 @@ def unpack_all(archives: list[Path], loose: list[Path], target: Path) -> None:
     Raises:
         UserError: an archive is broken or unsafe; nothing of it is then in `target`.
     """
-    marks = target / ".unpacked"
+    marks = target / MARKS
     marks.mkdir(parents=True, exist_ok=True)
     for archive in archives:
-        stat, mark = archive.stat(), marks / f"{archive.name}.json"
-        identity = {"bytes": stat.st_size, "mtime_ns": stat.st_mtime_ns}
+        identity, mark = _identity(archive), marks / f"{archive.name}.json"
         if mark.exists() and json.loads(mark.read_text()) == identity:
             continue
-        part = target / f".part-{archive.name}"  # on the disk of `target`, which may be a link
-        shutil.rmtree(part, ignore_errors=True)
-        try:
-            unpack(archive, part)
+        # On the disk of `target`, which may be a link.
+        with _unpacked(archive, target / f".part-{archive.name}") as part:
             _move_in(part, target)
-        finally:
-            shutil.rmtree(part, ignore_errors=True)
         mark.write_text(json.dumps(identity))
     for path in loose:
         _link_in(path, target / path.name)
@@ -111,26 +180,57 @@ def unpack(archive: Path, target: Path) -> None:
     """Unpack one zip or tar (plain, gzip, bzip2, xz) into a folder.
 
     Raises:
-        UserError: the archive is broken, or a tar with links, devices or files outside `target`.
+        UserError: the archive is broken or too large, or a tar with links, devices or files
+            outside `target`.
     """
     try:
+        target.mkdir(parents=True, exist_ok=True)
+        free = shutil.disk_usage(target).free
         if zipfile.is_zipfile(archive):
             with zipfile.ZipFile(archive) as zipped:
-                for member in tqdm(zipped.infolist(), desc=f"unpack {archive.name}", unit="file"):
+                members = zipped.infolist()  # zipfile writes no more than they declare
+                _check_room(archive, len(members), sum(m.file_size for m in members), free)
+                for member in Progress(members, desc=f"unpack {archive.name}", unit="file"):
                     zipped.extract(member, target)  # which keeps names within target, and no links
         else:
-            _unpack_tar(archive, target)
+            _unpack_tar(archive, target, free)
+    except (UserError, MemoryError):
+        raise
     except Exception as error:  # damage makes zipfile and tarfile raise nearly anything
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            raise UserError(f"{archive} cannot be unpacked ({error.strerror})", MAKE_ROOM) from None
         raise UserError(
             f"{archive} cannot be unpacked ({first_line(error).rstrip(':')})",
             "Where it is damaged or cut short, fetch it again; else unpack it by hand",
         ) from None
 
 
-def _unpack_tar(archive: Path, target: Path) -> None:
+def _check_room(archive: Path, files: int, size: int, free: int) -> None:
+    """Refuse an archive with at least so many files and bytes, if a limit or the disk is less."""
+    by_hand = "If it is the right file, unpack it by hand and name that folder as the source"
+    if files > MAX_ARCHIVE_FILES:
+        raise UserError(
+            f"{archive} has more than the limit of {MAX_ARCHIVE_FILES:,} files", by_hand
+        )
+    unpacks = f"{archive} unpacks to at least {size / 1e9:,.2f} GB"
+    if size > MAX_UNPACKED_BYTES:
+        raise UserError(f"{unpacks}, above the limit of {MAX_UNPACKED_BYTES / 1e9:,g} GB", by_hand)
+    if size > free:
+        raise UserError(f"{unpacks}, and the disk has {free / 1e9:,.2f} GB free", MAKE_ROOM)
+
+
+def _unpack_tar(archive: Path, target: Path, free: int) -> None:
     """Copy the files of a tar; Python before 3.11.4 has no tarfile.data_filter to do it safely."""
-    with tarfile.open(archive) as file:
-        for member in tqdm(file, desc=f"unpack {archive.name}", unit="file"):
+    # A tar has no table of contents: its own size is all that is known at the start.
+    _check_room(archive, 0, archive.stat().st_size, free)
+    size = 0
+    with (
+        tarfile.open(archive) as file,
+        Progress(file, f"unpack {archive.name}", unit="file", leave=False) as members,
+    ):
+        for count, member in enumerate(members, 1):
+            size += member.size
+            _check_room(archive, count, size, free)
             if member.isdir():
                 continue
             path = PurePosixPath(member.name)
