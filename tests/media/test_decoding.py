@@ -7,9 +7,12 @@ import av
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import one_line_error
+from PIL import Image
 
+from losh.errors import UserError
 from losh.media.decoding import decode_video
 from losh.predict.clips import open_clip
+from losh.runtime import limits
 
 
 def write_video(path, slots, codec="mjpeg", pixels="yuvj420p", last=1, options=None):
@@ -63,3 +66,69 @@ def test_decoded_frames_do_not_wait_for_the_garbage_collector(tmp_path):
         assert sum(type(thing) is av.VideoFrame for thing in gc.get_objects()) < 10
     finally:
         gc.enable()
+
+
+@pytest.mark.parametrize(
+    ("name", "codec", "pixels", "options", "note"),
+    [
+        ("a.mp4", "libx264", "yuv420p", {"flags": "+ildct"}, "interlaced"),
+        ("a.ts", "mpeg2video", "yuv420p", {"flags": "+ildct+ilme"}, "interlaced"),
+        ("a.mov", "qtrle", "argb", None, "transparency"),
+        ("a.mov", "prores_ks", "yuva444p10le", None, "transparency"),
+        ("a.webm", "libvpx-vp9", "yuva420p", None, "transparency"),
+    ],
+)
+def test_what_is_not_read_as_shown_gets_a_note(tmp_path, name, codec, pixels, options, note):
+    (said,) = open_clip(write_video(tmp_path / name, range(3), codec, pixels, 1, options)).notes
+    assert note in said
+
+
+@pytest.mark.parametrize("name", ["a.webp", "a.gif", "a.png"])
+@pytest.mark.parametrize("alpha", [0, 255])
+def test_animated_images_are_read_with_their_times(tmp_path, name, alpha):
+    images = [Image.new("RGBA", (32, 16), (red, 0, 0, 255)) for red in (50, 150, 250)]
+    images[0].putpixel((0, 0), (0, 0, 0, alpha))
+    path = tmp_path / name
+    images[0].save(
+        path, save_all=True, append_images=images[1:], duration=[40, 200, 40], lossless=True
+    )
+    clip = open_clip(path)
+    frames = [(f.pts * clip.time_base * 1000, f.image[8, 8, 0]) for f in clip.frames()]
+    assert frames == [(0, 50), (40, 150), (240, 250)] and (clip.count, clip.size) == (3, (16, 32))
+    assert ["transparency" in note for note in clip.notes] == [True] * (alpha == 0)
+    if name != "a.gif":
+        notes = " ".join(open_clip(tmp_path).notes)
+        assert "several pictures" in notes and ("transparency" in notes) == (alpha == 0)
+    path.write_bytes(path.read_bytes()[:25])
+    with one_line_error(name):
+        open_clip(path)
+
+
+@pytest.mark.parametrize(
+    "names", ["0.0 0.25 0.5 1.0 10.0", "t0s t0.04s t0.2s t1s", "v1.1 v1.2 v1.10", "9.50 10.25"]
+)
+def test_frames_named_by_seconds_or_by_counters_are_in_order(tmp_path, names):
+    for name in names.split():
+        Image.new("RGB", (4, 4)).save(tmp_path / f"{name}.png")
+    assert [frame.name for frame in open_clip(tmp_path).frames()] == names.split()
+
+
+def test_the_advice_for_a_changing_size_keeps_a_square_square(tmp_path):
+    with (tmp_path / "a.mjpeg").open("wb") as file:
+        for size in [(32, 64)] * 3 + [(48, 48)]:
+            Image.new("RGB", size).save(file, "JPEG")
+    with pytest.raises(UserError, match="changes its size") as error:
+        open_clip(tmp_path / "a.mjpeg")
+    graph = av.filter.Graph()
+    filters = ["color=white:48x48", *str(error.value).split('"')[1].split(","), "buffersink"]
+    graph.link_nodes(*(graph.add(*text.split("=", 1)) for text in filters)).configure()
+    white = graph.pull().to_ndarray(format="gray") > 128
+    assert white.shape == (64, 32) and white[16:48].all() and white.sum() == 32 * 32
+
+
+def test_both_readers_refuse_too_many_pixels(tmp_path, monkeypatch):
+    path = write_video(tmp_path / "a.avi", range(2))
+    monkeypatch.setattr(limits, "MAX_PIXELS", 64 * 48 - 1)
+    for read in (open_clip, lambda path: next(decode_video(path))):
+        with one_line_error("a.avi", "64 x 48", "limit"):
+            read(path)

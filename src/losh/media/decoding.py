@@ -6,6 +6,8 @@ All functions raise a UserError that names the file if it is missing or damaged.
 import os
 import re
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from decimal import Decimal
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -18,6 +20,7 @@ from PIL import Image
 from pycocotools import mask as coco_mask
 
 from losh.errors import UserError, reason
+from losh.runtime.limits import check_pixels
 
 FETCH_AGAIN = "Fetch the published file again"
 RESTORE = "Restore it, or repeat the download stage"
@@ -26,6 +29,13 @@ DEEP = (".png", ".tif", ".tiff")
 HDR = (16, 18)
 """Transfer functions PQ and HLG (ITU-T H.273): phones record them."""
 HDR_NOTE = "is HDR, read without tone mapping: colours come out pale. Convert it to SDR first"
+INTERLACED_NOTE = (
+    "is interlaced and read as it is: moving edges look combed. Deinterlace it first: "
+    "ffmpeg -i IN -vf yadif OUT.mp4"
+)
+TRANSPARENT_NOTE = (
+    "has transparency, which is ignored: hidden colours are read. Put it on a background first"
+)
 CUT_SHORT = 0.9
 """A video that has less than this part of the frames in its header is incomplete (ours)."""
 NOT_CODED = 8
@@ -73,6 +83,41 @@ def is_hdr(path: Path) -> bool:
         return stream is not None and stream.codec_context.color_trc in HDR
 
 
+def video_notes(path: Path) -> list[str]:
+    """Return how a video is read otherwise than players show it, judged by its first frame.
+
+    Each note is a line that goes after the file's name.
+    """
+    notes = [HDR_NOTE] if is_hdr(path) else []
+    # Damage is reported where all frames are read.
+    with suppress(av.error.FFmpegError), av.open(str(path), metadata_errors="ignore") as container:
+        stream = shown_stream(container)
+        if stream is None or (frame := next(container.decode(stream), None)) is None:
+            return notes
+        if frame.interlaced_frame:
+            notes.append(INTERLACED_NOTE)
+        # WebM keeps alpha beside the picture; a GIF has the channel even where it is opaque.
+        beside = {key.lower(): value for key, value in stream.metadata.items()}.get("alpha_mode")
+        inside = frame.format.has_palette or any(c.is_alpha for c in frame.format.components)
+        if beside == "1" or (inside and frame.to_ndarray(format="rgba")[..., 3].min() < 255):
+            notes.append(TRANSPARENT_NOTE)
+    return notes
+
+
+def is_transparent(image: Image.Image) -> bool:
+    """Whether any pixel of an image is not opaque."""
+    return image.has_transparency_data and np.asarray(image.convert("RGBA"))[..., 3].min() < 255
+
+
+def one_size_advice(height: int, width: int) -> str:
+    """Return how to give all frames of a video this size, with bars instead of distortion."""
+    size = f"{width + width % 2}:{height + height % 2}"
+    return (
+        f'Give it one size first: ffmpeg -i IN -vf "scale=iw*sar:ih,scale={size}:'
+        f'force_original_aspect_ratio=decrease,pad={size}:-1:-1,setsar=1" OUT.mp4'
+    )
+
+
 def promised_frames(path: Path, stream: av.VideoStream) -> int:
     """Return the number of pictures that a file says it has; 0 if it does not say.
 
@@ -110,6 +155,7 @@ def decode_video(path: Path, as_shown: bool = False) -> Iterator[np.ndarray]:
             stream = shown_stream(container)
             if stream is None:
                 raise damaged(f"{path} holds no video stream")
+            check_pixels(path, stream.height, stream.width)
             stream.thread_type = "AUTO"
             promised = promised_frames(path, stream)
             for packet in container.demux(stream):
@@ -121,6 +167,8 @@ def decode_video(path: Path, as_shown: bool = False) -> Iterator[np.ndarray]:
                         matrix = display_matrix(frame) if as_shown else None
                     count += 1
                     yield np.ascontiguousarray(upright(frame.to_ndarray(format="rgb24"), matrix))
+    except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
+        raise
     except (av.error.FFmpegError, OSError, ValueError) as error:
         raise damaged(f"{path} does not decode ({reason(error)}) after {count} frames") from None
     if count == 0 or count < CUT_SHORT * promised:
@@ -260,3 +308,20 @@ def natural(name: str) -> tuple[list[int | str], str]:
     """Return a sort key by which frame2 comes before frame10."""
     parts = re.split(r"([0-9]+)", name.lower())
     return [int(part) if i % 2 else part for i, part in enumerate(parts)], name
+
+
+def in_frame_order(paths: Iterable[Path]) -> list[Path]:
+    """Sort frames by their names: naturally, but seconds by value (0.25 before 0.5).
+
+    Digits after a point are a counter, or of a fixed width, if any end in a needless 0 (take1.10).
+    """
+    ordered = sorted(paths, key=lambda path: natural(path.name))
+    fractions = [digits for path in ordered for digits in re.findall(r"\d\.(\d+)", path.stem)]
+    if not fractions or any(digits[1:].endswith("0") for digits in fractions):
+        return ordered
+
+    def by_value(path: Path) -> list[Decimal | str]:
+        parts = re.split(r"([0-9]+(?:\.[0-9]+(?![.0-9]))?)", path.stem.lower())
+        return [Decimal(part) if i % 2 else part for i, part in enumerate(parts)]
+
+    return sorted(ordered, key=by_value)

@@ -6,6 +6,7 @@ A clip can be read more than once, frame by frame.
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from fractions import Fraction
 from itertools import islice
@@ -13,21 +14,25 @@ from pathlib import Path
 
 import av
 import numpy as np
-from PIL import ExifTags, Image
+from PIL import ExifTags, Image, ImageOps, ImageSequence
 
 from losh.errors import UserError, reason
 from losh.media.decoding import (
     CUT_SHORT,
-    HDR,
-    HDR_NOTE,
+    TRANSPARENT_NOTE,
     display_matrix,
+    in_frame_order,
+    is_transparent,
     natural,
+    one_size_advice,
     promised_frames,
     read_image,
     shown_stream,
     upright,
+    video_notes,
     video_streams,
 )
+from losh.runtime.limits import check_pixels
 
 FOLDER_RATE = 10.0
 """Frames per second of a folder of images for which no rate is given."""
@@ -156,15 +161,17 @@ class ImageFolder(Clip):
                 f"{path} holds no image ({' '.join(sorted(IMAGES))})",
                 "Give a video file, or a folder of images",
             )
-        self.files = sorted(images, key=lambda file: natural(file.name))
+        self.files = in_frame_order(images)
         self.has_names = len({file.stem for file in images}) == len(images)
         self.name, self.count = str(path), len(images)
         self.rate, self.time_base = rate, 1 / rate
-        self.size, mode = _header(self.files[0])
-        if mode.startswith("I;16"):
-            self.notes = [f"{self.files[0]} has 16 bits a pixel; the eight highest in use are read"]
+        self.size, notes = _shown_size(self.files[0]), _image_notes(self.files[0])
+        if self.files != sorted(images, key=lambda file: natural(file.name)):
+            first = ", ".join(file.name for file in self.files[:4])
+            notes.append(f"the names in {path} are ordered as decimal numbers: {first}, ...")
+        self.notes = notes
         for file in self.files[1:]:
-            size, _ = _header(file)
+            size = _shown_size(file)
             if any(abs(a - b) > SLACK for a, b in zip(size, self.size, strict=True)):
                 raise UserError(
                     f"{file} is {size[1]} x {size[0]}, but {self.files[0].name} is "
@@ -181,13 +188,69 @@ class ImageFolder(Clip):
                 raise UserError(error.what, FIX) from None
 
 
-def _header(file: Path) -> tuple[tuple[int, int], str]:
-    """Return an image's (height, width) as shown, and Pillow's name of its pixels' type."""
+class AnimatedWebP(Clip):
+    """The frames of an animated WebP, which FFmpeg does not decode."""
+
+    time_base = Fraction(1, 1000)
+
+    def __init__(self, path: Path) -> None:
+        """Decode the file once, for its frames' times.
+
+        Raises:
+            UserError: it is damaged or too large.
+        """
+        self.path, self.name, self.size = path, str(path), _shown_size(path)
+        durations = [frame.duration for frame in self.frames()]
+        self.count, self.rate = len(durations), len(durations) / (sum(durations) * self.time_base)
+        with _opened(path) as image:
+            self.notes = [f"{path} {TRANSPARENT_NOTE}"] if is_transparent(image) else []
+
+    def frames(self) -> Iterator[Frame]:
+        """See Clip."""
+        pts = 0
+        with _opened(self.path) as file:
+            for image in ImageSequence.Iterator(file):
+                picture = np.array(ImageOps.exif_transpose(image).convert("RGB"))
+                duration = image.info.get("duration") or 100  # as browsers show one without any
+                yield Frame(picture, pts, duration)
+                pts += duration
+
+
+def _is_animated_webp(path: Path) -> bool:
+    """Whether a file has WebP's extended header, with its flag for animation."""
+    try:
+        with path.open("rb") as file:
+            head = file.read(21)
+    except OSError as error:
+        raise UserError(f"{path} cannot be read ({reason(error)})") from None
+    return head[8:16] == b"WEBPVP8X" and bool(head[-1] & 2)
+
+
+def _shown_size(file: Path) -> tuple[int, int]:
+    """Return an image's (height, width) as shown."""
+    with _opened(file) as image:
+        turned = image.getexif().get(ExifTags.Base.Orientation, 1) >= 5  # by a quarter
+        return (image.width, image.height) if turned else (image.height, image.width)
+
+
+def _image_notes(file: Path) -> list[str]:
+    """Return a line for each thing that is lost when an image is read as one frame."""
+    with _opened(file) as image:
+        several = getattr(image, "is_animated", False) and image.format != "MPO"  # has previews
+        notes = {
+            "has 16 bits a pixel; the eight highest in use are read": image.mode.startswith("I;16"),
+            "holds several pictures, of which the first is read": several,
+            TRANSPARENT_NOTE: is_transparent(image),
+        }
+    return [f"{file} {note}" for note, applies in notes.items() if applies]
+
+
+@contextmanager
+def _opened(file: Path) -> Iterator[Image.Image]:
+    """Open an image; Pillow's errors, also those in the block, become UserErrors."""
     try:
         with Image.open(file) as image:
-            turned = image.getexif().get(ExifTags.Base.Orientation, 1) >= 5  # by a quarter
-            size = (image.width, image.height) if turned else (image.height, image.width)
-            return size, image.mode
+            yield image
     except Image.DecompressionBombError:
         limit = 2 * (Image.MAX_IMAGE_PIXELS or 0) // 10**6
         raise UserError(f"{file} has more than {limit} megapixels", "Shrink it first") from None
@@ -219,6 +282,7 @@ class VideoFile(Clip):
                 stream = shown_stream(container)
                 if stream is None:
                     raise UserError(f"{path} holds no video", PLAYABLE)
+                check_pixels(path, stream.height, stream.width)
                 self.rate = Fraction(stream.average_rate or stream.guessed_rate or DEFAULT_RATE)
                 self.time_base = Fraction(stream.time_base or 1 / self.rate)
                 self.start = Fraction(container.start_time or 0, av.time_base)
@@ -228,8 +292,7 @@ class VideoFile(Clip):
                         f"{path} holds {videos} videos: the one that players show is read, of "
                         f"{stream.width} x {stream.height}"
                     )
-                if stream.codec_context.color_trc in HDR:
-                    self.notes.append(f"{path} {HDR_NOTE}")
+            self.notes += [f"{path} {note}" for note in video_notes(self.path)]
             for frame, last, stream in self._decoded():
                 if stored is None:
                     stored, self.matrix = (frame.height, frame.width), display_matrix(frame)
@@ -238,11 +301,13 @@ class VideoFile(Clip):
                 if (frame.height, frame.width) != stored:
                     raise UserError(
                         f"{path} changes its size at frame {self.count + 1}",
-                        "Resize it first: ffmpeg -i IN -vf scale=1280:720 OUT.mp4",
+                        one_size_advice(*self.size),
                     )
                 if float(last * self.time_base) >= longest:
                     raise UserError(f"{path} is longer than {longest:g} s", "Trim it first")
                 self.count += 1
+        except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
+            raise
         except (av.error.FFmpegError, OSError, ValueError) as error:
             raise UserError(f"{path} is not a video ({reason(error)})", PLAYABLE) from None
         if not self.count:
@@ -274,6 +339,8 @@ class VideoFile(Clip):
                         return
                     self.promised -= packet.is_discard  # an edit list hides it
                     frames = packet.decode()
+                except MemoryError:
+                    raise
                 except av.error.FFmpegError:
                     self.damage.add(count)
                     continue
@@ -345,4 +412,4 @@ def open_clip(path: Path, rate: float | None = None) -> Clip:
             f"--rate is for a folder of images, and {path} is a file with a frame rate of its own",
             "Leave --rate out",
         )
-    return VideoFile(path)
+    return AnimatedWebP(path) if _is_animated_webp(path) else VideoFile(path)

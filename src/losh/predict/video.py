@@ -1,5 +1,6 @@
 """Write videos: pictures with a clip's times and sound, and the strip of sentences below."""
 
+import math
 import textwrap
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -69,7 +70,15 @@ class VideoWriter:
         )
         image.pts, image.time_base = frame.pts, self.clip.time_base
         self.durations[frame.pts] = frame.duration
-        self.mux(self.stream.encode(image))
+        try:
+            packets = self.stream.encode(image)
+        except (av.error.ExternalError, av.error.ArgumentError):  # x264 does not say which
+            raise UserError(
+                f"an overlay of {image.width} x {image.height} cannot be encoded: memory ran out, "
+                "or a side is above the limit of 16,384",
+                "Shrink the video, or write --masks instead of -o",
+            ) from None
+        self.mux(packets)
 
     def mux(self, packets: list[av.Packet]) -> None:
         """Write packets of pictures."""
@@ -152,7 +161,9 @@ def legend(
 def _wrap(text: str, font: ImageFont.FreeTypeFont, width: int) -> list[str]:
     """Break a text into lines of at most `width` pixels, between words where it can."""
     lines = list[str]()
-    for columns in range(len(text), 0, -1):
+    most = math.ceil(width / font.getlength("i"))  # of the narrowest letter
+    text = text[: (MAX_LINES + 1) * (most + 1)]
+    for columns in range(min(len(text), most), 0, -1):
         lines = textwrap.wrap(text, columns, max_lines=MAX_LINES, placeholder="…")
         if max(map(font.getlength, lines)) <= width:
             break
