@@ -1,6 +1,6 @@
 """The section zero_shot."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
@@ -8,7 +8,7 @@ from losh.params.section import Fraction, Section
 
 
 class ZeroShotParams(Section):
-    """Stage find_candidates: zero-shot models (train.start_from: clipseg, grounded_sam2, sam3).
+    """Stage find_candidates: zero-shot models named by train.start_from.
 
     Weights are named by the hub's owner/name, owner/name@revision, or a folder.
     """
@@ -21,7 +21,7 @@ class ZeroShotParams(Section):
     """Weights of GroundingDINO: it finds the objects of grounded_sam2, and says which one a long
     expression means."""
     sam2: str = "facebook/sam2.1-hiera-tiny@de431c4043854a71d8101e17995dfe596bf101a5"
-    """Weights of SAM 2, which follows them."""
+    """Weights of SAM 2, which outlines and tracks objects."""
     sam3: str = "facebook/sam3@3c879f39826c281e95690f02c7821c4de09afae7"
     """Weights of SAM 3; its licence must be accepted on the hub."""
     sampled_frames: int = Field(default=8, ge=1, le=1000)
@@ -30,3 +30,19 @@ class ZeroShotParams(Section):
     """Score above which a box is an object, and with clipseg a pixel belongs to it."""
     max_objects: int = Field(default=10, ge=1, le=1000)
     """Largest number of objects per prompt."""
+    sam2_side: Annotated[int, Field(ge=64, le=2048, multiple_of=32)] | None = None
+    """SAM 2's input side in px, a multiple of 32; null: 448, for grounded_sam2 1024."""
+    sam2_memory: Annotated[int, Field(ge=1, le=6)] | None = None
+    """Recent frames that SAM 2 attends to; null: 2, for grounded_sam2 6."""
+    class_detector: str = "facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
+    """losh_sam2: weights of any object detector of transformers."""
+    phrase_detector: str = "google/owlvit-base-patch32@cbc355fb364588351c5d51c7f74465e8e7ec6f72"
+    """losh_sam2: weights of OWL-ViT, for subjects outside that detector's classes."""
+    matcher: str = "google/siglip-base-patch16-224@7fd15f0689c79d79e38b1c2e2e2370a7bf2761ed"
+    """losh_sam2: weights of SigLIP, which compares regions with the expressions."""
+    key_frames: int = Field(default=5, ge=1, le=1000)
+    """losh_sam2: least number of frames in which objects are detected."""
+    absent_below: float = Field(default=-10.0, ge=-1000, le=1000)
+    """losh_sam2: nothing fits a sentence whose best match has lower log odds; -1000: never."""
+    track_all: bool = False
+    """losh_sam2: also track candidates that no rule chooses, for union and evaluate.chooser."""

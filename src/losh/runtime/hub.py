@@ -10,7 +10,7 @@ from losh.errors import UserError, first_line
 PREFIX = "hf:/"
 """Of a model on the hub, hf://owner/name, as a Path writes it."""
 MODEL = "model.safetensors"
-FILES = ["*.json", "*.txt", "*.safetensors"]
+FILES = ["*.json", "*.txt", "*.model", "*.safetensors"]
 """Of a repository that holds its weights in other forms too."""
 TOKENIZERS = ("tokenizer.json", "vocab.json", "vocab.txt")
 """A model that reads text has one of these."""
@@ -60,6 +60,23 @@ def fetch(name: str, file: str) -> Path:
         return Path(hf_hub_download(repository, file, revision=revision or None))
 
 
+def cached_model(name: str) -> Path | None:
+    """Return the cache's folder of a model if it has the weights; never asks the network."""
+    from huggingface_hub import snapshot_download
+    from huggingface_hub.errors import LocalEntryNotFoundError
+
+    repository, _, revision = name.partition("@")
+    get = partial(snapshot_download, repository, revision=revision or None, allow_patterns=FILES)
+    with explained(name), suppress(LocalEntryNotFoundError):
+        folder = Path(get(local_files_only=True))
+        files = {path.name for path in folder.iterdir()}
+        only_sees = "preprocessor_config.json" in files and "tokenizer_config.json" not in files
+        has_words = only_sees or repository.startswith(WORDLESS) or not files.isdisjoint(TOKENIZERS)
+        if has_words and any(file.endswith(".safetensors") for file in files):
+            return folder
+    return None
+
+
 def fetch_model(name: str) -> None:
     """Fetch a model's files, unless the cache has its weights: no network is needed later.
 
@@ -67,17 +84,27 @@ def fetch_model(name: str) -> None:
         UserError: see `explained`.
     """
     from huggingface_hub import snapshot_download
-    from huggingface_hub.errors import LocalEntryNotFoundError
 
     repository, _, revision = name.partition("@")
-    get = partial(snapshot_download, repository, revision=revision or None, allow_patterns=FILES)
-    with explained(name):
-        with suppress(LocalEntryNotFoundError):
-            files = {path.name for path in Path(get(local_files_only=True)).iterdir()}
-            has_words = repository.startswith(WORDLESS) or not files.isdisjoint(TOKENIZERS)
-            if has_words and any(file.endswith(".safetensors") for file in files):
-                return
-        get()
+    if cached_model(name) is None:
+        with explained(name):
+            snapshot_download(repository, revision=revision or None, allow_patterns=FILES)
+
+
+def model_size(name: str) -> int:
+    """Ask the hub, once, for the bytes of a model's weights; 0 if they are not one file.
+
+    Raises:
+        UserError: see `explained`.
+    """
+    from huggingface_hub import get_hf_file_metadata, hf_hub_url
+    from huggingface_hub.errors import EntryNotFoundError
+
+    repository, _, revision = name.partition("@")
+    with explained(name), suppress(EntryNotFoundError):
+        url = hf_hub_url(repository, MODEL, revision=revision or None)
+        return get_hf_file_metadata(url, timeout=10).size or 0
+    return 0
 
 
 def model_file(path: Path) -> Path:

@@ -11,15 +11,24 @@ import cv2
 import numpy as np
 from pycocotools import mask as coco_mask
 
+from losh.errors import UserError
 from losh.media.decoding import encode_mask
 from losh.media.videos import F, StoredVideo, Tracker, Video
 from losh.runtime.files import atomic_write, quoted, read_json
 
 Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str}."""
-Rule = Literal["long_short", "best", "union"]
+Rule = Literal["long_short", "best", "union", "long", "short", "no_text"]
 Expressions = Sequence[tuple[str, str]]
 """(long, short) expressions."""
+
+CUES: dict[Rule, dict[str, float]] = {
+    "long_short": {"salience": 1, "long": 0.5, "short": 0.5, "long_stated": 1},
+    "long": {"salience": 1, "long": 1, "long_stated": 1},
+    "short": {"salience": 1, "short": 1, "short_stated": 1},
+    "no_text": {"salience": 1},
+}
+"""Rule -> the weight of each cue of losh_sam2."""
 
 
 @dataclass
@@ -32,6 +41,8 @@ class Candidate:
     """Of every frame; None where the object is not seen."""
     fits: dict[str, float] = field(default_factory=dict)
     """Long expression -> how well it fits, 0 to 1. Empty where there is no other candidate."""
+    cues: dict[str, float] = field(default_factory=dict)
+    """losh_sam2's evidence by the names in `CUES`, and `presence`: above 0 if it fits at all."""
 
 
 Candidates = dict[str, list[Candidate]]
@@ -45,6 +56,11 @@ class FoundObject:
     score: float
     rles: list[Rle]
     """One, or several whose union is the object; empty where nothing is found."""
+
+    @classmethod
+    def of(cls, score: float, mask: Rle | None) -> "FoundObject":
+        """Return the object of one mask; without a mask its score is 0."""
+        return cls(score, [mask]) if mask else cls(0.0, [])
 
     def mask(self, size: tuple[int, int]) -> np.ndarray:
         """Return the mask at any size: bool [H, W]."""
@@ -73,11 +89,18 @@ class CandidateTracker:
     rule: Rule
     chooser: Tracker | None = None
     """Its mask of the long expression says how well a candidate fits, in place of `fits`."""
+    all_tracked: bool = True
+    """False if the candidates that no rule chooses have masks in key frames only."""
 
     def start(
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker."""
+        if not self.all_tracked and (self.rule == "union" or self.chooser is not None):
+            raise UserError(
+                "evaluate.chooser and evaluate.candidates: union need every candidate's masks",
+                "Set zero_shot.track_all to true",
+            )
         candidates = self.find(video, sentences)
         if self.chooser is not None and self.rule == "long_short":
             self._compare(self.chooser, video, sentences, candidates)
@@ -121,12 +144,17 @@ def stored_candidates(folder: Path, rule: Rule) -> CandidateTracker | None:
     index: Any = read_json(path, "dvc repro") if path.is_file() else {"model": None}
     if index["model"] is None:
         return None
+    if rule in CUES and rule != "long_short" and index["model"] != "losh_sam2":
+        raise UserError(
+            f"evaluate.candidates: {rule} is a rule of losh_sam2, not of {index['model']}",
+            "Use long_short, best or union",
+        )
 
     def read(video: Video, sentences: Expressions) -> Candidates:
         assert isinstance(video, StoredVideo)
         return read_candidates(folder / f"{quoted(video.name)}.json.gz")
 
-    return CandidateTracker(read, index["prompt"], rule)
+    return CandidateTracker(read, index["prompt"], rule, all_tracked=index.get("all_tracked", True))
 
 
 def prompt_of(expressions: tuple[str, str], prompt: str) -> str:
@@ -138,10 +166,15 @@ def choose(candidates: list[Candidate], long: str, rule: Rule) -> list[Candidate
     """Return the candidates that together are the object; none where nothing was found.
 
     `union`: all of them. `best`: the one with the highest score. `long_short`: that of the highest
-    product of its score and of how well the long expression fits (ours).
+    product of its score and of how well the long expression fits (ours). Candidates with cues are
+    chosen by those, unless a chooser has set `fits`; under `long_short` one must be present.
     """
     if rule == "union" or not candidates:
         return candidates
+    if rule in CUES and candidates[0].cues and long not in candidates[0].fits:
+        if rule == "long_short" and all(one.cues["presence"] < 0 for one in candidates):
+            return []
+        return [max(candidates, key=lambda candidate: evidence(candidate.cues, rule))]
     weigh = rule == "long_short"
     return [
         max(
@@ -149,6 +182,22 @@ def choose(candidates: list[Candidate], long: str, rule: Rule) -> list[Candidate
             key=lambda candidate: candidate.score * (candidate.fits.get(long, 1.0) if weigh else 1),
         )
     ]
+
+
+def evidence(cues: dict[str, float], rule: Rule) -> float:
+    """Return the sum of the cues that a rule reads."""
+    return sum(weight * cues[name] for name, weight in CUES[rule].items())
+
+
+def decode(mask: Rle) -> np.ndarray:
+    """Decode a mask to bool [H, W]."""
+    return coco_mask.decode(mask).astype(bool)
+
+
+def box_of(mask: Rle) -> tuple[float, float, float, float]:
+    """Return a mask's left, top, right and bottom in pixels."""
+    left, top, width, height = coco_mask.toBbox(mask).tolist()
+    return left, top, left + width, top + height
 
 
 def encode(mask: np.ndarray) -> Rle | None:

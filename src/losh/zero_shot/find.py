@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
-from tqdm import tqdm
 
 from losh.clips.samples import read_expressions
 from losh.media.stores import FrameStore
@@ -17,14 +16,22 @@ from losh.params import ZeroShotParams
 from losh.runtime.files import link, quoted, write_json
 from losh.runtime.machine import pick_device, pick_precision
 from losh.runtime.parallel import WorkerRequirements, map_items
-from losh.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
+from losh.runtime.progress import Progress
+from losh.runtime.stage import SCRATCH, fingerprint, library_versions, prune, stage_digest
 from losh.zero_shot import MODELS
-from losh.zero_shot.candidates import Candidates, Expressions, prompt_of, write_candidates
+from losh.zero_shot.candidates import (
+    Candidates,
+    CandidateTracker,
+    Expressions,
+    prompt_of,
+    write_candidates,
+)
 from losh.zero_shot.weights import find_weights
 
 if TYPE_CHECKING:
     import torch
 
+    from losh.inference.interface import Tracker
     from losh.zero_shot.finders import Finder
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=8.0)
@@ -64,7 +71,8 @@ def find_candidates(
     table = read_expressions(root / "short_text" / f"{name}.csv")
     table = table[(table["split"] != "train") & table["video"].isin(store.videos)]
     weights = {key: find_weights(getattr(params, key)).version for key in MODELS[model]}
-    recipe = [stage_digest("find_candidates"), model, weights, params.model_dump()]
+    libraries = library_versions("torch", "transformers")
+    recipe = [stage_digest("find_candidates"), libraries, model, weights, params.model_dump()]
     tasks = []
     for video, rows in table.groupby("video"):
         expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
@@ -73,13 +81,26 @@ def find_candidates(
     missing = [task for task in tasks if not task.target.exists()]
     work = partial(_find_in_stored_video, store.root.absolute(), model, params)
     with map_items(work, missing, REQUIREMENTS) as done:
-        for _ in tqdm(done, f"candidates {name}", len(missing), unit="video"):
+        for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
             pass
     out.mkdir(parents=True, exist_ok=True)
     for task in tasks:
         link(task.target, out / f"{quoted(task.video)}.json.gz")
     prune(items, {task.target.name for task in tasks})
-    write_json(out / "index.json", {"model": model, "weights": weights, "prompt": params.prompt})
+    index: dict[str, object] = {"model": model, "weights": weights, "prompt": params.prompt}
+    if model == "losh_sam2":
+        index |= {"prompt": "long", "all_tracked": params.track_all}
+    write_json(out / "index.json", index)
+
+
+def live_tracker(model: str, params: ZeroShotParams, device: torch.device) -> Tracker:
+    """Return the tracker of a model of `MODELS` for any video; nothing is loaded yet."""
+    if model == "losh_sam2":
+        from losh.zero_shot.losh_sam2 import LoshSam2
+
+        return LoshSam2(params, device)
+    find = partial(find_in_video, model, params, device=device)
+    return CandidateTracker(find, params.prompt, "long_short")
 
 
 def _find_in_stored_video(root: Path, model: str, params: ZeroShotParams, task: Task) -> None:
@@ -97,12 +118,16 @@ def find_in_video(
     """Return the candidates of the prompts that the expressions make.
 
     Where a prompt has several, the detector also says how well each long expression fits them.
+    The prompts of losh_sam2 are the long expressions.
     """
     import torch  # takes seconds: most runs look for nothing
 
     from losh.zero_shot.detector import load_detector
+    from losh.zero_shot.losh_sam2 import LoshSam2
 
     device = device or pick_device()
+    if model == "losh_sam2":
+        return LoshSam2(params, device).find(video, expressions)
     dtype = pick_precision("auto", device)
     prompts = sorted({prompt_of(pair, params.prompt) for pair in expressions})
     wanted = np.linspace(0, video.count - 1, params.sampled_frames).round().astype(int).tolist()

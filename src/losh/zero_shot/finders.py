@@ -1,36 +1,32 @@
 """How each model finds the objects of prompts in a whole video."""
 
-import tempfile
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import islice
+from itertools import dropwhile
 from typing import Any, Protocol
 
 import cv2
 import numpy as np
 import torch
-from tqdm import tqdm
 from transformers import (
     AutoProcessor,
     CLIPSegForImageSegmentation,
-    Sam2VideoModel,
-    Sam2VideoProcessor,
     Sam3VideoModel,
     Sam3VideoProcessor,
 )
 
-from losh.errors import UserError
-from losh.media.resizing import resize_frame
 from losh.media.videos import Video
 from losh.params import ZeroShotParams
-from losh.zero_shot.candidates import Candidate, Candidates, encode
+from losh.runtime.progress import Progress
+from losh.zero_shot.candidates import Candidate, Candidates, Rle, encode
 from losh.zero_shot.detector import load_detector
+from losh.zero_shot.prompts import Prompt
+from losh.zero_shot.sam2 import LOOK_BACK, load_sam2
+from losh.zero_shot.tracking import track
 from losh.zero_shot.weights import find_weights
 
-MEMORY = 16
-"""Frames that the trackers of SAM 2 and SAM 3 look back."""
 PROMPT_TOKENS = 32
-"""Of SAM 3."""
+"""SAM 3's maximum prompt length."""
 
 
 class Finder(Protocol):
@@ -53,7 +49,7 @@ class ClipSeg:
         weights = find_weights(params.clipseg)
         self.params, self.device = params, device
         self.processor = weights.load(AutoProcessor)
-        self.model = weights.load(CLIPSegForImageSegmentation).to(device).eval()
+        self.model = weights.network(CLIPSegForImageSegmentation, device)
 
     @torch.inference_mode()
     def find(
@@ -84,18 +80,16 @@ class GroundedSam2:
     """GroundingDINO's boxes in the frame where it is most certain, followed by SAM 2 both ways."""
 
     def __init__(self, params: ZeroShotParams, device: torch.device) -> None:
-        weights = find_weights(params.sam2)
         self.params, self.device = params, device
-        self.processor = weights.load(Sam2VideoProcessor)
-        self.model = weights.load(Sam2VideoModel).to(device).eval()
+        self.sam = load_sam2(params, device, fast=False)
 
     def find(
         self, video: Video, prompts: list[str], images: Mapping[int, np.ndarray]
     ) -> Candidates:
-        """See Finder. Prompts whose boxes are in the same frame are followed together."""
+        """See Finder. The objects of all prompts are tracked together."""
         detector = load_detector(self.params.detector, self.device)
         candidates: Candidates = {prompt: [] for prompt in prompts}
-        boxes = defaultdict(list)
+        starts = []
         for prompt in prompts:
             detected = {
                 t: detector.boxes(image, prompt, self.params.threshold)
@@ -107,35 +101,12 @@ class GroundedSam2:
             pairs = list(zip(*detected[start], strict=True))
             _say_limit(len(pairs) > self.params.max_objects, self.params)
             for box, score in pairs[: self.params.max_objects]:
-                candidates[prompt].append(Candidate(float(score), [None] * video.count))
-                boxes[start].append((box.tolist(), candidates[prompt][-1]))
-        for start, objects in boxes.items():
-            onward = (frame.image for frame in islice(video.frames(), start, None))
-            self._set_masks(objects, video.size, onward, range(start, video.count))
-            back = _backwards(video, start)
-            self._set_masks(objects, video.size, back, range(start, -1, -1))
+                candidates[prompt].append(Candidate(float(score), []))
+                starts.append([Prompt(start, tuple(box.tolist()))])
+        every = (candidate for found in candidates.values() for candidate in found)
+        for candidate, masks in zip(every, track(self.sam, video, starts), strict=True):
+            candidate.masks = masks
         return candidates
-
-    def _set_masks(
-        self,
-        objects: list[tuple[list[float], Candidate]],
-        size: tuple[int, int],
-        images: Iterable[np.ndarray],
-        numbers: range,
-    ) -> None:
-        """Set the candidates' masks in frames `numbers`, in the first of which are the boxes."""
-        session = self.processor.init_video_session(inference_device=self.device)
-        self.processor.add_inputs_to_inference_session(
-            session,
-            frame_idx=0,
-            obj_ids=list(range(len(objects))),
-            input_boxes=[[box for box, _ in objects]],
-            original_size=size,
-        )
-        for output in _follow(self, session, images, len(numbers)):
-            (masks,) = self.processor.post_process_masks([output.pred_masks], [size])
-            for (_, candidate), mask in zip(objects, masks[:, 0].cpu().numpy(), strict=True):
-                candidate.masks[numbers[output.frame_idx]] = encode(mask)
 
 
 class Sam3:
@@ -145,37 +116,63 @@ class Sam3:
         weights = find_weights(params.sam3)
         self.params, self.device = params, device
         self.processor = weights.load(Sam3VideoProcessor)
-        self.model = weights.load(Sam3VideoModel).to(device).eval()
-        self.model.max_num_objects = params.max_objects
+        self.model = weights.network(Sam3VideoModel, device)
 
     def find(
         self, video: Video, prompts: list[str], images: Mapping[int, np.ndarray]
     ) -> Candidates:
-        """See Finder. A prompt's object has its highest score over the frames."""
+        """See Finder. An object's score is the mean of its scores in the frames that show it."""
+        read, limit = {prompt: self._cut(prompt) for prompt in prompts}, self.params.max_objects
+        found, was_full = self._search(video, list(dict.fromkeys(read.values())))
+        for text in found:
+            if was_full and len(found) > 1 and len(found[text]) < limit:
+                found[text] = self._search(video, [text])[0][text]  # others took its places
+            if len(found[text]) > limit:
+                found[text] = sorted(found[text], key=lambda one: -one.score)[:limit]
+        _say_limit(any(len(objects) >= limit for objects in found.values()), self.params)
+        return {prompt: found[text] for prompt, text in read.items()}
+
+    def _search(self, video: Video, texts: list[str]) -> tuple[Candidates, bool]:
+        """Return the objects of texts, and whether they reached the limit that they share."""
+        self.model.max_num_objects = self.params.max_objects * len(texts)
         session = self.processor.init_video_session(inference_device=self.device)
-        read = {prompt: self._cut(prompt) for prompt in prompts}
-        self.processor.add_text_prompt(session, list(read.values()))
-        objects: dict[int, Candidate] = {}
+        self.processor.add_text_prompt(session, texts)
+        masks: dict[int, list[Rle | None]] = defaultdict(lambda: [None] * video.count)
+        scores = defaultdict(list)
         prompt_of: dict[int, str] = {}
-        every = (frame.image for frame in video.frames())
-        for output in _follow(self, session, every, video.count):
+        was_full = False
+        for output in _realigned(self._follow(session, video)):
+            was_full |= len(output.object_ids) >= self.model.max_num_objects
             detected = self.processor.postprocess_outputs(session, output, [[*video.size]])
             for text, numbers in detected["prompt_to_obj_ids"].items():
                 prompt_of |= dict.fromkeys(numbers, text)
-            masks = detected["masks"].cpu().numpy()
-            for number, score, mask in zip(
-                detected["object_ids"].tolist(), detected["scores"].tolist(), masks, strict=True
+            for number, mask in zip(
+                detected["object_ids"].tolist(), detected["masks"], strict=True
             ):
-                candidate = objects.setdefault(number, Candidate(0.0, [None] * video.count))
-                candidate.masks[output.frame_idx] = encode(mask)
-                candidate.score = max(candidate.score, score)
-        _say_limit(len(objects) >= self.params.max_objects, self.params)
-        return {
-            prompt: [
-                candidate for number, candidate in objects.items() if prompt_of[number] == text
-            ]
-            for prompt, text in read.items()
-        }
+                masks[number][output.frame_idx] = encode(mask.cpu().numpy())
+                scores[number].append(output.obj_id_to_tracker_score[number])
+        found: Candidates = {text: [] for text in texts}
+        for number in masks:
+            found[prompt_of[number]].append(
+                Candidate(float(np.mean(scores[number])), masks[number])
+            )
+        return found, was_full
+
+    def _follow(self, session: Any, video: Video) -> Iterator[Any]:
+        """Yield the model's output of each frame, and drop the memories that it reads no more."""
+        images = (frame.image for frame in video.frames())
+        session.processed_frames = _Frames(images, video.count, self.processor)
+        frames = self.model.propagate_in_video_iterator(session, start_frame_idx=0)
+        read = self.model.config.tracker_config.max_cond_frame_num
+        for output in Progress(frames, "find objects", video.count, unit="frame", leave=False):
+            yield output
+            old = output.frame_idx - LOOK_BACK
+            for outputs in session.output_dict_per_obj.values():
+                outputs["non_cond_frame_outputs"].pop(old, None)
+                anchors = outputs["cond_frame_outputs"]
+                for t in sorted(anchors)[:-read] if read > 0 else ():
+                    if t <= old:
+                        anchors[t] = {"object_pointer": anchors[t]["object_pointer"]}
 
     def _cut(self, prompt: str) -> str:
         """Leave out the last words that the model cannot read, and say so."""
@@ -215,32 +212,18 @@ class _Frames:
         return self.pixels
 
 
-def _follow(
-    finder: GroundedSam2 | Sam3, session: Any, images: Iterable[np.ndarray], count: int
-) -> Iterator[Any]:
-    """Yield the model's output of each frame, in memory that does not grow with the video."""
-    session.processed_frames = _Frames(images, count, finder.processor)
-    frames = finder.model.propagate_in_video_iterator(session, start_frame_idx=0)
-    for output in tqdm(frames, "find objects", count, unit="frame", leave=False, disable=None):
-        yield output
-        for outputs in session.output_dict_per_obj.values():
-            outputs["non_cond_frame_outputs"].pop(output.frame_idx - MEMORY, None)
+def _realigned(outputs: Iterable[Any]) -> Iterator[Any]:
+    """Yield SAM 3's outputs with no object under another's number.
 
-
-def _backwards(video: Video, last: int) -> Iterator[np.ndarray]:
-    """Yield the images from frame `last` to the first; they wait on disk.
-
-    Raises:
-        UserError: the folder of temporary files is full.
+    In the frame where it removes an object, transformers 5.23 hands each later object the mask and
+    the score of its predecessor, and loses the last. These keep those of the frame before.
     """
-    with tempfile.TemporaryFile() as file:
-        try:  # written, not mapped: a full disk would end the process
-            for frame in islice(video.frames(), last + 1):
-                file.write(resize_frame(frame.image, video.size).tobytes())
-            file.flush()
-        except OSError as error:
-            raise UserError(
-                f"{tempfile.gettempdir()} cannot hold the video's frames ({error.strerror})",
-                "Name a larger folder in TMPDIR",
-            ) from None
-        yield from np.memmap(file, np.uint8, "c", shape=(last + 1, *video.size, 3))[::-1]
+    before = None
+    for output in outputs:
+        if before is not None:
+            for number in dropwhile(output.object_ids.__contains__, before.object_ids):
+                if number in output.obj_id_to_mask and number in before.obj_id_to_mask:
+                    output.obj_id_to_mask[number] = before.obj_id_to_mask[number]
+                    output.obj_id_to_tracker_score[number] = before.obj_id_to_tracker_score[number]
+        before = output
+        yield output

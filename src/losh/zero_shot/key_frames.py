@@ -1,0 +1,56 @@
+"""The frames in which objects are looked for, with their motion relative to the camera."""
+
+from dataclasses import dataclass
+
+import cv2
+import numpy as np
+
+from losh.media.resizing import resize_frame
+from losh.media.videos import Video
+
+GAP, MOST = 25, 32
+"""A long video gets a key frame every GAP frames, up to MOST."""
+FLOW_SIZE = (320, 192)
+"""Width and height at which motion is measured."""
+
+
+@dataclass(frozen=True)
+class KeyFrame:
+    """A frame and what moves in it."""
+
+    image: np.ndarray
+    """uint8 [H, W, 3] RGB."""
+    motion: np.ndarray
+    """float32 [h, w, 2]: to the right and down, in pixels of `FLOW_SIZE` per frame."""
+
+
+def read_key_frames(video: Video, least: int) -> dict[int, KeyFrame]:
+    """Return evenly spaced frames by their number, the first and the last among them."""
+    last, size = video.count - 1, video.size
+    count = max(least, min(video.count // GAP, MOST))
+    numbers = np.linspace(0, last, count).round().astype(int).tolist()
+    beside = {t: t + 1 if t < last else max(t - 1, 0) for t in numbers}
+    images, small = {}, {}
+    for t, frame in enumerate(video.frames()):
+        if t in beside:
+            images[t] = resize_frame(frame.image, size).copy()
+        if t in beside or t in beside.values():
+            grey = cv2.cvtColor(frame.image, cv2.COLOR_RGB2GRAY)
+            small[t] = cv2.resize(grey, FLOW_SIZE, interpolation=cv2.INTER_AREA)
+    return {
+        t: KeyFrame(images[t], own_motion(small[t], small[other]) * (other - t))
+        for t, other in beside.items()
+    }
+
+
+def own_motion(first: np.ndarray, second: np.ndarray) -> np.ndarray:
+    """Return the optical flow between grey pictures, less the camera's: float32 [h, w, 2].
+
+    The camera's is the affine motion that most of the picture shares.
+    """
+    estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
+    flow = estimator.calc(first, second, np.zeros((*first.shape, 2), np.float32))
+    grid = np.dstack(np.indices(first.shape, np.float32)[::-1])
+    before, after = (points[::8, ::8].reshape(-1, 2) for points in (grid, grid + flow))
+    camera, _ = cv2.estimateAffine2D(before, after, method=cv2.LMEDS)
+    return flow if camera is None else grid + flow - cv2.transform(grid, camera)

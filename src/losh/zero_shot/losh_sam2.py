@@ -1,0 +1,199 @@
+"""losh_sam2: the short text says what, the long text says which, and SAM 2 tracks it."""
+
+import sys
+from collections.abc import Generator, Sequence
+from dataclasses import dataclass
+from math import log
+
+import numpy as np
+import torch
+from scipy.special import softmax
+
+from losh.media.videos import F, Video
+from losh.params import ZeroShotParams
+from losh.runtime.progress import Progress
+from losh.zero_shot.candidates import (
+    CUES,
+    Candidate,
+    Candidates,
+    Expressions,
+    FoundObject,
+    Rle,
+    choose,
+    evidence,
+)
+from losh.zero_shot.cues import salience, stated
+from losh.zero_shot.key_frames import read_key_frames
+from losh.zero_shot.networks import load_matcher
+from losh.zero_shot.prompts import Option, Prompt, Ranking
+from losh.zero_shot.proposals import Proposer
+from losh.zero_shot.sam2 import load_sam2
+from losh.zero_shot.tracking import track
+from losh.zero_shot.views import View, link
+from losh.zero_shot.weights import find_weights, missing_weights
+from losh.zero_shot.wording import subject_of
+
+HOPELESS = 5.0
+"""An object this far behind the most salient one is not shown to SigLIP."""
+LOOKS = 2
+"""Views of an object that SigLIP sees."""
+RECOGNISED = 0.9
+"""Likeness to the clearest view from which another may start a lost track again."""
+
+
+@dataclass(frozen=True)
+class LoshSam2:
+    """A Tracker that needs no training. Each network is loaded when it is first needed."""
+
+    params: ZeroShotParams
+    device: torch.device
+
+    def start(
+        self, video: Video[F], sentences: Expressions
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """See Tracker. A sentence that nothing fits gets a note and empty masks."""
+        rankings = self.propose(video, sentences)
+        for ranking in rankings:
+            if not ranking.fits:
+                print(
+                    f'note: nothing fits "{ranking.sentence}": its masks are empty', file=sys.stderr
+                )
+        yield from self.follow(video, [ranking.best for ranking in rankings])
+
+    def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
+        """Rank the objects that each sentence may mean, without tracking them."""
+        return [
+            Ranking(
+                long,
+                [Option(candidate.score, prompts) for candidate, prompts in found],
+                fits=bool(choose([candidate for candidate, _ in found], long, "long_short")),
+            )
+            for (long, _), found in zip(sentences, self._rank(video, sentences), strict=True)
+        ]
+
+    def follow(
+        self, video: Video[F], targets: Sequence[Option | Prompt | None]
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """Track options, boxes or points and yield as `start` does; None gets empty masks.
+
+        Raises:
+            UserError: a prompt lies outside the video.
+        """
+        options = [Option(1.0, (one,)) if isinstance(one, Prompt) else one for one in targets]
+        objects = [option.prompts for option in options if option]
+        for prompts in objects:
+            prompts[0].check(video)
+        tracked = iter(self._track(video, objects))
+        found = [
+            (one.score, next(tracked)) if one else (0, [None] * video.count) for one in options
+        ]
+        for t, frame in enumerate(video.frames()):
+            yield frame, [FoundObject.of(score, masks[t]) for score, masks in found]
+
+    def find(self, video: Video, sentences: Expressions) -> Candidates:
+        """Return the candidates of each long expression, for any rule to choose from later.
+
+        Those that no rule chooses have masks in key frames only, unless `track_all` is set.
+        """
+        ranked = dict(
+            zip((long for long, _ in sentences), self._rank(video, sentences), strict=True)
+        )
+        candidates = {long: [candidate for candidate, _ in found] for long, found in ranked.items()}
+        winners, others = [], []
+        for long, found in ranked.items():
+            chosen = [one for rule in CUES for one in choose(candidates[long], long, rule)]
+            winners += found[:1]
+            others += [pair for pair in found[1:] if self.params.track_all or pair[0] in chosen]
+        done: list[tuple[Prompt, ...]] = []
+        masks: list[list[Rle | None]] = []
+        for group in winners, others:  # apart, or the others would widen the winners' window
+            new = [prompts for _, prompts in group if prompts not in done]
+            done, masks = done + new, masks + self._track(video, new)
+            for candidate, prompts in group:
+                candidate.masks = masks[done.index(prompts)]
+        return candidates
+
+    def _track(self, video: Video, objects: Sequence[Sequence[Prompt]]) -> list[list[Rle | None]]:
+        """Track the objects that do not have a mask in every frame yet."""
+        known = [_masks(prompts, video.count) for prompts in objects]
+        missing = [prompts for prompts, masks in zip(objects, known, strict=True) if not all(masks)]
+        tracked = iter(track(load_sam2(self.params, self.device), video, missing))
+        return [masks if all(masks) else next(tracked) for masks in known]
+
+    def _rank(
+        self, video: Video, sentences: Expressions
+    ) -> list[list[tuple[Candidate, tuple[Prompt, ...]]]]:
+        """Return each sentence's candidates with their prompts, the best first."""
+        for name in missing_weights("losh_sam2", self.params):
+            find_weights(name)  # all now, so that no later sentence needs the network
+        frames = read_key_frames(video, self.params.key_frames)
+        subjects = [subject_of(short) for _, short in sentences]
+        proposed = Proposer(frames, self.params, self.device).propose(set(subjects))
+        rivals = [
+            self._shortlist(link(proposed[subject]), long)
+            for (long, _), subject in zip(sentences, subjects, strict=True)
+        ]
+        shown = {_key(v): v for objects in rivals for views in objects for v in views[:LOOKS]}
+        matcher = load_matcher(self.params.matcher, self.device)
+        embedded = {
+            key: matcher.region(frames[view.frame].image, view.mask)
+            for key, view in Progress(shown.items(), "compare", unit="region", leave=False)
+        }
+
+        def looks(objects: list[list[View]], text: str) -> np.ndarray:
+            regions = [[embedded[_key(view)] for view in views[:LOOKS]] for views in objects]
+            return np.array([np.mean([matcher.logit(one, text) for one in of]) for of in regions])
+
+        return [
+            self._weigh(objects, pair, [looks(objects, text) for text in pair], video.count)
+            for pair, objects in zip(sentences, rivals, strict=True)
+        ]
+
+    def _shortlist(self, objects: list[list[View]], long: str) -> list[list[View]]:
+        if not objects:
+            return []
+        chances = salience(objects) + stated(objects, long)
+        order = np.argsort(-chances, kind="stable")[: self.params.max_objects]
+        return [objects[i] for i in order if chances[i] > chances.max() - HOPELESS]
+
+    def _weigh(
+        self, objects: list[list[View]], pair: tuple[str, str], looks: list[np.ndarray], count: int
+    ) -> list[tuple[Candidate, tuple[Prompt, ...]]]:
+        """Turn objects into candidates, the best first.
+
+        Args:
+            looks: SigLIP's logits [N] of the long and of the short expression.
+            count: frames of the video.
+        """
+        if not objects:
+            return []
+        kind = np.array([log(max(view.confidence for view in views)) for views in objects])
+        table = {
+            "salience": salience(objects),
+            "long": looks[0],
+            "short": looks[1],
+            "long_stated": stated(objects, pair[0]),
+            "short_stated": stated(objects, pair[1]),
+            "presence": np.maximum(*looks) + 2 * kind - self.params.absent_below,
+        }
+        cues = [{name: float(table[name][i]) for name in table} for i in range(len(objects))]
+        scores = softmax([evidence(one, "long_short") for one in cues])
+        found = []
+        for views, score, of_object in zip(objects, scores.tolist(), cues, strict=True):
+            every = [Prompt(view.frame, mask=view.mask) for view in views]
+            prompts = tuple(
+                prompt
+                for prompt, view in zip(every, views, strict=True)
+                if len(views) == count or view.likeness(views[0]) > RECOGNISED
+            )
+            found.append((Candidate(score, _masks(every, count), cues=of_object), prompts))
+        return sorted(found, key=lambda one: -one[0].score)
+
+
+def _key(view: View) -> tuple[int, str]:
+    return view.frame, view.mask["counts"]
+
+
+def _masks(prompts: Sequence[Prompt], count: int) -> list[Rle | None]:
+    given = {prompt.frame: prompt.mask for prompt in prompts}
+    return [given.get(t) for t in range(count)]

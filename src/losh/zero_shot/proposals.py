@@ -1,0 +1,155 @@
+"""The short text says what: regions of key frames that may show an expression's subject."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from itertools import product
+
+import numpy as np
+import torch
+from pycocotools import mask as coco_mask
+from torchvision.ops import box_iou
+
+from losh.params import ZeroShotParams
+from losh.runtime.progress import Progress
+from losh.zero_shot.candidates import Rle, box_of
+from losh.zero_shot.key_frames import KeyFrame
+from losh.zero_shot.networks import SAME, Detection, load_class_detector, load_phrase_detector
+from losh.zero_shot.prompts import Box
+from losh.zero_shot.sam2 import Encoded, load_sam2
+from losh.zero_shot.views import View, view_of
+from losh.zero_shot.wording import class_of
+
+SURE_CLASS, SURE_PHRASE = 0.8, 0.1
+"""Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
+UNNAMED = 0.1
+"""Confidence in a region that no detector takes for the subject."""
+GRID = 5
+"""Points along each side of a frame that prompt class-free regions."""
+
+
+class Proposer:
+    """Proposes regions in one video. No frame or box goes through a network twice."""
+
+    def __init__(
+        self, frames: dict[int, KeyFrame], params: ZeroShotParams, device: torch.device
+    ) -> None:
+        self.frames, self.params, self.device = frames, params, device
+        self.sam = load_sam2(params, device)
+        self.encoded: dict[int, Encoded] = {}
+        self.outlines: dict[tuple[int, Box], Rle | None] = {}
+        self.class_free: dict[int, list[View]] = {}
+
+    def propose(self, subjects: Collection[str]) -> dict[str, list[View]]:
+        """Return each subject's regions, from the cheapest source that is sure of it.
+
+        The sources are the class detector, the phrase detector, and SAM 2 without a class.
+        """
+        detector = load_class_detector(self.params.class_detector, self.device)
+        detected = {}
+        for t, frame in Progress(self.frames.items(), "detect", unit="frame", leave=False):
+            detected[t] = detector.detect(frame.image, self.params.threshold)
+            self.encoded[t] = self.sam.encode(frame.image)
+        views = {}
+        for subject in subjects:
+            name = class_of(subject, detector.classes.values())
+            named = _labelled(detected, name)
+            if _highest(named) >= SURE_CLASS:
+                views[subject] = self._views(named)
+        unknown = sorted(set(subjects) - set(views))
+        phrased = self._detect_phrases(unknown)
+        for subject in unknown:
+            named = _labelled(phrased, subject)
+            sure = max(_highest(named), SURE_PHRASE)
+            views[subject] = self._views({t: _merge(named[t], detected[t], sure) for t in named})
+            if _highest(named) < SURE_PHRASE:
+                views[subject] += [view for t in named for view in self._without_class(t)]
+        return {subject: _distinct(found) for subject, found in views.items()}
+
+    def _detect_phrases(self, phrases: Sequence[str]) -> dict[int, list[Detection]]:
+        """Search every second key frame: this detector costs twice as much."""
+        if not phrases:
+            return {}
+        detector = load_phrase_detector(self.params.phrase_detector, self.device)
+        numbers = list(self.frames)[:: 2 if len(self.frames) > 3 else 1]
+        return {
+            t: detector.detect(self.frames[t].image, phrases, UNNAMED * SURE_PHRASE)
+            for t in Progress(numbers, "detect by name", unit="frame", leave=False)
+        }
+
+    def _views(self, detected: dict[int, list[Detection]]) -> list[View]:
+        return [
+            view_of(t, self.frames[t], mask, found.score)
+            for t, detections in detected.items()
+            for found in sorted(detections, key=_prominence)[::-1][: self.params.max_objects]
+            if (mask := self._outline(t, found.box))
+        ]
+
+    def _outline(self, t: int, box: Box) -> Rle | None:
+        """Return the mask of a box: of SAM 2's readings, a sure one that fills it."""
+        if (t, box) not in self.outlines:
+            masks = self.sam.segment(self.encoded[t], box, several=True)
+            merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
+            self.outlines[t, box] = masks[np.argmax(merits)][0] if masks else None
+        return self.outlines[t, box]
+
+    def _without_class(self, t: int) -> list[View]:
+        """Return the regions under a grid of points, but for those that span the frame."""
+        if t not in self.class_free:
+            height, width = self.encoded[t].size
+            steps = np.linspace(0, 1, GRID + 2)[1:-1].tolist()
+            self.class_free[t] = []
+            for x, y in product(steps, steps):
+                for mask, quality in self.sam.segment(
+                    self.encoded[t], (x * width, y * height), True
+                ):
+                    left, _, right, _ = box_of(mask)
+                    if quality > 0.7 and right - left < 0.9 * width:
+                        view = view_of(t, self.frames[t], mask, UNNAMED * quality)
+                        self.class_free[t].append(view)
+        return self.class_free[t]
+
+
+def _labelled(
+    detected: dict[int, list[Detection]], label: str | None
+) -> dict[int, list[Detection]]:
+    return {t: [one for one in found if one.label == label] for t, found in detected.items()}
+
+
+def _highest(detected: dict[int, list[Detection]]) -> float:
+    return max((one.score for found in detected.values() for one in found), default=0.0)
+
+
+def _prominence(found: Detection) -> float:
+    left, top, right, bottom = found.box
+    return found.score**4 * (right - left) * (bottom - top)
+
+
+def _overlap(box: Box, other: Box) -> float:
+    return float(box_iou(torch.tensor([box]), torch.tensor([other])))
+
+
+def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> list[Detection]:
+    """Return the boxes of a phrase, with scores as shares of `sure`, and the sure ones of classes.
+
+    Where both detectors see an object, the class detector's box is kept, which all subjects share.
+    """
+    classed = [one for one in classed if one.score >= SURE_CLASS]
+    merged = {one.box: replace(one, score=UNNAMED * one.score) for one in classed}
+    for found in reversed(phrased):
+        if found.score / sure > UNNAMED:
+            overlap, box = max(
+                [(_overlap(found.box, one.box), one.box) for one in classed] or [(0, found.box)]
+            )
+            box = box if overlap > SAME else found.box
+            merged[box] = replace(found, box=box, score=found.score / sure)
+    return list(merged.values())
+
+
+def _distinct(views: list[View]) -> list[View]:
+    """Keep the surest of regions that are nearly the same."""
+    kept: list[View] = []
+    for view in sorted(views, key=lambda view: -view.confidence):
+        others = [other.mask for other in kept if other.frame == view.frame]
+        if not others or coco_mask.iou(others, [view.mask], [0]).max() < SAME:
+            kept.append(view)
+    return kept

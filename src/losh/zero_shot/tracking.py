@@ -1,0 +1,118 @@
+"""Track objects through a video with SAM 2, both ways from their prompts."""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+
+import cv2
+import numpy as np
+
+from losh.media.resizing import resize_frame
+from losh.media.videos import Size, Video
+from losh.runtime.progress import Progress
+from losh.zero_shot.candidates import Rle, box_of
+from losh.zero_shot.prompts import Box, Prompt
+from losh.zero_shot.sam2 import Encoded, Sam2, Track, Window
+
+BUFFER = 200 << 20
+"""Bytes of frames that wait for the backward pass, and as many of features."""
+COMPRESSION = 8
+"""Of JPEG at quality 95, about."""
+MARGIN = 0.15
+"""Share of the frame around the objects that is encoded with them."""
+
+
+def track(sam: Sam2, video: Video, objects: Sequence[Sequence[Prompt]]) -> list[list[Rle | None]]:
+    """Return each object's mask in every frame; None where it is not seen.
+
+    All objects share a frame's features. Below SAM 2's published input side, only a window around
+    the objects is encoded, which wins back resolution (ours).
+
+    Args:
+        objects: the prompts of each. Tracking starts at the first; the others start it again where
+            the object has been lost.
+    """
+    distinct = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
+    if not distinct:
+        return []
+    starts = [prompts[0].frame for prompts in distinct]
+    onward, back = range(min(starts), video.count), range(max(starts) or -1, -1, -1)
+    masks: list[list[Rle | None]] = [[None] * video.count for _ in distinct]
+    encoder = _Encoder(sam, back)
+    with Progress(desc="track", total=len(onward) + len(back), unit="frame", leave=False) as bar:
+        for numbers, images in (onward, images_of(video, onward)), (back, backwards(video, back)):
+            tracks: dict[int, Track] = {}
+            for done, (t, image) in enumerate(zip(numbers, images, strict=True)):
+                given = {
+                    i: p for i, prompts in enumerate(distinct) for p in prompts if p.frame == t
+                }
+                new = [i for i in given if starts[i] == t]
+                boxes = [box_of(one.mask) if one.mask else None for one in tracks.values()]
+                boxes += [box_of(p.mask) if p.mask else p.box for p in given.values()]
+                frame = encoder.encode(t, image, boxes)
+                for one in tracks.values():
+                    one.advance(frame)
+                for i in new + [i for i in given if i in tracks and tracks[i].mask is None]:
+                    tracks[i] = Track(sam, frame, given[i], len(numbers) - done)
+                for i, one in tracks.items():
+                    masks[i][t] = one.mask
+                bar.update()
+    return [masks[distinct.index(prompts)] for prompts in objects]
+
+
+class _Encoder:
+    """Encodes windows, and keeps those of frames that both passes visit."""
+
+    def __init__(self, sam: Sam2, again: range) -> None:
+        self.sam, self.again = sam, again
+        self.kept: dict[int, Encoded] = {}
+        self.latest = -1
+
+    def encode(self, t: int, image: np.ndarray, boxes: Sequence[Box | None]) -> Encoded:
+        size = image.shape[0], image.shape[1]
+        boxes = boxes if self.sam.is_reduced else [None]
+        if frame := self.kept.pop(t, None):
+            spare = np.subtract(window_around(boxes, size, MARGIN / 2), frame.window)
+            if (spare * (1, 1, -1, -1) >= 0).all():
+                return frame
+        frame = self.sam.encode(image, window_around(boxes, size, MARGIN))
+        has_room = len(self.kept) * sum(level.nbytes for level in frame.levels) < BUFFER
+        if t > self.latest and t in self.again and has_room:
+            self.kept[t], self.latest = frame, t
+        return frame
+
+
+def window_around(boxes: Sequence[Box | None], size: Size, margin: float) -> Window:
+    """Return the window that holds the boxes; the whole frame if one is unknown.
+
+    Args:
+        margin: on every side, as a share of the frame's longer side.
+    """
+    if None in boxes:
+        return 0, 0, size[1], size[0]
+    corners, around = np.array(boxes), margin * max(size)
+    left, top = np.maximum(corners[:, :2].min(0) - around, 0)
+    right, bottom = np.minimum(np.ceil(corners[:, 2:].max(0) + around), size[::-1])
+    return int(left), int(top), int(right), int(bottom)
+
+
+def images_of(video: Video, numbers: range) -> Iterator[np.ndarray]:
+    """Yield consecutive frames, all at the size of the video's first."""
+    size = video.size
+    for frame in islice(video.frames(), numbers.start, numbers.stop):
+        yield resize_frame(frame.image, size)
+
+
+def backwards(video: Video, numbers: range) -> Iterator[np.ndarray]:
+    """Yield the frames of a descending range, in bounded memory and without temporary files.
+
+    A video is read forwards only. So a long one is read once per block, which waits as JPEG.
+    """
+    fit = max(1, BUFFER // (3 * video.size[0] * video.size[1]))
+    for start in range(0, len(numbers), fit * COMPRESSION):
+        block = numbers[start : start + fit * COMPRESSION][::-1]
+        if len(block) <= fit:
+            yield from reversed(list(images_of(video, block)))
+            continue
+        packed = [cv2.imencode(".jpg", image)[1] for image in images_of(video, block)]
+        while packed:
+            yield np.asarray(cv2.imdecode(packed.pop(), cv2.IMREAD_COLOR))

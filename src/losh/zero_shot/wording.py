@@ -1,0 +1,87 @@
+"""What an expression says outright: its subject, where that is, and how it moves."""
+
+import re
+from collections.abc import Collection
+
+from losh.short_text import words as lists
+
+PEOPLE = re.compile(
+    r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
+    r"(person|human|adult|boy|girl|guy|kid|toddler|teenager|mother|father|player|athlete)s?"
+)
+"""Nouns for the class that detectors call person. Others go to the open-vocabulary detector."""
+PLACES = {
+    "left": r"left(most)?",
+    "right": r"right(most)?",
+    "top": r"topmost|(the|on) top(?! of)|upper",
+    "bottom": r"bottom(most)?|lower|lowest",
+    "middle": r"middle|cent(er|re|ral)",
+    "near": r"front(?! of)|foreground|closest|nearest|(bigg|larg)(er|est)",
+    "far": r"the back(?! of)|background|distance|f[au]rthest|small(er|est)",
+}
+NO_PLACE = re.compile(
+    r"\b((his|her|its|their) (left|right)|(left|right) (hand(?! side)|arm|leg|foot)|middle aged|"
+    r"right (behind|next|in|after|before))\b"
+)
+GOING = (
+    r"(go|mov|walk|run|driv|rid|fl[yi]|swim|roll|jump|head|turn|slid|crawl|travel)"
+    r"(e?s|[nml]?ing)"
+)
+HEADING = re.compile(
+    rf"\b(?:from (?:the )?(?P<origin>left|right) to (?:the )?(?:left|right)|"
+    rf"(?:{GOING} (?:to )?|towards? )(?:the )?(?P<goal>left|right)(?:wards?)?(?! of| to)|"
+    rf"{GOING} (?:from (?:the )?)?(?P<start>left|right)(?: to (?:the )?(?:left|right))?)\b"
+)
+STILL = re.compile(
+    r"\b(parked|stationary|motionless|still|not moving|seated|lying|sleeping|waiting|watching|"
+    r"(stand(s|ing)|sit(s|ting))(?! up| down))\b"
+)
+
+
+def _words(text: str) -> list[str]:
+    return re.findall(r"[\w']+", text.lower())
+
+
+def subject_of(expression: str) -> str:
+    """Return the words up to the head noun: "tall man" of "the tall man with a dog"."""
+    ends = lists.PREPOSITIONS | lists.RELATIVES | lists.AUXILIARIES | lists.WEARING | lists.MOVES
+    skipped = lists.DETERMINERS | lists.PLACES | lists.ORDINALS | {"there"}
+    words = _words(expression)
+    subject: list[str] = []
+    for word in words:
+        has_noun = bool(subject) and subject[-1] not in lists.COLOURS
+        is_verb = word.endswith("ing") and word not in lists.ING_NOUNS | lists.COMPOUNDS
+        if (subject and word in ends | lists.DETERMINERS) or (has_noun and is_verb):
+            break
+        if word not in skipped | ends:
+            subject.append(word)
+    return " ".join(subject or words) or expression
+
+
+def class_of(subject: str, classes: Collection[str]) -> str | None:
+    """Return the detector's class that a subject names, or None."""
+    if "person" in classes and PEOPLE.fullmatch(subject.rpartition(" ")[2]):
+        return "person"
+    named = [name for name in classes if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
+    return max(named, key=len, default=None)
+
+
+def places_of(expression: str) -> list[str]:
+    """Return the keys of `PLACES` that an expression names."""
+    text = HEADING.sub("", NO_PLACE.sub("", " ".join(_words(expression))))
+    return [place for place, pattern in PLACES.items() if re.search(rf"\b({pattern})\b", text)]
+
+
+def heading_of(expression: str) -> int:
+    """Return 1 if the subject is said to move to the right, -1 to the left, else 0."""
+    said = HEADING.search(" ".join(_words(expression)))
+    if said is None:
+        return 0
+    return 1 if said["goal"] == "right" or "left" in (said["origin"], said["start"]) else -1
+
+
+def is_still(expression: str) -> bool:
+    """Whether an expression speaks of rest and of no movement before that."""
+    text = " ".join(_words(expression))
+    said = STILL.search(text)
+    return said is not None and not re.search(rf"\b{GOING}\b", text[: said.start()])
