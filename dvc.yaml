@@ -124,6 +124,7 @@ stages:
       deps:
         - stages/find_candidates.py
         - src/losh/zero_shot
+        - src/losh/short_text/words.py
         - src/losh/clips/samples.py
         - src/losh/media/decoding.py
         - src/losh/media/resizing.py
@@ -213,6 +214,7 @@ stages:
         - src/losh/inference
         - src/losh/segmenters
         - src/losh/zero_shot
+        - src/losh/short_text/words.py
         - src/losh/clips/batches.py
         - src/losh/clips/dataset.py
         - src/losh/clips/samples.py
