@@ -53,6 +53,11 @@ class Video:
     """The recordings that it was cut from, where videos share them: held out together."""
     other_files: tuple[Path, ...] = ()
     """Further files that it is made of."""
+    lacking: str = ""
+    """What is missing although no path above shows it, such as a folder of masks. The video then
+    counts as unreadable."""
+    partial: str = ""
+    """How its masks are fewer than expected, where that may be as published: only reported."""
 
     @property
     def frame_files(self) -> tuple[Path, ...]:
@@ -65,7 +70,7 @@ class Video:
     def files(self) -> Iterator[Path]:
         """The files of the frames and masks, also those that are missing."""
         for path in (*self.frame_files, *self.mask_files, *self.other_files):
-            yield from sorted(path.rglob("*")) if path.is_dir() else [path]
+            yield from sorted(path.rglob("[!.]*")) if path.is_dir() else [path]
 
     def masks_at(self, frame: int) -> str:
         """Name the file, and the frame in it, that holds a frame's masks; for messages."""
@@ -92,6 +97,8 @@ class Expression:
     """Refer-DAVIS17's annotator and view; else empty."""
     alike: str = ""
     """Other instances that the short text fits too, separated by spaces, where annotations tell."""
+    alike_subject: str = ""
+    """The same for the short text without its position (short_text.mode: subject)."""
 
 
 @dataclass(frozen=True)

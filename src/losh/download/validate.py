@@ -6,12 +6,11 @@ from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from typing import Any
 
-from tqdm import tqdm
-
 from losh.datasets.reader import DatasetReader, Video
 from losh.errors import UserError
 from losh.media.decoding import NOTHING, decode_image
 from losh.runtime.parallel import map_items
+from losh.runtime.progress import Progress
 
 SHOWN = 20
 """Names of a list that a report shows."""
@@ -20,6 +19,7 @@ FAULTS = {
     "unknown": "videos that expressions name and no table lists",
     "lacking": "files that are missing",
     "unreadable": "files that cannot be read",
+    "partial": "videos with fewer masks than expected",
 }
 """List of faults -> its title in the report."""
 
@@ -47,7 +47,7 @@ class Report:
 
     @property
     def state(self) -> str:
-        """complete, a subset (fewer videos, all of them whole), or damaged."""
+        """complete, a subset (fewer videos or masks), or damaged."""
         if self.complete:
             return "complete"
         damaged = self.faults["lacking"] or self.faults["unreadable"]
@@ -115,7 +115,7 @@ def validate(reader: DatasetReader, verify: str) -> Report:
     report.faults["unknown"] = sorted({e.video for e in expressions} - listed_names)
     decode = partial(_decode, reader, secrets.token_hex(8))
     with map_items(decode, [v.video for v in videos] if verify == "decode" else []) as decoded:
-        for video in tqdm(videos, desc=f"check {reader.name}", unit="video"):
+        for video in Progress(videos, desc=f"check {reader.name}", unit="video"):
             report.videos.append((video, _check_files(reader, video, report.faults)))
             if verify == "decode":
                 report.faults["unreadable"] += next(decoded)
@@ -125,6 +125,8 @@ def validate(reader: DatasetReader, verify: str) -> Report:
 def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str]]) -> int:
     """Note each file of a video that is missing or empty; return the bytes of all of them."""
     media, frames = _relative(reader, str(video.media)), len(video.frame_names)
+    for what, fault in (("lacking", video.lacking), ("partial", video.partial)):
+        faults[what] += [_relative(reader, fault)] if fault else []
     if not video.frame_files:
         faults["lacking"].append(f"{media}: no frame")
     if video.suffix and video.masked is not None and video.masked > frames:

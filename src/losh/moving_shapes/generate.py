@@ -9,7 +9,6 @@ import av
 import h5py
 import numpy as np
 from av.video.reformatter import Colorspace
-from tqdm import tqdm
 
 from losh.moving_shapes.language import Described, Mix
 from losh.moving_shapes.render import render_clip
@@ -17,6 +16,7 @@ from losh.moving_shapes.truth import truth_as_json
 from losh.params import MovingShapesParams
 from losh.runtime.files import atomic_write, write_csv, write_json
 from losh.runtime.parallel import map_items
+from losh.runtime.progress import Progress
 
 SPLITS = ("train", "test")  # in the order of A2D's subset numbers
 SEEDS_A_SPLIT = 1_000_000  # as many clips as the schema allows
@@ -60,13 +60,16 @@ def generate(params: MovingShapesParams, out: Path) -> None:
     objects, scenes, videos, texts, shorts = {}, {}, [], [], []
     clips = [(split, index) for split in SPLITS for index in range(counts[split])]
     with map_items(partial(_make_clip, params, out), clips) as made:
-        bar = tqdm(made, "generating clips", len(clips), unit="clip")
+        bar = Progress(made, "generating clips", len(clips), unit="clip")
         for video, row, attributes, scene, described in bar:
             objects[video] = attributes
             if scene:
                 scenes[video] = scene
             videos.append(row)
-            texts += [(video, d.instance, d.text, " ".join(d.alike)) for d in described]
+            texts += [
+                (video, d.instance, d.text, " ".join(d.alike), " ".join(d.alike_subject))
+                for d in described
+            ]
             shorts += [(d.short_text, d.short_text_with_position, d.kind) for d in described]
     folder = out / "text_annotations"
     write_json(folder / "objects.json", objects)
@@ -77,7 +80,7 @@ def generate(params: MovingShapesParams, out: Path) -> None:
     write_csv(folder / "short_texts.csv", rows, short_columns)
     write_csv(folder / "a2d_missed_videos.txt", [])
     write_csv(out / "Release" / "videoset.csv", videos)
-    write_csv(folder / "a2d_annotation.txt", texts, (*columns, "alike"))
+    write_csv(folder / "a2d_annotation.txt", texts, (*columns, "alike", "alike_subject"))
 
 
 def _make_clip(

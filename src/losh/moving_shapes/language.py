@@ -62,6 +62,8 @@ class Described:
     meaning: Meaning
     alike: tuple[str, ...]
     """Other instances that `short_text_with_position` fits too."""
+    alike_subject: tuple[str, ...] = ()
+    """Other instances that `short_text` fits too."""
 
 
 def describe_scene(
@@ -138,7 +140,8 @@ def _express(
                 short = Meaning(meaning.noun, place=meaning.place)
                 alike = [s for s in scene.shapes if s is not shape and is_true_of(scene, s, short)]
                 words, ids = put_in_words(rng, meaning), tuple(s.instance for s in alike)
-                return Described(shape.instance, *words, kind, meaning, ids)
+                looks = [s.instance for s in matching_shapes(scene, meaning.noun) if s is not shape]
+                return Described(shape.instance, *words, kind, meaning, ids, tuple(looks))
     return None
 
 

@@ -77,8 +77,12 @@ class Reader(DatasetReader):
     @cached_property
     def splits(self) -> dict[str, str]:
         """Video -> split, without the videos that nobody described."""
+        return {video: SUBSETS[row[8]] for video, row in self._videoset.items()}
+
+    @cached_property
+    def _videoset(self) -> dict[str, list[str]]:
         path = self.parts["videoset"]
-        splits: dict[str, str] = {}
+        rows: dict[str, list[str]] = {}
         for number, row in enumerate(csv.reader(read_text(path).splitlines()), start=1):
             if not row:
                 continue
@@ -88,12 +92,13 @@ class Reader(DatasetReader):
                     "It has nine columns, the last of which is 0 or 1",
                 )
             if row[0].strip() not in self.unused:
-                splits[row[0].strip()] = SUBSETS[row[8].strip()]
-        return splits
+                rows[row[0].strip()] = [cell.strip() for cell in row]
+        return rows
 
     def videos(self) -> list[Video]:
         """Return the listed videos, sorted by (split, video)."""
-        videos = [self._video(video, split) for video, split in self.splits.items()]
+        described = {expression.video for expression in self.expressions()}
+        videos = [self._video(video, video in described) for video in self.splits]
         return sorted(videos, key=lambda video: (video.split, video.video))
 
     def expressions(self) -> list[Expression]:
@@ -102,7 +107,7 @@ class Reader(DatasetReader):
         expressions = []
         for number, row in read_csv(self.parts["text"], ("video_id", "instance_id", "query")):
             video, instance = row["video_id"], row["instance_id"]
-            if instance == COPIED_INSTANCE:
+            if instance == COPIED_INSTANCE or video in self.unused:
                 continue
             if not instance.isdigit():
                 raise UserError(
@@ -118,6 +123,7 @@ class Reader(DatasetReader):
                     row["query"],
                     row.get("short_query", ""),
                     alike=row.get("alike", ""),  # MovingShapes
+                    alike_subject=row.get("alike_subject", ""),
                 )
             )
             counted[video] += 1
@@ -144,20 +150,28 @@ class Reader(DatasetReader):
             masks[instance] = masks[instance] | mask if instance in masks else mask
         return masks
 
-    def _video(self, video: str, split: str) -> Video:
+    def _video(self, video: str, is_described: bool) -> Video:
         folder = self.parts["masks"] / video
         files = [
             name
             for name in names_in(folder)
             if len(name) == 8 and name.endswith(".h5") and name[:5].isdigit()
         ]
+        # videoset.csv counts the frames of A2D's own annotation, of which these masks were made.
+        listed, lacking, partial = self._videoset[video][7], "", ""
+        if is_described and not files:
+            lacking = f"{folder} has no masks, and a2d_missed_videos.txt does not name the video"
+        elif is_described and listed.isdecimal() and len(files) < int(listed):
+            partial = f"{folder}: masks of {len(files)} of {listed} annotated frames"
         return Video(
             video,
-            split,
+            self.splits[video],
             self.parts["clips"] / f"{video}.mp4",
             (),
             tuple(int(name[:5]) - 1 for name in files),  # published frame numbers begin at 1
             mask_files=tuple(folder / name for name in files),
+            lacking=lacking,
+            partial=partial,
         )
 
 

@@ -3,6 +3,7 @@
 Layout: https://github.com/iSEE-Laboratory/Long_RVOS; see docs/datasets/long_rvos.md.
 """
 
+from dataclasses import replace
 from functools import cached_property
 from typing import Any, ClassVar
 
@@ -46,7 +47,7 @@ class Reader(MetaExpressionsReader):
         return {
             split: read_videos(self.parts[f"{split}_text"], lambda _: True)
             for split in SPLITS
-            if {f"{split}_text", f"{split}_frames"} <= self.parts.keys()
+            if f"{split}_text" in self.parts
         }
 
     def instance_of(self, split: str, video: str, key: str, entry: dict[str, Any]) -> str:
@@ -65,9 +66,18 @@ class Reader(MetaExpressionsReader):
 
     def describe_video(self, split: str, video: str, frame_names: tuple[str, ...]) -> Video:
         """Return a listed video; with masks, every frame is annotated."""
-        media, masks = self.parts[f"{split}_frames"] / video, self.parts.get(f"{split}_masks")
-        if masks is None:
-            return Video(video, split, media, frame_names, (), ".jpg")
-        every = tuple(range(len(frame_names)))
-        files = (masks / video,)
-        return Video(video, split, media, frame_names, every, ".jpg", files, masks_in_one_file=True)
+        frames = self.parts.get(f"{split}_frames", self.root / split / PARTS["frames"])
+        listed = Video(video, split, frames / video, frame_names, (), ".jpg")
+        masks = self.parts.get(f"{split}_masks")
+        if masks is None:  # those of test may not be public
+            return listed if split == "test" else replace(listed, partial=f"{video}: no masks")
+        sentences = self.tables[split][video]["expressions"].values()
+        folders = sorted({masks / video / str(entry.get("obj_id", "")) for entry in sentences})
+        return replace(
+            listed,
+            annotated=tuple(range(len(frame_names))),
+            mask_files=(masks / video,),
+            masks_in_one_file=True,
+            lacking=next((f"{path} is missing" for path in folders if not path.is_dir()), ""),
+            partial=next((f"{path}: no masks" for path in folders if not names_in(path)), ""),
+        )

@@ -113,7 +113,14 @@ class Reader(MetaExpressionsReader):
         # The first folder's files come first: one for each annotated frame.
         files = [folder / f"{frame_names[t]}.png" for folder in folders for t in annotated]
         media = self.root / self.layout.parts[f"{split}_frames"][0] / video
-        return Video(video, split, media, frame_names, annotated, ".jpg", tuple(files))
+        sentences, partial = len(self.tables[split][video]["expressions"]), ""
+        if f"{split}_masks" in self.parts and len(annotated) < len(frame_names):
+            partial = f"{masks}: masks of {len(annotated)} of {len(frame_names)} frames"
+        elif 0 < len(keys) < sentences:
+            partial = f"{masks}: masks of {len(keys)} of {sentences} expressions"
+        return Video(
+            video, split, media, frame_names, annotated, ".jpg", tuple(files), partial=partial
+        )
 
     def _mask_folder(self, split: str, video: str) -> Path:
         return self.root / self.layout.parts[f"{split}_masks"][0] / video

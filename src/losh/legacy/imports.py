@@ -1,0 +1,56 @@
+"""Import paths of earlier releases: a module that is gone gives the names of its successors."""
+
+import sys
+import tomllib
+from collections.abc import Callable
+from functools import cache
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+
+@cache
+def successors() -> dict[str, list[str]]:
+    """Return module -> the modules that have its names now, all without `losh.`."""
+    return tomllib.loads(Path(__file__).with_name("moved.toml").read_text(encoding="utf-8"))
+
+
+def moved_names(module: str) -> Callable[[str], Any]:
+    """Return a `__getattr__` for `module` that looks in its successors."""
+
+    def find(name: str) -> Any:
+        key = module.removeprefix("losh.")
+        # `from package import module` asks for an attribute first.
+        if not name.startswith("_") and f"{key}.{name}" not in successors():
+            for successor in successors().get(key, ()):
+                found = import_module(f"losh.{successor}")
+                if hasattr(found, name):
+                    return getattr(found, name)
+        raise AttributeError(f"module {module!r} has no attribute {name!r}")
+
+    return find
+
+
+class MovedModules:
+    """Finder and loader of the modules that are gone, and of the packages that held them."""
+
+    def find_spec(self, fullname: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
+        if not fullname.startswith("losh."):
+            return None
+        if not any(f"losh.{old}.".startswith(f"{fullname}.") for old in successors()):
+            return None
+        loader: Any = self
+        return ModuleSpec(fullname, loader, is_package=True)
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        vars(module)["__getattr__"] = moved_names(module.__name__)
+
+
+def keep_old_paths() -> None:
+    """Add the finder last, so that it never hides a module that exists."""
+    sys.meta_path.append(MovedModules())

@@ -1,0 +1,145 @@
+"""`losh probe`: does a model follow the action in a sentence, or the object's appearance?"""
+
+from dataclasses import fields, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import numpy as np
+import pandas as pd
+from tabulate import tabulate
+
+from losh.clips.samples import Sample, build_samples, read_expressions
+from losh.commands.experiments import cached_output
+from losh.errors import UserError
+from losh.evaluate.bootstrap import drawn_sums, percentile_interval
+from losh.evaluate.evaluation import rounded
+from losh.inference.overlap import areas_of, iou
+from losh.legacy.swaps import Swap, swap_of
+from losh.media.stores import FrameStore
+from losh.moving_shapes.truth import read_truth
+from losh.params import EvaluateParams
+from losh.predict.settings import DEFAULT_MODEL
+from losh.runtime.files import write_json
+from losh.runtime.machine import pick_device
+from losh.runtime.progress import Progress
+from losh.segmenters.factory import Options, make_segmenter
+from losh.segmenters.segmenter import SampleSet, Segmenter
+
+MEASURES = [
+    *("own_before", "own_after", "other_before", "other_after"),
+    *("changed", "changed_reworded", "follows"),
+]
+"""docs/upgrading.md defines them."""
+Swaps = list[tuple[Sample, str, Swap]]
+"""Samples, each with its kind and its swap."""
+
+
+def probe(
+    models: list[str],
+    dataset: str,
+    params: EvaluateParams,
+    root: Path = Path("data"),
+    metrics: Path = Path("metrics"),
+) -> dict[str, Any]:
+    """Probe models on a MovingShapes dataset, print a table and write metrics/probe.json.
+
+    Args:
+        models: model files, experiments or commits; none: the workspace's model.
+
+    Raises:
+        UserError: the dataset has no sentence to swap, or a model is missing.
+    """
+    store = FrameStore(root / "frames" / dataset)
+    swaps = find_swaps(store, root, dataset)
+    chosen = params.model_dump(include={option.name for option in fields(Options)})
+    options = Options(store.index["protocol"], own_text=False, **chosen)
+    results = {}
+    for model in models or [str(DEFAULT_MODEL)]:
+        with TemporaryDirectory() as folder:
+            segmenter = make_segmenter(_model_file(model, Path(folder)), pick_device(), options)
+            results[model] = rounded(_summary(_measure(segmenter, store, root, swaps)))
+    write_json(metrics / "probe.json", {"dataset": dataset, "rule": params.rule, "models": results})
+    lines = [
+        [model, kind, row["samples"], *(f"{row[name]:.3f}" for name in MEASURES)]
+        for model, kinds in results.items()
+        for kind, row in kinds.items()
+    ]
+    head = ["model", "kind", "samples", *(name.replace("_", " ") for name in MEASURES)]
+    print(tabulate(lines, head, tablefmt="github", disable_numparse=True))
+    return results
+
+
+def find_swaps(store: FrameStore, root: Path, dataset: str) -> Swaps:
+    """Return the test samples whose action can be swapped.
+
+    Raises:
+        UserError: there is none.
+    """
+    truths = {video: read_truth(values) for video, values in store.index.get("scenes", {}).items()}
+    expressions = read_expressions(root / "short_text" / f"{dataset}.csv")
+    swaps = []
+    for sample in build_samples(store, expressions, train=False)[0] if truths else ():
+        truth, number = truths[sample.video], int(sample.expression_id)
+        kind, meaning = truth.kinds[number], truth.meanings[number]
+        if swap := swap_of(truth.scene, meaning, kind, sample.instance, sample.long):
+            swaps.append((sample, kind, swap))
+    if not swaps:
+        raise UserError(
+            f"{dataset} has no test sentence whose action can be swapped",
+            "Probe a dataset of kind moving_shapes with more test_videos",
+        )
+    return swaps
+
+
+def _measure(segmenter: Segmenter, store: FrameStore, root: Path, swaps: Swaps) -> pd.DataFrame:
+    """Predict each sample in its three wordings; the short expression names no action and stays."""
+    worded = [
+        replace(sample, long=text, sample_id=f"{sample.sample_id} {n}")
+        for sample, _, swap in swaps
+        for n, text in enumerate((sample.long, swap.text, swap.reworded))
+    ]
+    wanted = SampleSet(worded, store, root)
+    predicted = Progress(segmenter.annotated_frames(wanted), "probe", len(worded), unit="sentence")
+    masks = {sample.sample_id: found.masks[found.best].copy() for sample, found in predicted}
+    rows = []
+    for sample, kind, swap in swaps:
+        before, after, reworded = (masks[f"{sample.sample_id} {n}"] for n in range(3))
+        truths = wanted.truths(sample)
+        own, other = truths[sample.instance], truths.get(swap.other, np.zeros_like(before))
+        overlaps = [_iou(mask, truth) for truth in (own, other) for mask in (before, after)]
+        changes = [1 - _iou(before, mask) for mask in (after, reworded)]
+        follows = float(_iou(after, other) > _iou(after, own))
+        rows.append([sample.video, kind, *overlaps, *changes, follows])
+    return pd.DataFrame(rows, columns=["clip", "kind", *MEASURES])
+
+
+def _iou(mask: np.ndarray, other: np.ndarray) -> float:
+    return float(iou(*areas_of(mask, other)))
+
+
+def _summary(table: pd.DataFrame) -> dict[str, dict[str, Any]]:
+    """Return the means by kind and of `all`, two of them with a 95 % interval over clips."""
+    summary = {}
+    for kind, rows in [*reversed(list(table.groupby("kind"))), ("all", table)]:
+        summary[kind] = {"samples": len(rows)} | rows[MEASURES].mean().to_dict()
+        for name in ("changed", "follows") if rows["clip"].nunique() > 1 else ():
+            by_clip = rows.groupby("clip")[name].agg(["sum", "count"]).to_numpy(float)
+            sums, counts = drawn_sums(by_clip).T
+            low, high = percentile_interval(sums / counts)
+            summary[kind][f"{name}_interval"] = {"low": low, "high": high}
+    return summary
+
+
+def _model_file(model: str, folder: Path) -> Path:
+    """Return a model's file; that of an experiment or commit is put into `folder`."""
+    if Path(model).is_file():
+        return Path(model)
+    data = cached_output(DEFAULT_MODEL, model)
+    if data is None:
+        raise UserError(
+            f"{model} is not a model file, nor an experiment or commit whose model is here",
+            f"`dvc exp show` lists experiments; the workspace's model is {DEFAULT_MODEL}",
+        )
+    (folder / DEFAULT_MODEL.name).write_bytes(data)
+    return folder / DEFAULT_MODEL.name
