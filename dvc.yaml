@@ -107,6 +107,7 @@ stages:
       deps:
         - stages/parse_text.py
         - src/losh/short_text
+        - src/losh/runtime/tagger.py
         - src/losh/tables.py
         # The whole folder: `dvc exp run` in a new clone fails at a part of an output.
         - data/raw/${key}

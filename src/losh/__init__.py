@@ -7,6 +7,8 @@ imported when it is first asked for, so that `import losh` takes no time.
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from losh.legacy.imports import keep_old_paths
+
 if TYPE_CHECKING:
     from losh.predict.clips import MaskedFrame
     from losh.predict.model import Model, load
@@ -21,6 +23,8 @@ _PLACES = {
     "Settings": "losh.predict.settings",
     "load": "losh.predict.model",
 }
+
+keep_old_paths()
 
 
 def __getattr__(name: str) -> Any:

@@ -15,6 +15,7 @@ import typer
 from losh.commands import repeat_options, require_repository
 from losh.commands.ablation.app import app as ablation
 from losh.errors import UserError, friendly, reason
+from losh.legacy.commands import app as earlier_commands
 from losh.predict import settings
 from losh.predict.settings import DEFAULT_MODEL, Settings, check_model_file
 
@@ -26,6 +27,7 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 app.add_typer(ablation, name="ablation")
+app.add_typer(earlier_commands)
 
 DEFAULTS = Settings()
 SIGNALLED = 128  # plus the signal's number: the exit status of a process that it ended
@@ -66,6 +68,9 @@ def main(arguments: list[str] | None = None) -> None:
         signal.signal(signal.SIGTERM, previous)
     if status:
         raise SystemExit(status)
+
+
+console = main  # the entry point that earlier installations call
 
 
 def _terminated(number: int, _: object) -> NoReturn:
@@ -281,6 +286,14 @@ def recipe(
         list_recipes()
     else:
         use_recipe(name)
+
+
+@app.command()
+def upgrade(file: Annotated[Path, typer.Argument()] = Path("params.yaml")) -> None:
+    """Bring params.yaml to the current format; its values and comments stay."""
+    from losh.commands.upgrade import upgrade_params
+
+    upgrade_params(file)
 
 
 @app.command()

@@ -15,6 +15,7 @@ from tqdm import tqdm
 from losh.datasets.reader import DatasetReader, Video
 from losh.datasets.sources import downloaded_videos, open_reader
 from losh.errors import UserError
+from losh.legacy.imports import moved_names
 from losh.media.decoding import VOID, decode_image, encode_mask
 from losh.media.windows import window_around
 from losh.params import FramesParams
@@ -29,6 +30,8 @@ from losh.runtime.files import (
 )
 from losh.runtime.parallel import map_items
 from losh.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
+
+__getattr__ = moved_names(__name__)
 
 SHOWN = 10
 """Lines about what was skipped or clamped that are printed; index.json has all of them."""
@@ -119,6 +122,8 @@ def _pack_or_explain(
     """Return (index row, fault); faults are returned, since this runs in a worker process."""
     reader = open_reader(raw)
     try:
+        if video.lacking:
+            raise UserError(video.lacking, video.advice)
         recipe = params.model_dump(exclude={"on_error"})
         mark = fingerprint(code, recipe, reader.protocol, video, _versions(video))
         target = items / f"{quoted(video.video)}.{mark}.zip"

@@ -18,7 +18,7 @@ BASE = "sgmg"
 # Every stage imports these; test_watched_logic.py says which of them decide a stage's result.
 UNWATCHED = (
     *("__init__.py", "errors.py", "params/", "runtime/"),
-    *("configuration.py", "legacy/parameters.py"),
+    *("configuration.py", "legacy/imports.py", "legacy/parameters.py"),
 )
 
 EMBEDDED = {

@@ -49,7 +49,8 @@ def read_expressions(path: Path) -> pd.DataFrame:
     import pandas as pd  # 0.6 s that `losh predict` does not need
 
     try:
-        return pd.read_csv(path, dtype=str, keep_default_na=False)
+        table = pd.read_csv(path, dtype=str, keep_default_na=False)
+        return table.assign(alike=table.get("alike", ""))  # formats 1 and 2 lack it
     except FileNotFoundError:
         raise UserError(
             f"{path} is missing", f"Make it with `dvc repro parse_text@{path.stem}`"

@@ -6,6 +6,7 @@ The files stay where the user has them; data/raw/<name> holds only what download
 import csv
 import os
 import re
+from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
 
@@ -136,19 +137,30 @@ def _open(raw: Path, stamp: int) -> DatasetReader:
 
 
 def downloaded_videos(raw: Path) -> list[Video]:
-    """Return the videos that the download stage found; their files are not looked at again.
+    """Return the videos that the download stage found.
+
+    Some readers list the files that exist. A video that has fewer than it had is `lacking`.
 
     Raises:
-        UserError: a video is no longer in the published tables.
+        UserError: a video is no longer in the published tables, or `raw` has an earlier format.
     """
     reader = open_reader(raw)
-    videos = {video.video: video for video in reader.videos()}
+    again = f"`dvc repro -f download@{reader.name}`"
+    if not (raw / "videos.csv").is_file():
+        raise UserError(f"{raw} has an earlier format", f"Make it again with {again}")
+    listed = {video.video: video for video in reader.videos()}
     with (raw / "videos.csv").open(newline="", encoding="utf-8") as file:
-        names = [row["video"] for row in csv.DictReader(file)]
-    for name in names:
-        if name not in videos:
+        counts = {row["video"]: int(row.get("files", 0)) for row in csv.DictReader(file)}
+    videos = []
+    for name, count in counts.items():
+        if name not in listed:
             raise UserError(
                 f"{reader.root} no longer lists the video {name}",
-                f"Check the dataset again with `dvc repro -f download@{reader.name}`",
+                f"Check the dataset again with {again}",
             )
-    return [videos[name] for name in names]
+        video = listed[name]
+        if (lost := count - len(list(video.files))) > 0:
+            what = f"video {name} in {reader.root} has lost {lost} file(s) since the stage download"
+            video = replace(video, lacking=what, advice=f"Restore them, or run {again}")
+        videos.append(video)
+    return videos

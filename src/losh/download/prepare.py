@@ -237,8 +237,8 @@ def _write(
     (out / "record.json").unlink(missing_ok=True)
     if reader.record is not None:
         write_json(out / "record.json", reader.record)
-    rows = [(video.split, video.video, size) for video, size in videos]
-    write_csv(out / "videos.csv", rows, ("split", "video", "version"))
+    rows = [(video.split, video.video, size, len(list(video.files))) for video, size in videos]
+    write_csv(out / "videos.csv", rows, ("split", "video", "version", "files"))
     names = {video.video for video, _ in videos}
     expressions = [e for e in reader.expressions() if e.video in names]
     write_csv(

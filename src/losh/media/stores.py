@@ -53,6 +53,11 @@ class FrameStore(_Store):
 
     stage, suffix, opener = "extract_frames", ".zip", zipfile.ZipFile
 
+    def __init__(self, root: Path) -> None:
+        super().__init__(root)
+        for row in self.videos.values():
+            row.setdefault("usable_frames", row.get("num_frames"))  # format 1 lacks it
+
     def frame(self, video: str, t: int) -> np.ndarray:
         """Return frame `t` (0-based) as uint8 [H, W, 3] RGB.
 

@@ -43,7 +43,7 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     """
     overrides = read_overrides(resolve_in_repo(Path(params.overrides))) if params.overrides else {}
     table = _read_csv(expressions_csv)
-    _require(table, expressions_csv, [*COLUMNS, ALIKE], "Make it again with `dvc repro`")
+    _require(table, expressions_csv, COLUMNS, "Make it again with `dvc repro`")
     empty = table["text"].str.strip() == ""
     if empty.any() and params.on_error == "stop":
         row = int(empty.to_numpy().argmax())
@@ -63,6 +63,9 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
         chosen = (published != "") & (rows["step"] != "override")
         rows.loc[chosen, "short_text"] = published[chosen]
         rows.loc[chosen, "step"] = "published"
+    rows[ALIKE] = rows.get(ALIKE, "")  # tables of earlier formats lack these two columns
+    if params.mode == "subject":
+        rows[ALIKE] += " " + rows.get("alike_subject", "")
     rows[ALIKE] = add_alike(rows)
     with _writing(out_csv), atomic_write(out_csv) as part:
         rows[[*COLUMNS, "step", ALIKE]].to_csv(part, index=False, lineterminator="\n")
