@@ -1,12 +1,19 @@
 """The one error for a user's mistakes, and how entry points show it."""
 
 import functools
+import re
 import sys
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
 P = ParamSpec("P")
 R = TypeVar("R")
+OUT_OF_MEMORY = re.compile(
+    "can(no|')t allocate memory|out of memory|insufficient memory|bad_alloc|can't start new thread"
+    "|failed to map segment",
+    re.IGNORECASE,
+)
+"""How PyTorch, OpenCV and the system say it: they raise no MemoryError."""
 
 
 class UserError(Exception):
@@ -32,7 +39,7 @@ def reason(error: BaseException) -> str:
 
 
 def friendly(main: Callable[P, R]) -> Callable[P, R]:
-    """Decorate an entry point: a UserError becomes one line on stderr and exit code 1."""
+    """Decorate an entry point: a UserError or lack of memory becomes one line and exit code 1."""
 
     @functools.wraps(main)
     def run(*args: P.args, **kwargs: P.kwargs) -> R:
@@ -40,6 +47,15 @@ def friendly(main: Callable[P, R]) -> Callable[P, R]:
             return main(*args, **kwargs)
         except UserError as error:
             print(f"error: {error}", file=sys.stderr)
+            raise SystemExit(1) from None
+        except Exception as error:
+            if not (isinstance(error, MemoryError) or OUT_OF_MEMORY.search(str(error))):
+                raise
+            print(
+                f"error: memory ran out ({first_line(error)[:200]}). Lower the frames' size, "
+                "--chunk (evaluate.chunk), the batch size or LOSH_WORKERS; see docs/limits.md",
+                file=sys.stderr,
+            )
             raise SystemExit(1) from None
 
     return run

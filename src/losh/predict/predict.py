@@ -23,7 +23,9 @@ from losh.predict.outputs import OutputPaths, mask_folder, write_frames, write_m
 from losh.predict.ownership import VIDEO_MARK
 from losh.predict.settings import Expression, Settings, check_model_file, check_sentences
 from losh.predict.video import COLOURS, legend, video_writer
+from losh.runtime.memory import check_memory
 from losh.runtime.progress import Progress
+from losh.zero_shot import MODELS
 
 if TYPE_CHECKING:
     from losh.predict.model import Model
@@ -71,9 +73,11 @@ def predict(
     files.check(path)
     check_model_file(model)
     clip = open_clip(path, rate)
+    settings = settings or Settings()
+    held = 1 if str(model) in MODELS else min(clip.count, settings.chunk or clip.count)
+    check_memory(clip.name, clip.size, held)
     from losh.predict.model import load
 
-    settings = settings or Settings()
     loaded = load(model, settings=settings)
     say(f"weights: {loaded.trained_on}")
     if loaded.settings != settings:

@@ -12,6 +12,7 @@ from typing import Literal, NamedTuple, get_args
 
 from losh.errors import UserError
 from losh.runtime.hub import PREFIX
+from losh.runtime.limits import check_length
 from losh.zero_shot import MODELS
 
 DEFAULT_MODEL = Path("data/model/model.safetensors")
@@ -95,6 +96,7 @@ def check_sentences(sentences: Sequence[str], shorts: Sequence[str] | None = Non
         )
     for kind, texts in (("sentence", sentences), ("short expression", shorts or ())):
         for text in texts:
+            check_length(text)
             if not WORD.search(text):
                 raise UserError(
                     f"there is no word in the {kind} {text!r}", "Say which object to mask"
