@@ -33,6 +33,8 @@ stages:
           persist: true
       - data/inputs/compute_flow.json:
           persist: true
+      - data/inputs/compute_features.json:
+          persist: true
       - data/inputs/parse_text.json:
           persist: true
       - data/inputs/find_candidates.json:
@@ -115,10 +117,36 @@ stages:
       outs:
         - data/short_text/${key}.csv
 
+  compute_features:
+    foreach: ${datasets}
+    do:
+      desc: Features of frozen encoders (DINOv2, SigLIP); empty for other models
+      cmd: python stages/compute_features.py ${key}
+      deps:
+        - stages/compute_features.py
+        - src/losh/features/compute.py
+        - src/losh/features/plan.py
+        - src/losh/frozen/recipe.py
+        - src/losh/frozen/store.py
+        - src/losh/frozen/text.py
+        - src/losh/frozen/vision.py
+        - src/losh/frozen/weights.py
+        - src/losh/clips/samples.py
+        - src/losh/media/decoding.py
+        - src/losh/media/resizing.py
+        - src/losh/media/stores.py
+        - src/losh/media/windows.py
+        - src/losh/model/structures.py
+        - data/frames/${key}
+        - data/short_text/${key}.csv
+        - data/inputs/compute_features.json # encoders and sizes, not the head or the losses
+      outs:
+        - data/features/${key}
+
   find_candidates:
     foreach: ${datasets}
     do:
-      desc: Objects that fit the expressions, where train.start_from names a model that finds them
+      desc: Detect and track candidate objects (zero-shot models only)
       cmd: python stages/find_candidates.py ${key}
       params:
         - zero_shot
@@ -150,6 +178,7 @@ stages:
       - src/losh/train_data.py
       - data/frames
       - data/flow
+      - data/features
       - data/short_text
     outs:
       - data/train_data.json
@@ -166,6 +195,8 @@ stages:
       - src/losh/train
       - src/losh/model
       - src/losh/backbones
+      - src/losh/frozen
+      - src/losh/inference/cached.py
       - src/losh/bases/__init__.py
       - src/losh/bases/contract.py
       - src/losh/bases/deformable
@@ -208,6 +239,7 @@ stages:
         - src/losh/moving_shapes/truth.py
         - src/losh/model
         - src/losh/backbones
+        - src/losh/frozen
         - src/losh/bases/__init__.py
         - src/losh/bases/contract.py
         - src/losh/bases/deformable
@@ -227,6 +259,7 @@ stages:
         - src/losh/runtime/distributed.py
         - src/losh/runtime/precision.py
         - data/model
+        - data/features/${key}
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/candidates/${key}

@@ -23,7 +23,9 @@ PUBLISHED = {
     ).items()
 }
 NAMES = sorted(path.stem for path in RECIPES.glob("*.yaml") if path.stem != DEFAULT)
-TRAINED = [name for name in NAMES if not name.startswith(("zero_shot", "my_clips"))]
+TRAINED = [
+    name for name in NAMES if not name.startswith(("zero_shot", "my_", "losh_jhmdb", "losh_sam2"))
+]
 
 # Parameters that a recipe need not set: they change no published value, or have no effect where the
 # part that they belong to is off; where it is on, published_values.yaml has them.
@@ -33,6 +35,7 @@ FREE = (
     *("model.cross_attention_", "train.consistency.", "train.augmentation.reach"),
     *("train.augmentation.crop.", "train.augmentation.colour.", "train.sampling_weights"),
     *("train.checkpoint_blocks", "train.validation_every", "evaluate.trivial"),
+    *("model.backbone.aligned", "train.cache_features"),
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser"),
 )
 

@@ -10,6 +10,9 @@ from typing import Any
 
 from losh.configuration import read_yaml
 from losh.errors import UserError
+from losh.features.check import check_features
+from losh.features.plan import recipes
+from losh.frozen.named import frozen_weights
 from losh.params import Params
 from losh.runtime.files import content_digest, resolve_in_repo, write_json
 from losh.runtime.hub import fetch_model
@@ -18,13 +21,32 @@ from losh.runtime.stage import missing_params
 from losh.runtime.tagger import fetch_tagger
 from losh.zero_shot import MODELS
 
-STAGES = ("download", "parse_text", "compute_flow", "find_candidates", "train", "evaluate")
+STAGES = (
+    "download",
+    "parse_text",
+    "compute_flow",
+    "compute_features",
+    "find_candidates",
+    "train",
+    "evaluate",
+)
 """Each has its own file, so that a changed file reruns only the stages that read it.
 
 `download` reads no such file: its constant one makes DVC run `check` first.
 """
 
-OUTPUTS = ("", "inputs", "raw", "frames", "flow", "short_text", "candidates", "model", "evaluate")
+OUTPUTS = (
+    "",
+    "inputs",
+    "raw",
+    "frames",
+    "flow",
+    "features",
+    "short_text",
+    "candidates",
+    "model",
+    "evaluate",
+)
 """Folders of data/ that DVC writes."""
 
 
@@ -53,6 +75,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     for file in named:
         require(file, out.parent / "model")
     import_released(params)
+    check_features(params)
     for name in hub_models(params):
         fetch_model(name)
     fetch_tagger()
@@ -64,6 +87,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         }
         if stage == "compute_flow":
             content["datasets"] = params.flow_datasets
+        if stage == "compute_features":
+            content["recipes"] = recipes(params)
         if stage == "find_candidates":
             content["model"] = params.zero_shot_model
         write_json(out / f"{stage}.json", content)
@@ -139,6 +164,8 @@ class NamedFile:
     """The stages that read it."""
     advice: str
     """What the parameter takes, for the error where the file is missing."""
+    is_model: bool = False
+    """Whether it is the folder of a model, where the key does not tell."""
 
 
 def named_files(params: Params) -> Iterator[NamedFile]:
@@ -162,7 +189,12 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             ("compute_flow",),
             "Give embedded, a ptlflow checkpoint's name or a file's path",
         )
-    if params.model.backbone.checkpoint not in (None, "embedded", "torchvision", "timm"):
+    if params.model.backbone.is_frozen:
+        for frozen in frozen_weights(params.model):
+            if frozen.is_folder and frozen.key != "model.text_encoder":
+                advice = "Give a hub name@commit, or the folder of a model"
+                yield NamedFile(frozen.key, frozen.folder, ("train", "evaluate"), advice, True)
+    elif params.model.backbone.checkpoint not in (None, "embedded", "torchvision", "timm"):
         yield NamedFile(
             "model.backbone.checkpoint",
             resolve_in_repo(Path(params.model.backbone.checkpoint)),
@@ -230,7 +262,7 @@ def require(named: NamedFile, replaced: Path) -> None:
             f"params.yaml: {named.key} names {named.path}, which DVC deletes before it trains",
             "Copy it to another folder, such as checkpoints/",
         )
-    folder = named.key == "model.text_encoder" or named.key.startswith("zero_shot.")
+    folder = named.is_model or named.key.startswith(("model.text_encoder", "zero_shot."))
     if not (named.path.is_dir() if folder else named.path.is_file()):
         kind = "folder" if folder else "file"
         raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", named.advice)

@@ -24,6 +24,8 @@ def describe_train_data(names: list[str], out: Path, root: Path = Path("data")) 
             raise UserError(
                 f"train.datasets names {name}, but {missing[0]} is missing", "Run `dvc repro`"
             )
+        if (features := root / "features" / name / "index.json").exists():
+            paths["features"] = features
         digests[name] = {key: sha256_of(path) for key, path in paths.items()}
     write_json(out, {"datasets": digests})
     return digests

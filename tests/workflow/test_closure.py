@@ -57,7 +57,7 @@ def imported_modules(path: Path) -> set[str]:
     if path.match("losh/model/checkpoint.py"):
         found.add(f"losh.bases.{BASE}.network")  # by name, at run time: the default's
     if path.match("losh/datasets/reader.py"):  # by name, at run time: every kind
-        found |= {"losh.datasets.folder"}
+        found |= {"losh.datasets.folder", "losh.datasets.jhmdb_pairs"}
         found |= {f"losh.datasets.published.{kind}" for kind in published.kinds()}
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):

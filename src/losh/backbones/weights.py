@@ -15,6 +15,7 @@ from torchvision.models import ResNet50_Weights, ResNet101_Weights
 from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
 
 from losh.backbones.backbone import RESNETS, UNUSABLE, Backbone, ResNet, TimmBackbone
+from losh.backbones.frozen import FrozenBackbone
 from losh.backbones.video_swin import VideoSwin
 from losh.errors import UserError
 from losh.params import BackboneParams
@@ -59,6 +60,8 @@ def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
     Raises:
         UserError: the checkpoint cannot be downloaded or read, or does not fit.
     """
+    if params.is_frozen:
+        return FrozenBackbone(params, stages)
     name, checkpoint = params.name, params.checkpoint
     if checkpoint == "torchvision" and name not in TORCHVISION:
         raise UserError(

@@ -16,7 +16,10 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from losh.backbones.backbone import Backbone
+from losh.backbones.frozen import FrozenBackbone
 from losh.backbones.weights import build_backbone
+from losh.frozen.weights import text_weights
+from losh.model.frozen_text import FrozenText
 from losh.model.layers import recompute
 from losh.model.losses import Loss, resized
 from losh.model.structures import (
@@ -113,6 +116,8 @@ class RVOSPipeline(nn.Module, ABC):
 
     uses_sentence: ClassVar[bool] = False
     """True if it reads the text encoder's pooled sentence vector."""
+    stable_queries: ClassVar[bool] = True
+    """True if a query follows the same object in separate chunks of a video."""
     min_side: int = 1
     """The smallest side of an input that it takes, in pixels."""
 
@@ -132,7 +137,10 @@ class RVOSPipeline(nn.Module, ABC):
         """Make the text encoder that `model.text_encoder` names, with its weights.
 
         With a model file's `config` (Hugging Face's): one of random weights, without a tokenizer.
+        A file has an empty one for SigLIP, whose weights it does not hold.
         """
+        if not config and (weights := text_weights(model.text_encoder)):
+            return FrozenText(weights)
         return TextEncoder(model.text_encoder if config is None else config, cls.uses_sentence)
 
     def make_backbone(self, model: ModelParams) -> Backbone:
@@ -175,7 +183,16 @@ class RVOSPipeline(nn.Module, ABC):
 
         The backbone does not mask padding (released behaviour).
         """
-        levels = self.backbone(frames)
+        if isinstance(self.backbone, FrozenBackbone):
+            return self.adapt(self.backbone.frozen_features(frames, pad), frames, pad)
+        return self._video_feats(self.backbone(frames), pad)
+
+    def adapt(self, features: tuple[Tensor, ...], frames: Tensor, pad: Tensor) -> VideoFeats:
+        """Finish `encode_video` from a frozen backbone's features, see `Clips.features`."""
+        assert isinstance(self.backbone, FrozenBackbone)
+        return self._video_feats(self.backbone.adapt(features[0], frames.shape[-2:]), pad)
+
+    def _video_feats(self, levels: list[Tensor], pad: Tensor) -> VideoFeats:
         pads = [resize_pad(pad, x.shape[-2:]) for x in levels]
         return VideoFeats(levels, pads, list(self.backbone.strides), pad)
 

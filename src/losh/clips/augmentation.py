@@ -3,7 +3,7 @@
 Everything follows from the seed of a clip's request, so that a resumed training draws the same.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from losh.clips.dataset import ClipDataset, ClipRequest, LoadedClip
 from losh.clips.samples import Sample
 from losh.clips.transform import Crop, Transform
 from losh.errors import UserError
+from losh.frozen.store import FeatureStore
 from losh.media.resizing import InputSize, network_size
 from losh.params import AugmentationParams
 
@@ -52,8 +53,9 @@ class AugmentedClips(ClipDataset):
         flip: float,
         params: AugmentationParams,
         with_flow: bool = False,
+        features: Mapping[str, FeatureStore] | None = None,
     ) -> None:
-        super().__init__(root, groups, input_size, with_flow)
+        super().__init__(root, groups, input_size, with_flow, features)
         self.flip, self.params = flip, params
         self._of_dataset: dict[str, list[int]] = {}
         for index, group in enumerate(groups):

@@ -20,7 +20,15 @@ from torch.utils.data import DataLoader
 from losh.clips.dataset import FLOW_STRIDE, ClipDataset, ClipRequest, LoadedClip
 from losh.clips.samples import Sample
 from losh.errors import UserError
-from losh.model.structures import IMAGENET, ClipFlow, Clips, InputFormat, Targets, copy_to
+from losh.model.structures import (
+    IMAGENET,
+    ClipFlow,
+    Clips,
+    InputFormat,
+    Targets,
+    copy_to,
+    stack_padded,
+)
 from losh.runtime.machine import loader_workers, whole_number
 
 OPEN_FILES = 65536
@@ -171,9 +179,11 @@ def micro_batches(loaded: list[LoadedClip]) -> list[list[LoadedClip]]:
     of the whole step, but for padding where clips differ in size.
     """
     limit = whole_number("LOSH_CLIPS_PER_DEVICE") or len(loaded)
-    groups: dict[tuple[int, int], list[LoadedClip]] = {}
+    groups: dict[tuple[int, ...], list[LoadedClip]] = {}
     for clip in loaded:
-        groups.setdefault((clip.frames.shape[0], clip.masks.shape[1]), []).append(clip)
+        # Cached clips have few sizes, and padding would be much of a light head's work.
+        size = clip.frames.shape[1:3] if clip.features else ()
+        groups.setdefault((clip.frames.shape[0], clip.masks.shape[1], *size), []).append(clip)
     return [group[i : i + limit] for group in groups.values() for i in range(0, len(group), limit)]
 
 
@@ -221,8 +231,10 @@ def make_batch(
     counts = [len(clip.samples) for clip in loaded]
     clip_of = torch.repeat_interleave(torch.arange(len(loaded)), torch.tensor(counts))
     annotated, clip_of = (copy_to(x, device) for x in (annotated, clip_of))
+    cached = zip(*(clip.features for clip in loaded), strict=True)
+    features = tuple(copy_to(stack_padded(part), device) for part in cached)
     return Batch(
-        Clips(frames, pad, annotated, clip_of if max(counts) > 1 else None),
+        Clips(frames, pad, annotated, clip_of if max(counts) > 1 else None, features),
         targets,
         _pad_flow(loaded, frames.shape[-2:], device),
         [text for clip in loaded for text in clip.long],

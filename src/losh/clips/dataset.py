@@ -12,6 +12,7 @@ from torch.utils.data import Dataset
 from losh.clips.samples import Sample
 from losh.clips.transform import Transform, mirror_words
 from losh.errors import UserError
+from losh.frozen.store import FeatureStore
 from losh.media.resizing import InputSize
 from losh.media.stores import FlowStore, FrameStore
 
@@ -42,6 +43,8 @@ class LoadedClip:
     """Per expression, the indices of its targets in `masks`."""
     alike: list[list[int]]
     """Per expression, the indices in `masks` of other instances that its short text fits."""
+    features: tuple[torch.Tensor, ...] = ()
+    """Cached features, see `FeatureStore.window`."""
 
 
 @dataclass(frozen=True)
@@ -53,7 +56,11 @@ class ClipRequest:
 
 
 class ClipDataset(Dataset):
-    """The clips of several datasets: groups of samples that share a window."""
+    """The clips of several datasets: groups of samples that share a window.
+
+    Args:
+        features: dataset -> its cache of frozen features (`losh.inference.cached`).
+    """
 
     def __init__(
         self,
@@ -61,8 +68,9 @@ class ClipDataset(Dataset):
         groups: list[list[Sample]],
         input_size: InputSize,
         with_flow: bool = False,
+        features: Mapping[str, FeatureStore] | None = None,
     ) -> None:
-        self.groups, self.input_size = groups, input_size
+        self.groups, self.input_size, self.features = groups, input_size, features or {}
         names = sorted({group[0].dataset for group in groups})
         self.frames = {name: FrameStore(root / "frames" / name) for name in names}
         self.flows = {name: FlowStore(root / "flow" / name) for name in names} if with_flow else {}
@@ -89,12 +97,19 @@ class ClipDataset(Dataset):
     def _read_window(self, sample: Sample) -> tuple[list[np.ndarray], list[dict[str, np.ndarray]]]:
         """Return a window's frames, and the masks by instance of its annotated frames, as stored.
 
-        T times uint8 [H, W, 3], and K times bool [H, W] by instance.
+        T times uint8 [H, W, 3] (or one that stands for all), and K times bool [H, W] by instance.
         """
         store = self.frames[sample.dataset]
-        decoded = {t: store.frame(sample.video, t) for t in sorted(set(sample.window))}
+        window = sample.window
+        if self._cache_of(sample) and len(sample.annotated) == 1:
+            window = (window[sample.annotated[0]],)  # nothing reads the neighbours' pixels
+        decoded = {t: store.frame(sample.video, t) for t in sorted(set(window))}
         masks = [store.masks(sample.video, sample.window[p]) for p in sample.annotated]
-        return [decoded[t] for t in sample.window], masks
+        return [decoded[t] for t in window], masks
+
+    def _cache_of(self, sample: Sample) -> FeatureStore | None:
+        store = self.features.get(sample.dataset)
+        return store if store and store.has(sample.video) else None
 
     def _load(
         self,
@@ -128,9 +143,10 @@ class ClipDataset(Dataset):
         images = [transform.frame(frame, position) for position, frame in enumerate(frames)]
         words = mirror_words if transform.mirrored else str
         video = self.frames[group[0].dataset].videos[group[0].video]
+        cache, window = self._cache_of(group[0]), group[0].window
         return LoadedClip(
             samples,
-            torch.from_numpy(np.stack(images)),
+            torch.from_numpy(np.stack(images)).expand(len(window), -1, -1, -1),
             torch.from_numpy(np.stack([masks[name] for name in names])),
             [names.index(sample.instance) for sample in samples],
             torch.tensor([visible[sample.instance] for sample in samples]),
@@ -139,6 +155,7 @@ class ClipDataset(Dataset):
             [words(sample.short) for sample in samples],
             target_rows(names, [sample.instance for sample in samples], video.get("unions", {})),
             [[names.index(name) for name in s.alike if name in names] for s in samples],
+            cache.window(group[0].video, window) if cache else (),
         )
 
     def _flow(self, sample: Sample, transform: Transform) -> dict[str, np.ndarray] | None:

@@ -37,6 +37,8 @@ class Sample:
     """Whether all frames are made of one picture (`pseudo_clip`)."""
     alike: tuple[str, ...] = ()
     """Other instances that the short text fits too."""
+    sources: tuple[str, ...] = ()
+    """The recordings that its video was cut from, where videos share them."""
 
 
 def fold_text(sentence: str) -> str:
@@ -95,6 +97,7 @@ def build_samples(
                 tuple(positions),
                 protocol == "refcoco",
                 tuple(map(unquote, row.alike.split())),
+                tuple(video.get("sources", ())),
             )
             for start, frames, positions in _windows(protocol, video, window, train, sparse)
             if anywhere or any(row.instance in visible.get(str(frames[p]), []) for p in positions)

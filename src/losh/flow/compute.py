@@ -88,6 +88,10 @@ def compute_flow(
         for video, row in frames.videos.items()
         if row["split"] == "train" and wanted
     }
+    if (frames.index["protocol"], frames.index.get("window")) == ("a2d", 2):
+        # Such a window ends with its annotated frame.
+        for video, pairs in pairs_of.items():
+            pairs[:] = [pair for pair in pairs if pair[1] in frames.videos[video]["annotated"]]
     recipe = _recipe(params) if pairs_of else {}
     code = stage_digest("compute_flow")
     tasks = []

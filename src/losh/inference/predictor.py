@@ -20,6 +20,7 @@ from losh.clips.batches import Batch, load_batches, make_batch
 from losh.clips.dataset import ClipDataset, readable
 from losh.clips.samples import Sample, group_samples
 from losh.errors import UserError
+from losh.inference.cached import open_features
 from losh.inference.text_cache import TextCache
 from losh.media.resizing import InputSize
 from losh.model.losh import LoSh
@@ -142,6 +143,7 @@ class Predictor:
             share: the batches of this process: all batches are the same for any number of them.
         """
         device, texts = self.texts.device, self.texts
+        cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
         if texts.frozen:
             texts.add(text for sample in samples for text in (sample.long, sample.short))
         groups = (
@@ -150,7 +152,8 @@ class Predictor:
             else [[sample] for sample in samples]
         )
         batches = _batches(groups, self.batch_size)[share]
-        loader = load_batches(ClipDataset(root, groups, self.input_size), batches, device)
+        dataset = ClipDataset(root, groups, self.input_size, features=cached)
+        loader = load_batches(dataset, batches, device)
         input_format = self.model.base.input_format(training=False)
         for indices, items in zip(batches, loader, strict=True):
             loaded = readable(items, "stop" if skipped is None else "skip")

@@ -62,7 +62,8 @@ class WholeVideoTracker:
     """The published choice: per sentence the one query with the highest mean score over the video.
 
     A video that does not fit into one chunk is read twice: first for the scores of all queries,
-    which are few numbers, then for the masks of the chosen query. Nothing waits on disk.
+    which are few numbers, then for the masks of the chosen query. Nothing waits on disk. A
+    base without `stable_queries` chooses in each chunk, in one pass.
     """
 
     predictor: Predictor
@@ -77,7 +78,7 @@ class WholeVideoTracker:
         """See Tracker. The visual encoder runs once per chunk and pass, for all sentences."""
         lengths = [len(piece) for piece in chunks(video.count, self.chunk or video.count)]
         queries: Sequence[int | None] = [None] * len(sentences)
-        if len(lengths) > 1:
+        if len(lengths) > 1 and self.predictor.model.base.stable_queries:
             queries = self._choose(video, lengths, sentences)
         inside = self.predictor.input_size.size_of(*video.size)
         for frames, clips, features in self._chunks(video, lengths):
@@ -114,7 +115,7 @@ class WholeVideoTracker:
         """Return one query's scores in a chunk, and the prediction with its masks.
 
         Args:
-            query: None: the best one of this chunk, which is the whole video.
+            query: None: the best one of this chunk.
         """
         output = self.predictor.run(clips, [pair[0]], [pair[1]], features)
         (found,) = self.predictor.predictions(output, best_only=True, query=query, mixed=True)

@@ -4,6 +4,8 @@ The file's metadata has the one key `losh`: JSON of the configuration (its secti
 `pipeline` build the model) and of the text encoder's Hugging Face configuration. So a model
 rebuilds without flags and without a download. The text encoder's weights are in the file even where
 they were frozen. Its tokenizer is not: that is loaded by the name in `model.text_encoder`.
+
+DINOv2 and SigLIP are the exception: the file only names them, with a commit or a folder's digest.
 """
 
 import json
@@ -18,7 +20,9 @@ from torch import Tensor
 from losh.backbones.weights import misfits
 from losh.bases import names, parameters_class, pipeline_class
 from losh.errors import UserError
+from losh.frozen.named import identities
 from losh.legacy.model_files import match_cross_blocks, translate_config
+from losh.model.frozen_text import FrozenText
 from losh.model.losh import LoSh
 from losh.model.text_encoder import TextEncoder, load_tokenizer
 from losh.params import ModelParams, PipelineParams
@@ -28,6 +32,7 @@ METADATA = "losh"
 FORMAT = 4
 """The configuration's `format`. Formats 1 to 3 lack that key (docs/upgrading.md)."""
 TEXT_CONFIG = "text_encoder_config"
+FROZEN = "frozen_encoders"
 ADVICE = (
     "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
 )
@@ -50,19 +55,31 @@ def build_model(
 
 
 def model_from(config: dict[str, Any]) -> LoSh:
-    """Build a model of a saved configuration with fresh weights; nothing is downloaded.
+    """Build a model of a saved configuration with fresh weights; only frozen ones are fetched.
 
     Args:
         config: `model` and `pipeline` (the sections of params.yaml) and `text_encoder_config`
             (Hugging Face's).
     """
     params, pipeline = sections_of(config)
-    # The weights come from the file; what the backbone started from may be gone.
-    params = params.model_copy(
-        update={"backbone": params.backbone.model_copy(update={"checkpoint": None})}
-    )
+    require_same_encoders(config, params)
+    if not params.backbone.is_frozen:
+        # The weights come from the file; what the backbone started from may be gone.
+        backbone = params.backbone.model_copy(update={"checkpoint": None})
+        params = params.model_copy(update={"backbone": backbone})
     text_encoder = pipeline_class(params.base).make_text_encoder(params, config[TEXT_CONFIG])
     return build_model(params, pipeline, text_encoder)
+
+
+def require_same_encoders(config: dict[str, Any], params: ModelParams) -> None:
+    """Refuse, by a UserError, other frozen encoders than a model file was trained on."""
+    found = identities(params) if FROZEN in config else {}
+    for key, identity in config.get(FROZEN, {}).items():
+        if found.get(key) != identity:
+            raise UserError(
+                f"{key} is not the frozen encoder that the model file was trained on ({identity})",
+                "Restore that encoder, or train again",
+            )
 
 
 def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
@@ -74,8 +91,9 @@ def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
         config: JSON values; `config["model"]` is the `model` section of params.yaml, and
             `config["pipeline"]` that of the base pipeline.
     """
-    sections_of(config)
+    frozen = identities(sections_of(config)[0])
     whole = {**config, "format": FORMAT, TEXT_CONFIG: text_config(model.text_encoder)}
+    whole |= {FROZEN: frozen} if frozen else {}
     # One metadata key: safetensors writes several in random order.
     metadata = {METADATA: json.dumps(whole, sort_keys=True)}
     with atomic_write(path) as part:
@@ -130,7 +148,7 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
             f"{path}: weights do not fit the configuration in it: {'; '.join(faults)}", ADVICE
         )
     model.load_state_dict(state, assign=True)
-    if tokenizer:
+    if tokenizer and not isinstance(model.text_encoder, FrozenText):
         model.text_encoder.tokenizer = load_tokenizer(config["model"]["text_encoder"])
     return model.eval(), config
 
@@ -148,6 +166,8 @@ def text_config(encoder: TextEncoder) -> dict[str, Any]:
 
     Keys that depend on the machine or the library's version are left out.
     """
+    if isinstance(encoder, FrozenText):
+        return {}
     config = encoder.model.config.to_diff_dict()
     left_out = ("_name_or_path", "transformers_version", "architectures", "dtype")
     return {key: value for key, value in config.items() if key not in left_out}

@@ -102,6 +102,8 @@ class LoSh(nn.Module):
                 f"least {self.base.min_side}",
                 "Raise train.short_side, and train.long_side for wide clips",
             )
+        if video is None and clips.features:
+            video = self.base.adapt(clips.features, clips.frames, clips.pad)
         if video is None:
             video = self.base.encode_video(clips.frames, clips.pad)
         selected = self.base.select_frames(video, clips.annotated, clips.rows)

@@ -81,6 +81,9 @@ class Clips(Tensors):
     rows: Tensor | None = None
     """[E] long: the clip of each of E expressions, where expressions share clips; None: one
     expression per clip, in order."""
+    features: tuple[Tensor, ...] = ()
+    """Cached features of the frozen encoders, each float16 [B, T, h, w, C]; empty without a cache.
+    With them, only the annotated ones of `frames` are real."""
 
 
 @dataclass(frozen=True)
@@ -271,6 +274,13 @@ class ClipFlow(Tensors):
     valid: Tensor
     """[B, K, 2] bool: whether there is such a neighbour and a flow for it. On the CPU, where it is
     counted."""
+
+
+def stack_padded(maps: Sequence[Tensor]) -> Tensor:
+    """Stack B maps [T, h_i, w_i, C] as [B, T, h, w, C], with zeros below and on the right."""
+    height, width = (max(x.shape[axis] for x in maps) for axis in (1, 2))
+    pads = ((0, 0, 0, width - x.shape[2], 0, height - x.shape[1]) for x in maps)
+    return torch.stack([F.pad(x, pad) for x, pad in zip(maps, pads, strict=True)])
 
 
 def tensor_like(values: Sequence[Any], like: Tensor) -> Tensor:

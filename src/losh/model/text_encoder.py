@@ -9,29 +9,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
 from torch.nn.utils.rnn import pad_sequence
-from transformers import (
-    AutoConfig,
-    AutoModel,
-    AutoTokenizer,
-    PretrainedConfig,
-    PreTrainedModel,
-    PreTrainedTokenizerBase,
-)
-from transformers.utils.logging import (
-    disable_progress_bar,
-    get_verbosity,
-    set_verbosity,
-    set_verbosity_error,
-)
 
 from losh.errors import UserError
 from losh.model.structures import TextFeats
 from losh.runtime.files import UNREADABLE, reason_of, resolve_in_repo
+
+# transformers takes seconds to import, and a training on cached features never needs it.
+if TYPE_CHECKING:
+    from transformers import PretrainedConfig, PreTrainedModel, PreTrainedTokenizerBase
 
 EMBEDDED = Path(__file__).parent / "embedded_text_encoder"
 """Our small RoBERTa for MovingShapes, trained by scripts/train_text_encoder.py."""
@@ -80,6 +70,8 @@ class TextEncoder(nn.Module):
         Raises:
             UserError: it cannot be loaded or is not an encoder.
         """
+        from transformers import AutoConfig, AutoModel
+
         super().__init__()
         self.tokenizer: PreTrainedTokenizerBase | None = None
         if isinstance(source, str):
@@ -106,7 +98,7 @@ class TextEncoder(nn.Module):
     @frozen.setter
     def frozen(self, frozen: bool) -> None:
         self._frozen = frozen
-        self.model.requires_grad_(not frozen)
+        self.requires_grad_(not frozen)
         self.train(self.training)
 
     def train(self, mode: bool = True) -> TextEncoder:
@@ -131,6 +123,11 @@ class TextEncoder(nn.Module):
             list(sentences), padding=True, truncation=True, max_length=longest, return_tensors="pt"
         )
         return encoded["input_ids"], encoded["attention_mask"]
+
+    def cuts(self, sentence: str) -> bool:
+        """Return True if the encoder reads only the beginning of the sentence."""
+        assert self.tokenizer is not None
+        return len(self.tokenizer(sentence)["input_ids"]) > self.tokenize([sentence])[0].shape[1]
 
     def forward(self, ids: Tensor, mask: Tensor) -> TextFeats:
         """Compute features of tokens: ids and mask int64 [B, S], 0 = padding; see `TextFeats`."""
@@ -183,6 +180,14 @@ def load_encoder(name_or_path: str, pooled: bool = False) -> PreTrainedModel:
     Raises:
         UserError: it cannot be loaded, is not an encoder, lacks weights, or has no pooler.
     """
+    from transformers import AutoModel
+    from transformers.utils.logging import (
+        disable_progress_bar,
+        get_verbosity,
+        set_verbosity,
+        set_verbosity_error,
+    )
+
     disable_progress_bar()  # loading takes milliseconds
     config = encoder_config(name_or_path)
     options = {"config": config, "dtype": torch.float32, "output_loading_info": True}
@@ -219,6 +224,8 @@ def encoder_config(name_or_path: str) -> PretrainedConfig:
     Raises:
         UserError: it cannot be loaded, or is not an encoder's.
     """
+    from transformers import AutoConfig
+
     config = _from_files(name_or_path, AutoConfig.from_pretrained)
     if config.is_encoder_decoder or not hasattr(config, "hidden_size"):
         raise UserError(
@@ -242,6 +249,8 @@ def _whole_tokenizer(where: str, **options: Any) -> PreTrainedTokenizerBase:
 
     The hub's cache may hold an encoder's weights without its tokenizer.
     """
+    from transformers import AutoTokenizer
+
     tokenizer = AutoTokenizer.from_pretrained(where, **options)
     if not tokenizer.get_vocab().keys() - set(tokenizer.all_special_tokens):
         raise OSError("it has no tokenizer")

@@ -81,6 +81,11 @@ class Params(Section):
         return self.train.datasets if reads else []
 
     @property
+    def caches_frames(self) -> bool:
+        """Whether compute_features runs a frozen backbone."""
+        return self.train.epochs > 0 and self.train.cache_features and self.model.backbone.is_frozen
+
+    @property
     def zero_shot_model(self) -> str | None:
         """The zero-shot model that runs, of `losh.zero_shot.MODELS`, or None."""
         return self.train.start_from if self.train.start_from in MODELS else None
@@ -172,6 +177,15 @@ class Params(Section):
     @model_validator(mode="after")
     def weights_fit_the_backbone(self) -> Params:
         name, checkpoint = self.model.backbone.name, self.model.backbone.checkpoint
+        backbone = self.model.backbone
+        is_aligned = backbone.is_frozen and backbone.aligned == self.model.text_encoder
+        if self.pipeline.needs_aligned and not is_aligned and self.train.epochs > 0:
+            raise ValueError(
+                f"model.base {self.model.base} needs the backbone dinov2 or siglip, and one SigLIP "
+                "as model.backbone.aligned and model.text_encoder. See `losh recipe losh_jhmdb`"
+            )
+        if backbone.is_frozen:
+            return self
         missing, instead = "embedded", "torchvision"
         if name == "video_swin":
             missing, instead = instead, missing

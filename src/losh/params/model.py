@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field, model_validator
 
-from losh.params.section import Count, Epochs, Fraction, NotNegative, Section
+from losh.params.section import Count, Epochs, Fraction, NotNegative, Section, Side
 
 Heads = Annotated[int, Field(ge=1, le=256)]
 Blocks = Annotated[int, Field(ge=1, le=256)]
@@ -15,14 +15,15 @@ Blocks = Annotated[int, Field(ge=1, le=256)]
 class BackboneParams(Section):
     """The visual encoder."""
 
-    name: str = Field(pattern=r"^(video_swin(_[tsb])?|resnet50|resnet101|timm/.+)$")
-    """video_swin (sizes below), video_swin_t, video_swin_s, video_swin_b, resnet50, resnet101 or
-    timm/NAME."""
+    name: str = Field(pattern=r"^(video_swin(_[tsb])?|resnet50|resnet101|dinov2|siglip|timm/.+)$")
+    """video_swin (sizes below), video_swin_t, video_swin_s, video_swin_b, resnet50, resnet101,
+    timm/NAME, or frozen: dinov2, siglip."""
     checkpoint: str | None
     """embedded (our video_swin), torchvision (its ImageNet or Kinetics weights), timm, a path, or
-    null (random)."""
+    null (random); dinov2, siglip: a hub name@commit or a folder."""
     embed_dim: int = Field(default=96, ge=1, le=4096)
-    """Channels of the first stage; each further one has twice as many (video_swin)."""
+    """Channels of the first stage; each further one has twice as many (video_swin); of the
+    adapter (dinov2, siglip)."""
     depths: list[Blocks] = Field(default=[2, 2, 6])
     """Blocks per stage (video_swin)."""
     num_heads: list[Heads] = Field(default=[3, 6, 12])
@@ -34,9 +35,20 @@ class BackboneParams(Section):
     motion_channels: int = Field(default=0, ge=0)
     """Channels of our 3-D convolutions at the finest level (any video_swin); 0: none. Published: 0
     """
+    aligned: str | None = None
+    """SigLIP whose text-aligned embeddings the base light reads: a hub name@commit or a folder."""
+    aligned_side: Side = 192
+    """px; the short side at which it sees a frame."""
+
+    @property
+    def is_frozen(self) -> bool:
+        """Whether it is a frozen transformers encoder with a trained adapter."""
+        return self.name in ("dinov2", "siglip")
 
     @model_validator(mode="after")
     def stages_agree(self) -> BackboneParams:
+        if self.is_frozen:
+            return self
         if len(self.depths) != len(self.num_heads):
             raise ValueError("depths and num_heads need one number per stage each")
         if any(self.embed_dim * 2**stage % heads for stage, heads in enumerate(self.num_heads)):
@@ -54,12 +66,13 @@ class ModelParams(Section):
     """The network and LoSh's parts in it."""
 
     base: str
-    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg."""
+    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg,
+    light."""
     backbone: BackboneParams
     """The visual encoder."""
     text_encoder: str
-    """embedded (our small RoBERTa), or a Hugging Face encoder's name or path. Published:
-    roberta-base"""
+    """embedded (our small RoBERTa), or a Hugging Face encoder's name or path; SigLIP's name needs
+    @commit. Published: roberta-base"""
     short_stream: bool
     """false: the base pipeline alone, on the long expression. Published: true"""
     cross_attention: bool
@@ -91,6 +104,8 @@ class PipelineParams(Section):
 
     backbone_stages: ClassVar[int] = 3
     """How many stages of a published backbone the pipeline uses."""
+    needs_aligned: ClassVar[bool] = False
+    """Whether it compares `model.backbone.aligned` with the text encoder's sentence."""
 
     d_model: int = Field(ge=4, le=8192, multiple_of=4)
     """Channels of the transformer, a multiple of num_heads. Published: 256"""

@@ -43,7 +43,7 @@ class ConsistencyParams(Section):
     """How the consistency loss is computed."""
 
     levels: list[Annotated[int, Field(ge=0, le=3)]] = Field(min_length=1)
-    """Backbone levels, 0 = stride 4."""
+    """Backbone levels, 0 the finest."""
     distance: Literal["cosine", "l1"]
     """Distance between features."""
     occlusion: bool
@@ -197,6 +197,8 @@ class TrainParams(Section):
     """Factor at each milestone. Published: 0.4"""
     precision: Precision
     """auto: bf16 where the device has it, else fp16 on CUDA, else fp32. Published: fp16"""
+    cache_features: bool = True
+    """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
     checkpoint_blocks: bool = False
     """Recompute the backbone's blocks in the backward pass: less memory, more time, same result."""
     seed: Seed

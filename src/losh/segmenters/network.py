@@ -79,10 +79,7 @@ class NetworkSegmenter(Segmenter):
 
     def is_cut(self, sentence: str) -> bool:
         """Return True if the text encoder reads only the beginning of the sentence."""
-        encoder = self.predictor.model.text_encoder
-        assert encoder.tokenizer is not None
-        read, _ = encoder.tokenize([sentence])
-        return len(encoder.tokenizer(sentence)["input_ids"]) > read.shape[1]
+        return self.predictor.model.text_encoder.cuts(sentence)
 
 
 def describe_training(config: dict[str, Any]) -> str:
@@ -101,6 +98,6 @@ def describe_training(config: dict[str, Any]) -> str:
             "people, animals or things, and on real video it guesses"
         )
     size = f"{config['window']} frames of {config['short_side']} px"
-    parts = f"{model['base']}, {model['backbone']['name']}, {model['text_encoder']}"
+    parts = f"{model['base']}, {model['backbone']['name']}, {model['text_encoder'].split('@')[0]}"
     data = f"trained on {', '.join(kinds)}" if kinds else "the file does not name its training data"
     return f"{parts}, windows of {size}; {data}"

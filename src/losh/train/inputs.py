@@ -18,7 +18,13 @@ from losh.errors import UserError
 from losh.inference.predictor import TextCache
 from losh.legacy.model_files import match_cross_blocks
 from losh.media.stores import FrameStore
-from losh.model.checkpoint import FORMAT, METADATA, read_model_file, sections_of
+from losh.model.checkpoint import (
+    FORMAT,
+    METADATA,
+    read_model_file,
+    require_same_encoders,
+    sections_of,
+)
 from losh.model.losh import LoSh
 from losh.model.text_encoder import SentenceFeatures
 from losh.params import ModelParams, Params, PipelineParams
@@ -89,7 +95,8 @@ def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[
 
     A digest of the seed and the video's name decides, so adding a dataset moves no video of
     another. With fraction > 0 at least one video is held out, and each dataset keeps one. Datasets
-    of pictures may share them: a picture is held out of all.
+    of pictures may share them: a picture is held out of all. Clips cut from one recording
+    are held out together; a video of several recordings only if all of them are.
     """
 
     def draw(dataset: str, video: str) -> float:
@@ -98,6 +105,9 @@ def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[
 
     videos = {(s.dataset, s.video): "" if s.picture else s.dataset for s in samples}
     draws = {video: draw(source, video[1]) for video, source in videos.items()}
+    for s in samples:
+        if s.sources:
+            draws[s.dataset, s.video] = max(draw("", source) for source in s.sources)
     if fraction == 0 or len(draws) < 2:
         return set()
     held_out = {video for video, value in draws.items() if value < fraction}
@@ -107,6 +117,20 @@ def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[
         if own <= held_out:  # a small dataset must not vanish from training
             held_out.discard(max(own, key=draws.__getitem__))
     return held_out
+
+
+def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> list[Sample]:
+    """Return the samples that share neither video nor recording with a held-out one.
+
+    Raises:
+        UserError: none is left.
+    """
+    sources = {x for s in samples if (s.dataset, s.video) in held_out for x in s.sources}
+    rest = [s for s in samples if (s.dataset, s.video) not in held_out]
+    rest = [s for s in rest if sources.isdisjoint(s.sources)]
+    if not rest:
+        raise UserError("validation takes all source videos", "Set train.validation_fraction to 0")
+    return rest
 
 
 def read_sentences(
@@ -129,7 +153,8 @@ def read_sentences(
     path = work / "text_features.pt"
     if not processes.main_sees(path):
         sentences = {text for sample in samples for text in (sample.long, sample.short)}
-        sentences |= {mirror_words(text) for text in sentences}
+        if not params.caches_frames:  # a cache rules flips out
+            sentences |= {mirror_words(text) for text in sentences}
         ordered = sorted({texts.as_read(sentence) for sentence in sentences})
         batches = [ordered[start : start + BATCH] for start in range(0, len(ordered), BATCH)]
         for batch in batches[processes.rank :: processes.world]:
@@ -215,6 +240,7 @@ def start_from(model: LoSh, params: Params) -> list[str]:
     path = params.start_file
     config, state = read_model_file(path)
     _require_same_sizes(path, config, params)
+    require_same_encoders(config, params.model)
     unwanted = set()
     for part in params.train.start_without:
         matching = {name for name in state if _is_of(name, part)}

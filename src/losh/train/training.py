@@ -12,6 +12,7 @@ from losh.clips.augmentation import AugmentedClips
 from losh.clips.batches import GlobalBatches
 from losh.clips.samples import Sample, group_samples, without_copies
 from losh.errors import UserError
+from losh.inference.cached import open_features
 from losh.inference.overlap import Overlap
 from losh.inference.predictor import Predictor
 from losh.media.resizing import InputSize
@@ -32,6 +33,7 @@ from losh.train.inputs import (
     take_model,
     training_fingerprint,
     validation_videos,
+    without_held_out,
 )
 from losh.train.trainer import Trainer
 
@@ -99,7 +101,7 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
     drawn = samples
     if options.augmentation.clips == "sparse":
         drawn, left_out = load_train_samples(options.datasets, root, sparse=True)
-    training = [sample for sample in drawn if (sample.dataset, sample.video) not in held_out]
+    training = without_held_out(drawn, held_out)
     groups = group_samples(training, options.expressions_per_window)
     if processes.is_main:
         print(
@@ -121,10 +123,13 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
     if options.checkpoint_blocks:
         model.checkpoint_blocks()
     model.base.backbone.freeze_stages(options.backbone_frozen_stages)
-    texts = read_sentences(model, params, samples, root, work, processes)
     size = InputSize(options.short_side, options.long_side, options.resize_filter)
+    cached = open_features(model, size, root, options.datasets)
+    texts = read_sentences(model, params, samples, root, work, processes)
     has_flow = options.losses.consistency > 0
-    dataset = AugmentedClips(root, groups, size, options.flip, options.augmentation, has_flow)
+    dataset = AugmentedClips(
+        root, groups, size, options.flip, options.augmentation, has_flow, cached
+    )
     weights = options.sampling_weights
     batches = GlobalBatches(
         [group[0].dataset for group in groups],

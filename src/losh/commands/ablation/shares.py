@@ -10,6 +10,7 @@ from losh.clips.batches import make_batch
 from losh.clips.dataset import ClipDataset, readable
 from losh.clips.samples import group_samples
 from losh.errors import UserError
+from losh.inference.cached import open_features
 from losh.inference.predictor import TextCache
 from losh.media.resizing import InputSize
 from losh.model.checkpoint import load_model
@@ -44,7 +45,10 @@ def shares(
     groups = group_samples(samples, options.expressions_per_window)
     if len(groups) < batches:
         raise UserError(f"there are only {len(groups)} held-out windows", "Lower --batches")
-    dataset = ClipDataset(root, groups, InputSize.from_config(config), with_flow=True)
+    size = InputSize.from_config(config)
+    dataset = ClipDataset(
+        root, groups, size, True, open_features(model, size, root, options.datasets)
+    )
     criterion = Criterion(model.base, options.losses, options.consistency)
     texts = TextCache(model.text_encoder, torch.device("cpu"))
     rows = []

@@ -1,0 +1,72 @@
+"""A frozen DINOv2 or SigLIP with a small trained adapter, as a backbone."""
+
+from collections.abc import Sequence
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+
+from losh.backbones.backbone import Backbone
+from losh.frozen.recipe import STRIDE, VisionRecipe
+from losh.frozen.vision import FrameEncoders
+from losh.model.structures import stack_padded
+from losh.params import BackboneParams
+
+
+class FrozenBackbone(Backbone):
+    """Only the adapter is trained and saved; the consistency loss acts on its output.
+
+    One level has the encoder's stride of 16. More are a pyramid from stride 4 on, all made of that
+    one map (ViTDet, arXiv 2203.16527).
+    """
+
+    def __init__(self, params: BackboneParams, levels: int) -> None:
+        super().__init__()
+        self.recipe = VisionRecipe(params)
+        self.encoders = FrameEncoders(self.recipe)
+        width = params.embed_dim
+        self.strides = [STRIDE] if levels == 1 else [4 * 2**i for i in range(levels)]
+        self.channels = [width] * levels
+        self.project = nn.Sequential(nn.Linear(self.recipe.widths[0], width), nn.LayerNorm(width))
+        self.rescale = nn.ModuleList(_rescaling(width, stride) for stride in self.strides)
+
+    def frozen_features(self, frames: Tensor, pad: Tensor) -> tuple[Tensor, ...]:
+        """Run the encoders on frames [B, T, 3, H, W] without their padding [B, T, H, W].
+
+        Returns:
+            What a batch holds of the cache, see `Clips.features`.
+        """
+        clips = []
+        for clip, inside in zip(frames, ~pad[:, 0], strict=True):
+            height, width = int(inside[:, 0].sum()), int(inside[0].sum())
+            encoded = [self.encoders.encode(frame[:, :height, :width]) for frame in clip]
+            clips.append([torch.stack(part) for part in zip(*encoded, strict=True)])
+        return tuple(stack_padded(part) for part in zip(*clips, strict=True))
+
+    def adapt(self, patches: Tensor, size: Sequence[int]) -> list[Tensor]:
+        """Turn frozen features [B, T, h, w, C] of an input of `size` (H, W) into the levels."""
+        x = self.project(patches.flatten(0, 1).float()).permute(0, 3, 1, 2)
+        levels = []
+        for layer, stride in zip(self.rescale, self.strides, strict=True):
+            level, (rows, columns) = layer(x), (-(-side // stride) for side in size)
+            # Negative padding crops.
+            level = F.pad(level, (0, columns - level.shape[3], 0, rows - level.shape[2]))
+            levels.append(level.unflatten(0, patches.shape[:2]))
+        return levels
+
+    def forward(self, frames: Tensor) -> list[Tensor]:
+        pad = torch.zeros_like(frames[:, :, 0], dtype=torch.bool)
+        return self.adapt(self.frozen_features(frames, pad)[0], frames.shape[-2:])
+
+    def stage_modules(self) -> list[list[nn.Module]]:
+        first, *others = self.rescale
+        return [[self.project, first], *([layer] for layer in others)]
+
+    def checkpoint_blocks(self) -> None:
+        """See Backbone; the frozen encoders keep no activations anyway."""
+
+
+def _rescaling(width: int, stride: int) -> nn.Module:
+    if stride < STRIDE:
+        return nn.ConvTranspose2d(width, width, STRIDE // stride, STRIDE // stride)
+    return nn.Identity() if stride == STRIDE else nn.MaxPool2d(stride // STRIDE, ceil_mode=True)

@@ -1,0 +1,1 @@
+"""Our light base pipeline on frozen encoders."""

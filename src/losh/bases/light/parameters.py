@@ -1,0 +1,48 @@
+"""The light base pipeline's own section of params.yaml."""
+
+from typing import ClassVar
+
+from pydantic import Field
+
+from losh.params import NotNegative, PipelineParams, Section
+
+
+class Losses(Section):
+    """Weights of one stream's losses; 0 switches a loss off."""
+
+    reference: NotNegative
+    """Cross-entropy of the choice among the queries."""
+    focal: NotNegative
+    """Focal loss of masks."""
+    dice: NotNegative
+    """Dice loss of masks."""
+    objectness: NotNegative
+    """Cross-entropy of "an annotated object covers this patch", which places the queries."""
+
+
+class Parameters(PipelineParams):
+    """Our light head on frozen DINOv2 and SigLIP (model.base: light): sizes and losses."""
+
+    backbone_stages: ClassVar[int] = 1
+    needs_aligned: ClassVar[bool] = True
+
+    d_model: int = Field(ge=4, le=8192, multiple_of=4)
+    """Channels of the transformer, a multiple of num_heads."""
+    num_heads: int = Field(ge=1, le=256)
+    """Attention heads."""
+    ffn_dim: int = Field(ge=1, le=65536)
+    """Hidden channels of feed-forward layers."""
+    dropout: float = Field(ge=0, le=1)
+    """Dropout rate."""
+    encoder_layers: int = Field(ge=1, le=64)
+    """Encoder layers, shared by both streams."""
+    decoder_layers: int = Field(ge=1, le=64)
+    """Decoder layers."""
+    num_queries: int = Field(ge=1, le=100)
+    """Objects proposed in a frame."""
+    kernel_dim: int = Field(ge=1, le=1024)
+    """Channels of the pixel features and of a mask kernel."""
+    alignment: NotNegative
+    """Factor of SigLIP's cosine between an object and the sentence in a query's score."""
+    losses: Losses
+    """Weights of one stream's losses; 0 switches a loss off."""

@@ -1,0 +1,1 @@
+"""Stage compute_features: run the frozen encoders once."""

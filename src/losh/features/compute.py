@@ -1,0 +1,183 @@
+"""Stage compute_features: the frozen encoders' features of a dataset's frames and sentences.
+
+Finished items wait in scratch/compute_features/, named by their pixels or words and by the
+encoder. So a killed run continues, and datasets and experiments share what they have in common.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+from collections.abc import Sequence
+from functools import lru_cache, partial
+from importlib.metadata import version
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from losh import frozen
+from losh.clips.samples import fold_text, read_expressions
+from losh.errors import UserError
+from losh.features.plan import Wanted, input_size, recipes, video_bytes, wanted_frames
+from losh.frozen.recipe import VisionRecipe
+from losh.frozen.weights import Weights, text_weights
+from losh.media.resizing import InputSize
+from losh.media.stores import FrameStore
+from losh.params import BackboneParams, Params
+from losh.runtime.files import atomic_write, link, resolve_in_repo, sha256_of, write_json
+from losh.runtime.machine import pick_device
+from losh.runtime.parallel import WorkerRequirements, map_items, map_parts
+from losh.runtime.progress import Progress
+from losh.runtime.stage import SCRATCH, fingerprint, keep_newest
+
+if TYPE_CHECKING:
+    from torch import Tensor
+
+    from losh.frozen.text import TextTower
+    from losh.frozen.vision import FrameEncoders
+
+REQUIREMENTS = WorkerRequirements(min_items=32, gpu=True, memory=3.0)
+KEPT = 3
+"""Encoders and sizes whose items stay in scratch: those used last."""
+Task = tuple[str, Wanted, Path]
+"""A video, its frames, and its file in scratch."""
+
+
+def compute_features(
+    name: str, params: Params, root: Path = Path("data"), scratch: Path = SCRATCH
+) -> dict[str, Any]:
+    """Write data/features/<name> and return its index; without frozen encoders it is empty.
+
+    Raises:
+        UserError: an encoder cannot be fetched or loaded, a frame cannot be read, or the disk is
+            too small.
+    """
+    out, wanted = root / "features" / name, recipes(params)
+    items = resolve_in_repo(scratch / "compute_features").absolute()
+    shutil.rmtree(out, ignore_errors=True)
+    index: dict[str, Any] = {"recipes": wanted, "videos": {}, "sentences": []}
+    if "frames" in wanted:
+        folder = _items_folder(items / "frames", wanted["frames"], "vision.py")
+        index["videos"] = _videos(FrameStore(root / "frames" / name), params, folder, out)
+    if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
+        table = read_expressions(root / "short_text" / f"{name}.csv")
+        index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
+        folder = _items_folder(items / "text", wanted["text"], "text.py")
+        index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
+    write_json(out / "index.json", index)
+    return index
+
+
+def _items_folder(parent: Path, recipe: Any, module: str) -> Path:
+    """Make the folder of a recipe's items; `module` is the file of losh.frozen that computes them."""
+    code = [sha256_of(Path(frozen.__file__).with_name(name)) for name in (module, "weights.py")]
+    folder = parent / fingerprint(recipe, code, version("torch"), version("transformers"))
+    folder.mkdir(parents=True, exist_ok=True)
+    os.utime(folder)
+    keep_newest([path for path in parent.iterdir() if path.is_dir()], KEPT)
+    return folder
+
+
+def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[str, str]:
+    """Encode the videos that `items` lacks and link all into `out`; return their digests."""
+    from losh.frozen.store import video_file
+
+    size, recipe = input_size(params), VisionRecipe(params.model.backbone)
+    finished, needed = set(items.iterdir()), 0
+    targets, missing = {}, list[Task]()
+    for video, wanted in wanted_frames(frames.index).items():
+        images = [_resized(frames, video, t, size) for t in wanted]
+        pixels = [(image.shape, hashlib.sha256(image.tobytes()).hexdigest()) for image in images]
+        targets[video] = items / f"{fingerprint(wanted, pixels)}.safetensors"
+        if not (targets[video] in finished and _is_whole(targets[video])):
+            missing.append((video, wanted, targets[video]))
+            needed += video_bytes(recipe, images[0].shape[:2], wanted)
+    if needed > (free := shutil.disk_usage(items).free):
+        raise UserError(
+            f"the features of {out.name} need {needed / 1e9:.1f} GB more, and the disk has "
+            f"{free / 1e9:.1f} GB free",
+            "Make room, or set train.cache_features to false; finished videos are kept",
+        )
+    backbone = params.model.backbone.model_dump_json()
+    work = partial(_encode_videos, frames.root.absolute(), backbone, size)
+    with map_parts(work, missing, REQUIREMENTS) as done:
+        list(Progress(done, f"features {out.name}", len(missing), unit="video"))
+    for video, target in targets.items():
+        link(target, video_file(out, video))
+    return {video: sha256_of(target) for video, target in targets.items()}
+
+
+def _resized(frames: FrameStore, video: str, t: int, size: InputSize) -> np.ndarray:
+    row = frames.videos[video]
+    return size.resize(frames.frame(video, t), size.size_of(row["height"], row["width"]))
+
+
+def _encode_videos(root: Path, backbone: str, size: InputSize, tasks: Sequence[Task]) -> list[None]:
+    from losh.frozen.vision import normalised
+
+    frames, device = FrameStore(root), pick_device()
+    for video, wanted, target in tasks:
+        encoders, tensors = _frame_encoders(backbone, target.parent), {}
+        for t, annotated in wanted.items():
+            frame = normalised(_resized(frames, video, t, size), device)
+            tensors |= {f"{i}/{t}": x for i, x in enumerate(encoders.encode(frame, annotated))}
+        _save(target, tensors)
+    return [None] * len(tasks)
+
+
+def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -> str:
+    """Encode the sentences that `items` lacks and write all to `out`; return the file's digest."""
+    from safetensors.torch import load_file
+
+    from losh.frozen.store import SENTENCES
+
+    tasks = [(text, items / f"{fingerprint(text)}.safetensors") for text in sentences]
+    missing = [task for task in tasks if not _is_whole(task[1])]
+    with map_items(partial(_encode_sentence, weights), missing, REQUIREMENTS) as done:
+        list(Progress(done, f"features {out.name}", len(missing), unit="sentence"))
+    _save(out / SENTENCES, {str(i): load_file(task[1])["text"] for i, task in enumerate(tasks)})
+    return sha256_of(out / SENTENCES)
+
+
+def _encode_sentence(weights: Weights, task: tuple[str, Path]) -> None:
+    text, target = task
+    _save(target, {"text": _text_tower(weights, target.parent).encode(text, pick_device())})
+
+
+# Once per process. `items` stands for the weights: a cluster's worker may outlive their files.
+@lru_cache(maxsize=1)
+def _frame_encoders(backbone: str, items: Path) -> FrameEncoders:
+    from losh.frozen.vision import FrameEncoders
+
+    return FrameEncoders(VisionRecipe(BackboneParams.model_validate_json(backbone)))
+
+
+@lru_cache(maxsize=1)
+def _text_tower(weights: Weights, items: Path) -> TextTower:
+    from losh.frozen.text import TextTower
+
+    return TextTower(weights)
+
+
+def _is_whole(path: Path) -> bool:
+    """Whether an item is there and not cut: damage to its link in data/ is damage to it."""
+    from safetensors import SafetensorError, safe_open
+
+    try:
+        with safe_open(path, "np"):
+            return True
+    except (OSError, SafetensorError):
+        return False
+
+
+def _save(path: Path, tensors: dict[str, Tensor]) -> None:
+    from safetensors.torch import save
+
+    try:
+        with atomic_write(path) as part:
+            part.write_bytes(save({name: x.cpu().contiguous() for name, x in tensors.items()}))
+    except OSError as error:
+        what = f"{path.parent} cannot be written ({error.strerror})"
+        raise UserError(what, "Make room; finished features are kept") from None

@@ -1,0 +1,16 @@
+"""Stage compute_features: frozen encoders' features of a dataset's frames and sentences.
+
+Usage: python stages/compute_features.py NAME
+"""
+
+import sys
+from pathlib import Path
+
+# The package next to this file: an experiment in another folder runs its own code.
+sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
+
+from losh.features.compute import compute_features
+from losh.runtime.stage import run_dataset_stage
+
+if __name__ == "__main__":
+    run_dataset_stage(lambda params, name: compute_features(name, params))
