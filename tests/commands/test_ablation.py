@@ -11,7 +11,7 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import ROOT, shipped, tiny_params
 
 from losh.commands.ablation.results import params_digest, runs_of
-from losh.commands.ablation.rows import BASE, RULE, SEED, SWITCHES, plan
+from losh.commands.ablation.rows import BASE, RULE, SEED, SWITCHES, plan, run_here
 from losh.commands.ablation.shares import shares
 from losh.commands.ablation.show import (
     differences,
@@ -22,7 +22,7 @@ from losh.commands.ablation.show import (
     show,
     summarise,
 )
-from losh.commands.experiments import Experiment
+from losh.commands.experiments import Experiment, Reference
 from losh.params import check_params
 from losh.report.scores import flat
 
@@ -91,6 +91,23 @@ def test_wrong_rows_are_refused(changes, base, wanted, named):
         plan(PARAMS, [0], changes, base, wanted)
 
 
+def test_rows_in_the_workspace_skip_finished_ones_and_restore_the_parameters(tmp_path, monkeypatch):
+    before, ran = (ROOT / "params.yaml").read_text(), []
+    monkeypatch.chdir(tmp_path)
+    Path("params.yaml").write_text(before)
+
+    def dvc(*arguments, shown):
+        ran.append(arguments[3])
+        Path("params.yaml").write_text("as -S left it")
+
+    saved = [Reference("ablation-sgmg-all-0", "", "a"), Reference("ablation-sgmg-base-0", "", "b")]
+    monkeypatch.setattr("losh.commands.ablation.rows.dvc", dvc)
+    monkeypatch.setattr("losh.commands.ablation.rows.references", lambda: saved)
+    monkeypatch.setattr("losh.commands.ablation.rows.git", lambda *_: "a\n")
+    run_here([0], [], wanted=["all", "base"])
+    assert ran == ["ablation-sgmg-base-0"] and Path("params.yaml").read_text() == before
+
+
 def samples(rev: str, _: str) -> pd.DataFrame:
     """Two clips, of which `all` gains 0.1 in one and 0.3 in the other."""
     hits = (1, 3) if "all" in rev else (0, 0)
@@ -157,7 +174,7 @@ def test_each_dataset_is_compared_by_its_own_score(tmp_path, monkeypatch):
         "refcoco val": [0.7],
         "videos": [0.7],
     }
-    assert len(list(Path("docs/log").glob("*.png"))) == 2
+    assert len(list(Path("metrics").glob("*.png"))) == 2
 
 
 def test_shares_of_the_gradient_follow_the_weights(tiny_data: Path, untrained: Path):

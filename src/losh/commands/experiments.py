@@ -137,18 +137,22 @@ def read_experiments(all_commits: bool = False) -> list[Experiment]:
     return experiments
 
 
-def dvc(*arguments: str) -> str:
-    """Run DVC and return its output.
+def dvc(*arguments: str, shown: bool = False) -> str:
+    """Run DVC and return its output, or with `shown` let it print.
 
     Raises:
         UserError: it failed; has DVC's line on the error, or the last one.
     """
-    done = subprocess.run([sys.executable, "-m", "dvc", *arguments], capture_output=True, text=True)
+    done = subprocess.run(
+        [sys.executable, "-m", "dvc", *arguments], capture_output=not shown, text=True
+    )
+    if shown and done.returncode:
+        raise UserError(f"`dvc {' '.join(arguments[:2])}` failed", "See above")
     if done.returncode:
         lines = (done.stdout + done.stderr).strip().splitlines() or ["It printed nothing"]
         line = next((line for line in lines if line.startswith("ERROR: ")), lines[-1])
         raise UserError(f"`dvc {' '.join(arguments[:3])}` failed", line.removeprefix("ERROR: "))
-    return done.stdout
+    return done.stdout or ""
 
 
 def cached_output(path: Path, rev: str) -> bytes | None:

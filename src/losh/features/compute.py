@@ -71,7 +71,7 @@ def compute_features(
 
 
 def _items_folder(parent: Path, recipe: Any, module: str) -> Path:
-    """Make the folder of a recipe's items; `module` is the file of losh.frozen that computes them."""
+    """Make the folder of a recipe's items; `module` of losh.frozen computes them."""
     code = [sha256_of(Path(frozen.__file__).with_name(name)) for name in (module, "weights.py")]
     folder = parent / fingerprint(recipe, code, version("torch"), version("transformers"))
     folder.mkdir(parents=True, exist_ok=True)

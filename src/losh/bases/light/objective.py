@@ -59,7 +59,7 @@ class LightObjective(Objective):
     def encoder_losses(
         self, outputs: list[tuple[Tensor, ...]], targets: list[Targets], strides: list[int]
     ) -> dict[str, Loss]:
-        """See Objective: objectness, which no text changes, once for each stream like the others."""
+        """See Objective: objectness, which no text changes, once per stream like the others."""
         logits, pad = outputs[0]  # [B, K, h, w]
         grid = size_of(logits.shape[-2:])
         wanted = torch.stack([_on_grid(t, strides[0], grid).sum(0).clamp(max=1) for t in targets])

@@ -69,7 +69,7 @@ class Proposals(nn.Module):
         return x, pixels, objectness, resized(coarse, size) + self.foreground(F.relu(pixels))
 
     def _distances(self, objectness: Tensor, embedding: Tensor) -> Tensor:
-        """Pick seeds, each away from those before; return squared distances to them [M, N, h, w]."""
+        """Pick seeds that lie apart; return the squared distances to them, [M, N, h, w]."""
         count, _, height, width = embedding.shape
         axes = (torch.arange(n, device=embedding.device) / REACH for n in (height, width))
         place = F.pad(torch.cartesian_prod(*axes), (0, EMBEDDING - 2))

@@ -23,12 +23,16 @@ def queue(
     changes: Annotated[
         list[str] | None, typer.Option("--set", "-S", help="KEY=VALUE in every row")
     ] = None,
+    now: Annotated[
+        bool, typer.Option("--now", help="run them in the workspace instead; skips finished ones")
+    ] = False,
 ) -> None:
     """Queue the rows as experiments; `dvc queue start` runs them."""
     require_repository("losh ablation")
-    from losh.commands.ablation.rows import queue as run
+    from losh.commands.ablation.rows import queue as later
+    from losh.commands.ablation.rows import run_here
 
-    run(seeds or [0], changes or [], base, rows)
+    (run_here if now else later)(seeds or [0], changes or [], base, rows)
 
 
 @app.command()

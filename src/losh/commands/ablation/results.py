@@ -25,6 +25,8 @@ losses that are on, `start` is the commit that the run was started from."""
 SCORES = [
     "mean_iou",
     *(f"kinds.{kind}.mean_iou" for kind in ("plain", "misleading", "ambiguous", "motion")),
+    *(f"sets.{kind}.right_object" for kind in ("same_action", "other_action")),
+    "stability",
     *("overall_iou", "precision_at_50", "map_all_queries", "map_best_query", "j", "f", "j_and_f"),
     "per_expression.mean.j_and_f",
     "davis_unsupervised.mean.j_and_f",
@@ -34,6 +36,7 @@ SCORES = [
 MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f")
 """The rows of a dataset are compared by the first of these that it has."""
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values()}
+OF_FROZEN_ENCODERS = {"model.backbone.aligned_side", "train.cache_features"}
 
 
 def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
@@ -112,6 +115,8 @@ def params_digest(text: str | bytes, base: str) -> str:
     params = flat({key: part for key, part in yaml.safe_load(text).items() if key not in others})
     # A null or a false says as much as an absent key.
     without = {*SET_BY_ROWS, "evaluate.candidates"}  # of models that are not trained here
+    if not params.get("model.backbone.aligned"):
+        without |= OF_FROZEN_ENCODERS
     return fingerprint(
         {k: v for k, v in params.items() if k not in without and v not in (None, False)}
     )

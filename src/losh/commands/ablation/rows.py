@@ -3,13 +3,16 @@
 Each row sets every switch, so that it means the same whatever params.yaml holds.
 """
 
+from pathlib import Path
 from typing import Any
 
 from losh import bases
-from losh.commands.experiments import dvc
+from losh.commands.experiments import dvc, references
 from losh.errors import UserError
 from losh.params import Params, load_params, parse_yaml
+from losh.report.earlier import git
 from losh.report.scores import as_text
+from losh.runtime.files import atomic_write
 from losh.runtime.stage import fingerprint
 
 BASE, SEED, RULE = "model.base", "train.seed", "evaluate.rule"
@@ -52,12 +55,35 @@ def queue(
     """Queue the wanted rows (None: all) with every seed; `dvc queue start` runs them."""
     experiments = plan(load_params(), seeds, changes, base, wanted)
     for name, values in experiments.items():
-        options = [part for key in values for part in ("-S", f"{key}={as_text(values[key])}")]
-        dvc("exp", "run", "--queue", "--name", name, *options)
+        dvc("exp", "run", "--queue", "--name", name, *_options(values))
     print(
         f"queued {len(experiments)} experiments. Run them with `dvc queue start`, watch them with "
         "`dvc queue status`, then `losh ablation show`"
     )
+
+
+def run_here(
+    seeds: list[int], changes: list[str], base: str | None = None, wanted: list[str] | None = None
+) -> None:
+    """Run the rows that this commit lacks, one by one in the workspace; params.yaml is restored.
+
+    A queued experiment checks out and hashes all data anew, which can outlast a light training.
+    """
+    experiments, path = plan(load_params(), seeds, changes, base, wanted), Path("params.yaml")
+    head, before = (git(Path(), "rev-parse", "HEAD") or "").strip(), path.read_bytes()
+    done = {saved.name for saved in references() if saved.start == head}
+    try:
+        for name, values in experiments.items():
+            if name not in done:
+                dvc("exp", "run", "--name", name, *_options(values), shown=True)
+    finally:
+        with atomic_write(path) as part:
+            part.write_bytes(before)
+    print("all rows have run. Next: `losh ablation show`; `dvc repro` restores your own outputs")
+
+
+def _options(values: dict[str, Any]) -> list[str]:
+    return [part for key in values for part in ("-S", f"{key}={as_text(values[key])}")]
 
 
 def plan(

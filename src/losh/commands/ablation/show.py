@@ -22,18 +22,20 @@ from losh.runtime.files import atomic_write, write_json
 Samples = Callable[[str, str], pd.DataFrame | None]
 """(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""
 MISLEADING = "kinds.misleading.mean_iou"
+BESIDE = ("kinds.", "sets.", "stability")
+"""Scores that are shown beside the main one."""
 BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to here -->"
 
 
 def show() -> None:
-    """Print every run, and write metrics/ablation.csv and docs/log/ablation.md with its picture.
+    """Print every run, and write metrics/ablation.csv and metrics/ablation.md with its picture.
 
     Runs in the CSV whose experiments are not here stay in it.
 
     Raises:
         UserError: no experiment is here, and the CSV has no run.
     """
-    path, docs = Path("metrics/ablation.csv"), Path("docs/log")
+    path = Path("metrics/ablation.csv")
     here, earlier = results.runs_of(read_experiments(all_commits=True)), results.read_table(path)
     if here.empty and earlier.empty:
         raise UserError(
@@ -62,10 +64,10 @@ def show() -> None:
         if score:
             effects |= effect(part, score, read_samples)
             picture = "ablation.png" if score == MAIN_SCORES[0] else f"ablation_{score}.png"
-            draw(part, score, docs / picture)
+            draw(part, score, path.with_name(picture))
             texts[score] = f"![Scores of the rows]({picture})\n\n{texts[score]}"
     write_json(path.with_name("losh_effect.json"), effects)
-    _write_between(docs / "ablation.md", "\n\n".join(texts.values()))
+    _write_between(path.with_suffix(".md"), "\n\n".join(texts.values()))
     replaced = everything.duplicated([*GROUP, "seed"]) & ~everything["here"]
     if left_out := len(everything) - len(runs) - int(replaced.sum()):
         print(f"\nleft out (a newer commit ran them again or has other parameters): {left_out}")
@@ -99,7 +101,7 @@ def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
 
     tables = []
     if score:
-        kinds = [key for key in SCORES if key.startswith("kinds.") and key in runs]
+        kinds = [key for key in SCORES if key.startswith(BESIDE) and key in runs]
         rows = summarise(runs, score).drop(columns=["low", "high"]).rename(columns={"mean": score})
         rows = rows.merge(runs.groupby(GROUP, sort=False)[kinds].mean().reset_index(), on=GROUP)
         by_kind = rows[GROUP]
@@ -299,7 +301,9 @@ def _github(table: pd.DataFrame) -> str:
     table = table.astype(object).fillna("").astype(str)
     table["changes"] = (table["changes"] + " " + table.pop("weights")).str.strip()
     filled = [name for name in table if name in ("base", "row") or (table[name] != "").any()]
-    names = [name.replace("kinds.", "").replace(".mean_iou", "") for name in filled]
+    names = [
+        name.replace("kinds.", "").replace("sets.", "").replace(".mean_iou", "") for name in filled
+    ]
     return table[filled].to_markdown(
         index=False, headers=names, disable_numparse=True, tablefmt="github"
     )
