@@ -21,7 +21,13 @@ BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Put the files that take minutes first: as the last one, each would leave a core idle."""
-    long = ("test_whole_pipeline", "test_resume", "test_graph", "test_processes")
+    long = (
+        "test_whole_pipeline",
+        "test_real_recipe",
+        "test_resume",
+        "test_graph",
+        "test_processes",
+    )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
 
 

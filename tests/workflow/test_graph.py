@@ -9,7 +9,14 @@ import pytest
 from project import Project
 
 ROOT = Path(__file__).parents[2]
-BEFORE_TRAINING = ["download", "extract_frames", "compute_flow", "parse_text", "find_candidates"]
+BEFORE_TRAINING = [
+    "download",
+    "extract_frames",
+    "compute_flow",
+    "parse_text",
+    "compute_features",
+    "find_candidates",
+]
 DATASET_STAGES = [*BEFORE_TRAINING, "evaluate"]
 
 
@@ -20,7 +27,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Project:
     assert (
         ran[0] == "download@moving_shapes"
         and ran[-2:] == ["evaluate@moving_shapes", "report"]
-        and len(ran) == 9
+        and len(ran) == 10
     )
     project.run("git", "add", "-A")
     project.run("git", "commit", "-qm", "run")

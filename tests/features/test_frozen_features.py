@@ -1,0 +1,196 @@
+"""Frozen encoders (tiny, random), their cache, and the light base through the real trainer."""
+
+import json
+import shutil
+from collections import namedtuple
+from dataclasses import replace
+
+import numpy as np
+import pytest
+import torch
+import transformers
+from fixtures.dataset_fixtures import one_line_error
+from fixtures.launched_training import finished, start_training, stopped_at, train_each
+from fixtures.tiny_training import tiny_params
+from safetensors.torch import load_file
+
+import losh
+from losh.bases.light.proposals import link_frames
+from losh.features.check import check_features
+from losh.features.compute import compute_features
+from losh.frozen.vision import FrameEncoders
+from losh.frozen.weights import Weights
+from losh.inference.predictor import Predictor, TextCache
+from losh.media.resizing import InputSize
+from losh.model.checkpoint import build_model, load_model, save_model
+from losh.model.text_encoder import EMBEDDED
+from losh.train.inputs import load_train_samples, validation_videos, without_held_out
+
+SIZES = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+
+
+@pytest.fixture(scope="module")
+def light(tmp_path_factory):
+    """Changes to `tiny_params` for the light base on encoders in folders."""
+    root, sizes = tmp_path_factory.mktemp("encoders"), SIZES | {"intermediate_size": 16}
+    torch.manual_seed(0)
+    transformers.Dinov2Model(transformers.Dinov2Config(**SIZES)).save_pretrained(root / "a")
+    config = transformers.SiglipConfig(text_config=sizes, vision_config=sizes)
+    transformers.SiglipModel(config).save_pretrained(root / "b")
+    for path in EMBEDDED.glob("tokenizer*"):
+        shutil.copy(path, root / "b")
+    return {
+        "model__base": "light",
+        "model__backbone__name": "dinov2",
+        "model__backbone__checkpoint": str(root / "a"),
+        "model__backbone__aligned": str(root / "b"),
+        "model__backbone__aligned_side": 48,
+        "model__text_encoder": str(root / "b"),
+        "train__consistency__levels": [0],
+        "train__flip": 0.0,
+        "train__epochs": 2,
+    }
+
+
+@pytest.fixture(scope="module")
+def cached(light, tiny_data, tmp_path_factory):
+    data = shutil.copytree(tiny_data, tmp_path_factory.mktemp("cached") / "data")
+    compute_features("tiny", tiny_params(**light), data, data.parent / "scratch")
+    return data
+
+
+@pytest.fixture(scope="module")
+def trained(light, cached, tmp_path_factory):
+    out = tmp_path_factory.mktemp("trained")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delattr(Weights, "load")  # a training on a cache runs no encoder
+        train_each(out, cached, [light])
+    return out
+
+
+def logits(model, data, short_side=48):
+    texts = TextCache(model.text_encoder, torch.device("cpu"))
+    predictor = Predictor(model, texts, InputSize(short_side, 576), torch.float32, "mean")
+    batches = predictor.windows(load_train_samples(["tiny"], data)[0][:4], data, False)
+    return [[p.scores, *p.logits] for _, predictions in batches for p in predictions]
+
+
+@pytest.mark.parametrize("base", ["light", "mttr", "sgmg"])
+def test_cached_and_live_features_give_the_same_masks(base, light, cached, tiny_data, monkeypatch):
+    params = tiny_params(**light | {"model__base": base})
+    model = build_model(params.model, params.pipeline)
+    live = logits(model, tiny_data)
+    monkeypatch.delattr(FrameEncoders, "encode")
+    torch.testing.assert_close(logits(model, cached), live, atol=1e-4, rtol=1e-4)
+    assert live[0][1].std() > 0
+
+
+def test_siglip_is_a_backbone_too(light):
+    names = {"name": "siglip", "checkpoint": light["model__text_encoder"], "aligned": None}
+    changes = {f"model__backbone__{key}": value for key, value in names.items()}
+    params = tiny_params(**light | changes | {"model__base": "referformer"})
+    levels = build_model(params.model, params.pipeline).base.backbone(torch.rand(1, 2, 3, 40, 70))
+    assert [x.shape[3:] for x in levels] == [(10, 18), (5, 9), (3, 5), (2, 3)]
+
+
+def test_only_what_is_missing_or_damaged_is_computed(light, cached, tmp_path, monkeypatch):
+    root = shutil.copytree(cached.parent, tmp_path / "copy")
+    calls, encode = [], FrameEncoders.encode
+    monkeypatch.setattr(FrameEncoders, "encode", lambda *a: calls.append(1) or encode(*a))
+    params = tiny_params(**light, train__losses__consistency=0.0, light__d_model=8)
+    index = compute_features("tiny", params, root / "data", root / "scratch")
+    assert not calls and index == json.loads((cached / "features/tiny/index.json").read_text())
+    item = min(root.glob("scratch/compute_features/frames/*/*"))
+    frames = sum(key.startswith("0/") for key in load_file(item))
+    item.write_bytes(item.read_bytes()[:-9])
+    with monkeypatch.context() as full, one_line_error("GB free", "kept"):
+        full.setattr("shutil.disk_usage", lambda _: namedtuple("Disk", "free")(10))
+        compute_features("tiny", params, root / "data", root / "scratch")
+    assert compute_features("tiny", params, root / "data", root / "scratch") == index
+    assert len(calls) == frames
+
+
+def test_other_models_cache_nothing(tmp_path):
+    assert compute_features("tiny", tiny_params(), tmp_path, tmp_path / "scratch")["recipes"] == {}
+    assert [path.name for path in tmp_path.rglob("*.*")] == ["index.json"]
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("train.flip", 0.5),
+        ("train.augmentation.crop.probability", 0.5),
+        ("train.augmentation.short_sides", [64]),
+        ("train.text_encoder_learning_rate", 1e-5),
+        ("model.backbone.checkpoint", "facebook/dinov2-small"),
+    ],
+)
+def test_check_refuses_what_cannot_be_served(light, key, value):
+    with one_line_error(key):
+        check_features(tiny_params(**light | {key.replace(".", "__"): value}))
+
+
+def test_check_states_the_disk_and_allows_flips_without_a_cache(light, capsys):
+    check_features(tiny_params(**light))
+    check_features(tiny_params(**light | {"train__flip": 0.5, "train__cache_features": False}))
+    assert capsys.readouterr().out.count("GB per 1,000 annotated frames") == 1
+
+
+def test_other_weights_than_the_cache_s_or_the_file_s_are_refused(light, cached, tmp_path):
+    folder = shutil.copytree(light["model__backbone__checkpoint"], tmp_path / "a")
+    params = tiny_params(**light | {"model__backbone__checkpoint": str(folder)})
+    config = {"model": params.model.model_dump(), "pipeline": params.pipeline.model_dump()}
+    save_model(tmp_path / "m.safetensors", build_model(params.model, params.pipeline), config)
+    with one_line_error("other weights or sizes"):
+        logits(load_model(tmp_path / "m.safetensors")[0], cached, short_side=64)
+    transformers.Dinov2Model(transformers.Dinov2Config(**SIZES)).save_pretrained(folder)
+    with one_line_error("other weights or sizes"):
+        logits(build_model(params.model, params.pipeline), cached)
+    with one_line_error("model.backbone.checkpoint", "trained on"):
+        load_model(tmp_path / "m.safetensors")
+
+
+def test_all_of_losh_trains_and_its_file_segments_a_video(trained):
+    losses = json.loads((trained / "metrics/train.json").read_text())["loss"]
+    assert losses["consistency"] > 0 and losses["intersection"] > 0
+    weights = load_file(trained / "model/last.safetensors")
+    assert weights["cross_blocks.0.long.norm.weight"].any(), "it starts at zero"
+    assert not [name for name in weights if "text_encoder" in name or "embeddings" in name]
+    model = losh.load(trained / "model/model.safetensors", settings=losh.Settings(chunk=3))
+    video = np.random.default_rng(0).integers(0, 255, (5, 50, 70, 3), dtype=np.uint8)
+    frames = list(model.stream(video, ["a red square moving"], short=["a red square"]))
+    assert [frame.masks.shape for frame in frames] == [(1, 50, 70)] * 5
+
+
+def test_a_stopped_training_resumes_exactly(light, cached, trained, tmp_path):
+    with stopped_at(2):
+        train_each(tmp_path, cached, [light])
+    train_each(tmp_path, cached, [light])
+    ours, theirs = (out / "model/last.safetensors" for out in (tmp_path, trained))
+    assert ours.read_bytes() == theirs.read_bytes()
+
+
+def test_two_processes_learn_what_one_does(light, cached, trained, tmp_path):
+    assert "2 process(es)" in finished(start_training(tmp_path, cached, light, LOSH_PROCESSES="2"))
+    one, two = (json.loads((out / "metrics/train.json").read_text()) for out in (trained, tmp_path))
+    assert one["loss"]["total"] == pytest.approx(two["loss"]["total"], rel=1e-2)
+
+
+def test_a_query_follows_its_object_through_the_frames():
+    masks = torch.full((1, 3, 3, 1, 18), -9.0)
+    for t in range(3):
+        for n in range(3):
+            masks[0, t, n, 0, 6 * n + t : 6 * n + t + 3] = 9.0
+    shuffled = torch.stack([masks[:, t].roll(t, 1) for t in range(3)], 1)
+    assert torch.equal(link_frames(shuffled), masks)
+
+
+def test_no_source_video_is_in_both_training_and_validation(tiny_data):
+    one = load_train_samples(["tiny"], tiny_data)[0][0]
+    clips = [replace(one, video=f"c{i}", sources=(str(i // 3),)) for i in range(60)]
+    pairs = [replace(one, video=f"p{i}", sources=(str(i), str(i + 1))) for i in range(19)]
+    held_out = validation_videos(clips + pairs, 0.4, 0)
+    held = {x for s in clips + pairs if (s.dataset, s.video) in held_out for x in s.sources}
+    training = {x for s in without_held_out(clips + pairs, held_out) for x in s.sources}
+    assert held and len(training) > 5 and held.isdisjoint(training)
+    assert len({video for _, video in held_out if video[0] == "c"}) == 3 * len(held)

@@ -1,0 +1,77 @@
+"""`losh recipe losh_jhmdb_dev && dvc repro` on a few real clips, with real weights."""
+
+import json
+import shutil
+import sys
+
+import pytest
+import torch
+import yaml
+from fixtures.tiny_training import ROOT
+from test_whole_pipeline import call, clone
+
+from losh.clips.samples import build_samples, read_expressions
+from losh.datasets.published.jhmdb_sentences import part_of, source_of
+from losh.errors import UserError
+from losh.frozen.named import frozen_weights
+from losh.inference.predictor import Predictor, TextCache
+from losh.media.resizing import InputSize
+from losh.media.stores import FrameStore
+from losh.model.checkpoint import model_from, read_model_file
+from losh.params import load_params
+from losh.runtime.distributed import start
+from losh.train.training import validate
+
+SHARED = ROOT.parent / "shared/data"
+DEV = SHARED / "jhmdb_dev"
+BAR = 0.35
+"""Mean IoU on clips of unseen source videos."""
+
+
+def few_clips(folder):
+    """Lay out 16 training and 4 validation clips, spread over the actions."""
+    videos = sorted(DEV.glob("videos/*/*.avi"))
+    for part, count in (("fit", 16), ("validation", 4)):
+        own = [path for path in videos if part_of(source_of(path.stem)) == part]
+        for path in own[:: len(own) // count][:count]:
+            (folder / path.parent.relative_to(DEV)).mkdir(parents=True, exist_ok=True)
+            shutil.copy(path, folder / path.relative_to(DEV))
+    for path in DEV.iterdir():
+        if path.name != "videos":
+            (folder / path.name).symlink_to(path)
+
+
+@pytest.mark.skipif(not DEV.is_dir(), reason="JHMDB's dev half is not in ../shared/data")
+def test_the_recipe_learns_to_mask_people_it_never_saw(tmp_path, monkeypatch):
+    root = clone(tmp_path / "clone")
+    monkeypatch.setenv("PYTHONPATH", str(root / "src"))
+    monkeypatch.setenv("LOSH_WORKERS", "0")
+    few_clips(root / "data/sources/jhmdb_sentences")
+    call(root, sys.executable, "-m", "losh.cli", "recipe", "losh_jhmdb_dev")
+    try:
+        assert all(w.folder for w in frozen_weights(load_params(root / "params.yaml").model))
+    except UserError as error:
+        pytest.skip(str(error))
+    raw = yaml.safe_load((root / "params.yaml").read_text())
+    raw["datasets"]["jhmdb_pairs"] |= {"train_pairs": 3, "same_action": 0.0, "test_pairs": 1}
+    raw["flow"]["checkpoint"] = str(SHARED / "weights/raft_small_real.safetensors")
+    raw["train"] |= {"epochs": 15, "batch_size": 4, "warmup_steps": 5}
+    raw["evaluate"]["pictures"] = 2
+    (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
+    call(root, sys.executable, "-m", "dvc", "repro")
+    scores = json.loads((root / "metrics/eval/jhmdb_sentences.json").read_text())
+    assert scores["samples"] == 12 and scores["mean_iou"] > BAR
+    assert json.loads((root / "metrics/train.json").read_text())["loss"]["consistency"] > 0
+    assert "jhmdb_pairs" in (root / "metrics/report/index.html").read_text()
+    assert untrained_score(root / "data") < BAR
+
+
+def untrained_score(data):
+    config, _ = read_model_file(data / "model/model.safetensors")
+    torch.manual_seed(0)
+    model, processes = model_from(config), start()
+    texts = TextCache(model.to(processes.device).text_encoder, processes.device)
+    predictor = Predictor(model, texts, InputSize.from_config(config), torch.float32)
+    table = read_expressions(data / "short_text/jhmdb_sentences.csv")
+    samples, _ = build_samples(FrameStore(data / "frames/jhmdb_sentences"), table, train=False)
+    return validate(predictor, samples, data, processes)["mean_iou"]
