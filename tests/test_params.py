@@ -110,6 +110,10 @@ def test_a_training_has_its_base_pipelines_epochs_where_it_names_none(base):
     for in_train, in_base, epochs in ((None, 5, 5), (7, 5, 7)):
         raw = changed("train.epochs", in_train, base)
         raw[base]["epochs"] = in_base
+        if bases.parameters_class(base).needs_aligned:
+            raw["model"] |= {"text_encoder": "siglip", "cross_attention_blocks": 1}
+            raw["model"]["backbone"] |= {"name": "dinov2", "aligned": "siglip"}
+            raw["train"]["backbone_frozen_stages"], raw["train"]["consistency"]["levels"] = 0, [0]
         assert check_params(raw).train.epochs == epochs
     raw["train"]["epochs"] = raw[base]["epochs"] = None
     with pytest.raises(UserError, match=rf"train\.epochs.*{base}\.epochs"):
