@@ -69,7 +69,8 @@ def fetch_tagger() -> Path:
     try:
         return _from_hub(cached=False)
     except UserError as error:
-        raise NoTagger(f"spaCy's English model is not installed, and {error.what}", ADVICE) from None
+        what = f"spaCy's English model is not installed, and the hub does not give {HUB}"
+        raise NoTagger(what, ADVICE) from error
 
 
 def find_tagger() -> Path | None:
