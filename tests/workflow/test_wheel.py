@@ -1,28 +1,109 @@
-"""The wheel that `pip install git+...` builds: every file of the package, embedded weights among
-them, and the command.
-"""
+"""The package installed from a wheel or a git URL, and its workflow outside any clone."""
 
+import json
+import re
 import subprocess
 import sys
 import zipfile
-from pathlib import Path
 
-from project import clone
+import pytest
+import yaml
+from fixtures.tiny_training import TINY_SHAPES, tiny_raw
+from project import clone, environment
+
+from losh.project import RECORD, digests, project_files
 
 
-def test_the_wheel_holds_every_file_of_the_package_and_the_command(tmp_path: Path):
-    root = clone(tmp_path / "clone")
-    command = [sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation"]
-    command += ["--no-index", "-w", str(tmp_path), "."]
-    done = subprocess.run(command, cwd=root, capture_output=True, text=True)
+def pip(*words):
+    command = [sys.executable, "-m", "pip", *map(str, words)]
+    command += ["--no-deps", "--no-build-isolation", "--no-index"]
+    done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr[-3000:]
-    files = subprocess.run(
-        ["git", "ls-files", "-z", "src/losh"], cwd=root, capture_output=True, text=True, check=True
-    ).stdout
-    sizes = {name: (root / name).stat().st_size for name in files.split("\0") if name}
-    (wheel,) = tmp_path.glob("losh-*.whl")
+
+
+class Installed:
+    """The package in a folder that comes before the tests' own, and a project made with it."""
+
+    def __init__(self, source, folder):
+        self.site, self.root = folder / "site", folder / "my project"
+        pip("install", "--no-compile", "--target", self.site, source)
+        self.root.mkdir()
+        self.run("losh.cli", "init", ".")
+
+    def run(self, *words):
+        variables = environment() | {"PYTHONPATH": str(self.site)}
+        command = [sys.executable, "-m", *words]
+        done = subprocess.run(command, cwd=self.root, env=variables, capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
+        return done.stdout
+
+    def upgrade(self, *names):
+        for name in names:
+            with (self.site / "losh" / name).open("a") as file:
+                file.write("# a later version\n")
+
+
+@pytest.fixture(scope="module")
+def source(tmp_path_factory):
+    return clone(tmp_path_factory.mktemp("source") / "clone")
+
+
+@pytest.fixture(scope="module")
+def wheel(source):
+    pip("wheel", "-w", source.parent, source)
+    return next(source.parent.glob("losh-*.whl"))
+
+
+def test_the_wheel_holds_every_file_of_the_package_and_the_command(source, wheel):
+    files = subprocess.check_output(["git", "ls-files", "-z", "src/losh"], cwd=source, text=True)
+    sizes = {name: (source / name).stat().st_size for name in files.split("\0") if name}
     with zipfile.ZipFile(wheel) as archive:
         packed = {f"src/{info.filename}": info.file_size for info in archive.infolist()}
         (entry,) = [name for name in archive.namelist() if name.endswith("entry_points.txt")]
         assert b"losh = losh.cli:main" in archive.read(entry)
-    assert {name: size for name, size in packed.items() if ".dist-info/" not in name} == sizes
+    others = re.compile(r"\.dist-info/|losh/workflow/")
+    assert {name: size for name, size in packed.items() if not others.search(name)} == sizes
+
+
+@pytest.mark.parametrize("way", ["wheel", pytest.param("git", marks=pytest.mark.slow)])
+def test_an_upgrade_changes_the_inputs_of_the_stages_whose_code_changed(
+    source, wheel, tmp_path, way
+):
+    installed = Installed(wheel if way == "wheel" else f"git+{source.as_uri()}", tmp_path)
+    assert json.loads((installed.root / RECORD).read_text()) == digests(project_files())
+
+    def code():
+        installed.run("losh.project")
+        return {(path.stem, path.read_text()) for path in installed.root.glob("data/code/*")}
+
+    before = code()
+    installed.upgrade("flow/raft.py", "bases/sgmg/network.py", "cli.py")
+    assert {stage for stage, _ in code() - before} == {"compute_flow", "train", "evaluate"}
+
+
+@pytest.mark.slow
+def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path):
+    installed = Installed(wheel, tmp_path)
+    root, run = installed.root, installed.run
+    raw = tiny_raw(
+        {"moving_shapes": TINY_SHAPES}, train__datasets=["moving_shapes"], train__epochs=1
+    )
+    (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
+    run("dvc", "repro")
+    for words in (
+        "config user.name t",
+        "config user.email t@example.invalid",
+        "add -A",
+        "commit -mx",
+    ):
+        subprocess.run(["git", *words.split()], cwd=root, check=True)
+
+    installed.upgrade("report/page.py")
+    ran = re.findall(r"Running stage '(.+)'", run("dvc", "repro"))
+    assert ran == ["installed_code", "check", "report"]
+
+    said = run("dvc", "exp", "run", "--temp", "--name", "other", "-S", "evaluate.rule=mean")
+    assert "Running stage 'evaluate@moving_shapes'" in said and "Running stage 'train'" not in said
+    assert "mean_iou" in run("dvc", "metrics", "diff", "--all", "HEAD", "other")
+    run("losh.cli", "recipe", "losh_a2d_sentences")
+    assert "a2d_sentences" in yaml.safe_load((root / "params.yaml").read_text())["datasets"]

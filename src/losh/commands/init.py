@@ -1,0 +1,127 @@
+"""`losh init`: a project that runs the workflow with the installed package, without a clone."""
+
+import contextlib
+import io
+import os
+import shlex
+import shutil
+import subprocess
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from losh.commands.recipe import DEFAULT, use_recipe
+from losh.errors import UserError
+from losh.project import RECORD, digests, output_paths, project_files, read_record
+from losh.runtime.files import atomic_write, sha256_of, write_json
+from losh.runtime.layout import ROOT, SOURCE
+
+RESERVED = (".dvc", "dvc.lock", "scratch", SOURCE)
+"""Not written, but DVC or the stages would take them for the project's."""
+
+
+def init_project(folder: Path, recipe: str | None = None) -> None:
+    """Make a project in a new folder, or beside other files; outside git, commit it.
+
+    Raises:
+        UserError: there is no such recipe or no git, or files are in the way. Nothing is written.
+    """
+    if not shutil.which("git"):
+        raise UserError("git is not installed, and DVC needs it", "Install git")
+    if (folder / RECORD).exists():
+        raise UserError(f"{folder} is a project already", "After an upgrade, add --update")
+    files = project_files()
+    record = digests(files)
+    files["params.yaml"] = _params_of(recipe or DEFAULT)
+    _require_room(folder, [*files, *RESERVED, *output_paths()])
+    new = {_first_missing(folder / name) for name in (*files, RECORD, ".git")}
+    try:
+        for name, content in files.items():
+            _write(folder / name, content)
+        write_json(folder / RECORD, record)
+        is_committed = _commit(folder, [*files, RECORD])
+    except BaseException:
+        for path in filter(None, new):
+            shutil.rmtree(path, ignore_errors=True)
+            path.unlink(missing_ok=True)
+        raise
+    print(f"made a project with the recipe {recipe or DEFAULT}. Next:")
+    print(f"  cd {shlex.quote(str(folder))} && dvc repro")
+    if not is_committed:
+        print("Commit its files with git before `dvc exp run`.")
+
+
+def update_project(folder: Path) -> None:
+    """Replace the files that the installed version has changed; params.yaml stays.
+
+    Of such a file that the user has edited too, a copy is kept as NAME.previous.
+
+    Raises:
+        UserError: the folder is not a project of `losh init`.
+    """
+    before, files = read_record(folder), project_files()
+    now = digests(files)
+    changed = [
+        name for name in now if now[name] != before.get(name) or not (folder / name).exists()
+    ]
+    for name in changed:
+        path, kept = folder / name, ""
+        if path.exists() and sha256_of(path) not in (before.get(name), now[name]):
+            copies = (Path(f"{path}.previous{number or ''}") for number in count())
+            copy = shutil.copyfile(path, next(copy for copy in copies if not copy.exists()))
+            kept = f" (carry your edits over from {copy})"
+        _write(path, files[name])
+        print(f"wrote {path}{kept}")
+    write_json(folder / RECORD, now)
+    then = "Next: `losh upgrade` for params.yaml, a commit, and `dvc repro`"
+    print(then if changed else "The project is up to date")
+
+
+def _params_of(recipe: str) -> bytes:
+    with TemporaryDirectory() as folder, contextlib.redirect_stdout(io.StringIO()):
+        params = Path(folder, "params.yaml")
+        use_recipe(recipe, ROOT / "recipes", params)
+        return params.read_bytes()
+
+
+def _require_room(folder: Path, names: list[str]) -> None:
+    """Refuse names that exist, and files where their folders should be."""
+    paths = {folder / name for name in names}
+    paths |= {parent for path in paths for parent in path.parents if not parent.is_dir()}
+    taken = sorted(str(path) for path in paths if os.path.lexists(path))
+    if taken:
+        more = f" and {len(taken) - 3} more" if len(taken) > 3 else ""
+        raise UserError(
+            f"in the way of a project: {', '.join(taken[:3])}{more}",
+            "Name a new folder, or move what is there",
+        )
+
+
+def _first_missing(path: Path) -> Path | None:
+    """Return the outermost file or folder that writing `path` would create."""
+    path = path.resolve()
+    return next((part for part in (*reversed(path.parents), path) if not part.exists()), None)
+
+
+def _write(path: Path, content: bytes) -> None:
+    with atomic_write(path) as part:
+        part.write_bytes(content)
+
+
+def _commit(folder: Path, names: list[str]) -> bool:
+    """Make a repository with a first commit, which experiments need; return whether it has one.
+
+    A repository that the folder already belongs to is the user's to commit to.
+    """
+
+    def git(*words: str) -> int:
+        return subprocess.run(["git", *words], cwd=folder, capture_output=True).returncode
+
+    # 1: in a repository that does not ignore it.
+    if (folder / ".git").exists() or git("check-ignore", "dvc.yaml") == 1:
+        return False
+    if git("init") or git("add", "--force", "--", *names):
+        raise UserError(f"git cannot make a repository in {folder}", "`git init` there says why")
+    is_nameless = git("var", "GIT_COMMITTER_IDENT")
+    author = ("-c", "user.name=losh init", "-c", "user.email=") if is_nameless else ()
+    return not git(*author, "commit", "--message", "Start a LoSh project")

@@ -1,0 +1,92 @@
+"""`losh init`: what it writes, what it refuses, and what it does after an upgrade."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import networkx
+import pytest
+import yaml
+from dvc.repo import Repo
+
+from losh import project
+from losh.cli import main
+from losh.commands import init
+from losh.errors import UserError
+
+
+@pytest.fixture(autouse=True)
+def empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+
+
+def git(*words):
+    return subprocess.check_output(["git", *words], text=True)
+
+
+def contents():
+    return {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")}
+
+
+def test_a_project_is_committed_and_every_stage_waits_for_its_codes_digest():
+    Path("mine.mp4").touch()
+    main(["init", ".", "--recipe", "losh_a2d_sentences"])
+    assert list(yaml.safe_load(Path("params.yaml").read_text())["datasets"]) == ["a2d_sentences"]
+    assert git("status", "--porcelain") == "?? mine.mp4\n"
+    with Repo() as repo:
+        graph = networkx.relabel_nodes(repo.index.graph, lambda stage: stage.name)
+        deps = [dep.def_path for stage in repo.index.stages for dep in stage.deps]
+    assert set(graph) - set(graph.predecessors("installed_code")) == {"installed_code"}
+    assert all(dep.startswith(("data/", "metrics/")) or Path(dep).exists() for dep in deps)
+
+
+def test_in_a_repository_of_the_users_nothing_is_committed(capsys):
+    git("init")
+    main(["init", "study"])
+    assert git("status", "--porcelain") == "?? study/\n" and not Path("study/.git").exists()
+    assert "Commit its files" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("name", ["p", "p/params.yaml", "p/stages", "p/data/frames/mine/0.png"])
+def test_a_folder_with_files_in_the_way_is_refused_untouched(name):
+    Path(name).parent.mkdir(parents=True, exist_ok=True)
+    Path(name).write_text("mine")
+    before = contents()
+    with pytest.raises(UserError, match=f"in the way of a project: {name[:13]}"):
+        init.init_project(Path("p"))
+    assert contents() == before
+
+
+def test_a_failure_leaves_nothing(monkeypatch):
+    Path("scripts").mkdir()
+    Path("scripts/mine.py").touch()
+    before = contents()
+    with pytest.raises(UserError, match="Did you mean moving_shapes"):
+        init.init_project(Path("new"), "moving_shape")
+    monkeypatch.setattr(init, "_commit", lambda *_: 1 / 0)
+    with pytest.raises(ZeroDivisionError):
+        init.init_project(Path())
+    assert contents() == before
+
+
+def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch):
+    main(["init", "."])
+    for name in ("stages/train.py", "stages/report.py"):
+        Path(name).write_text("mine")
+    later = project.project_files() | {"dvc.yaml": b"new", "stages/train.py": b"new"}
+    for module in (project, init):
+        monkeypatch.setattr(module, "project_files", lambda: later)
+    with pytest.raises(UserError, match="--update"):
+        project.write_code_digests()
+    before = contents()
+    main(["init", ".", "--update"])
+    changed = {str(path): content for path, content in contents().items() - before.items()}
+    del changed[project.RECORD]
+    assert changed == {
+        "dvc.yaml": b"new",
+        "stages/train.py": b"new",
+        "stages/train.py.previous": b"mine",
+    }
+    project.write_code_digests()
+    assert Path("data/code/train.json").is_file()
