@@ -31,7 +31,6 @@ import torch.nn.functional as F
 from matplotlib.figure import Figure
 from safetensors.torch import save_file
 from torch import Tensor, nn
-from tqdm import tqdm
 
 from losh.backbones.video_swin import VideoSwin
 from losh.backbones.weights import build_backbone
@@ -40,6 +39,7 @@ from losh.moving_shapes.render import RenderedClip, render_clip
 from losh.moving_shapes.scene import COLOURS, MOTIONS, RADII, SHAPES, TEXTURES
 from losh.params import MovingShapesParams, load_params
 from losh.runtime.files import atomic_write
+from losh.runtime.progress import Progress
 
 # below 1,000,000, where the datasets' seeds begin; RAFT and the text encoder take others
 FIRST_SEED = 400_000
@@ -148,7 +148,7 @@ def make_clips(count: int, shapes: MovingShapesParams) -> list[Labelled]:
     seeds = range(FIRST_SEED, FIRST_SEED + count)
     with ProcessPoolExecutor() as pool:
         clips = pool.map(partial(labelled_clip, shapes), seeds, chunksize=8)
-        return list(tqdm(clips, total=count, desc="clips"))
+        return list(Progress(clips, total=count, desc="clips"))
 
 
 def cut(clip: Labelled, start: int, window: int, mirrored: bool) -> Labelled:
@@ -297,7 +297,9 @@ def main() -> None:
     arguments.log.mkdir(parents=True, exist_ok=True)
     began, losses, steps = time.monotonic() - spent, [], sum(arguments.steps)
     cycles = [(k, place) for k, length in enumerate(arguments.steps) for place in range(length)]
-    for step in tqdm(range(first, steps), initial=first, total=steps, desc="train", unit="step"):
+    for step in Progress(
+        range(first, steps), initial=first, total=steps, desc="train", unit="step"
+    ):
         k, place = cycles[step]
         factor = rate_factor(place, arguments.steps[k], 0 if k else arguments.early)
         for group in optimizer.param_groups:
@@ -319,7 +321,7 @@ def main() -> None:
             {"step": step + 1, "minutes": seconds / 60, "loss": float(np.mean(losses)), **reached}
         )
         losses.clear()
-        tqdm.write(" ".join(f"{name} {value:.3f}" for name, value in rows[-1].items()))
+        Progress.write(" ".join(f"{name} {value:.3f}" for name, value in rows[-1].items()))
         write_log(rows, arguments.log)
         save(arguments.out, backbone, rows[-1], draw_batch(held_out, HELD_OUT, window, 0)[0])
         with atomic_write(state) as part:

@@ -25,11 +25,11 @@ from raft_pairs import batch_at
 from safetensors.torch import save_file
 from torch import Tensor
 from torch.nn import functional
-from tqdm import tqdm
 
 from losh.errors import friendly
 from losh.flow.raft import EMBEDDED, STRIDE, new_network, pad_images, run_network
 from losh.runtime.files import atomic_write
+from losh.runtime.progress import Progress
 
 GAMMA = 0.8  # weight of a refinement step against the next (RAFT, eq. 7)
 MOVED = 0.7  # px: a pixel that moves farther counts as moving
@@ -265,7 +265,7 @@ def main() -> None:
     cv2.setNumThreads(options.threads)
     torch.manual_seed(0)
     trainer, saved = Trainer(options), time.monotonic()
-    with tqdm(initial=trainer.step, total=trainer.steps, unit="step", mininterval=10) as bar:
+    with Progress(initial=trainer.step, total=trainer.steps, unit="step", mininterval=10) as bar:
         while trainer.step < trainer.steps:
             trainer.advance()
             bar.set_postfix(trainer.means, refresh=False)

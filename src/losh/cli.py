@@ -270,6 +270,27 @@ def push_model(
     print(f"wrote {dry_run or f'https://huggingface.co/{repository}'}")
 
 
+@app.command()
+def init(
+    folder: Annotated[Path, typer.Argument(help="is created if it does not exist")],
+    recipe: Annotated[
+        str | None, typer.Option(help="what params.yaml holds (default: moving_shapes)")
+    ] = None,
+    update: Annotated[
+        bool, typer.Option("--update", help="bring a project's files to the installed version")
+    ] = False,
+) -> None:
+    """Make a project in which `dvc repro` runs, without a clone."""
+    from losh.commands.init import init_project, update_project
+
+    if update and recipe:
+        raise UserError("--update keeps params.yaml", "Change it with `losh recipe NAME`")
+    if update:
+        update_project(folder)
+    else:
+        init_project(folder, recipe)
+
+
 def _recipe_names(incomplete: str) -> list[str]:
     return sorted(path.stem for path in Path("recipes").glob(f"{incomplete}*.yaml"))
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import cv2
 import numpy as np
-from tqdm import tqdm
 
 from losh.datasets.reader import DatasetReader, Video
 from losh.datasets.sources import downloaded_videos, open_reader
@@ -29,6 +28,7 @@ from losh.runtime.files import (
     write_json,
 )
 from losh.runtime.parallel import map_items
+from losh.runtime.progress import Progress
 from losh.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
 
 __getattr__ = moved_names(__name__)
@@ -62,7 +62,7 @@ def extract_frames(
     clamped: list[tuple[str, str]] = []
     work = partial(_pack_or_explain, raw, items, params, stage_digest("extract_frames"))
     with map_items(work, videos) as results:
-        bar = tqdm(results, f"frames {reader.name}", len(videos), unit="video")
+        bar = Progress(results, f"frames {reader.name}", len(videos), unit="video")
         for video, (row, fault) in zip(videos, bar, strict=True):
             faults = [fault] if fault else row.pop("without_pixels")
             if faults and params.on_error == "stop":

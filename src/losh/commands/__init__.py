@@ -6,7 +6,7 @@ from losh.errors import UserError
 
 
 def is_repository(folder: Path) -> bool:
-    """Whether a folder is the root of a clone."""
+    """Whether a folder is the root of a clone, or a project of `losh init`."""
     return (folder / "dvc.yaml").is_file() and (folder / "params.yaml").is_file()
 
 
@@ -19,7 +19,7 @@ def require_repository(command: str) -> None:
     if not is_repository(Path()):
         raise UserError(
             f"{Path().absolute()} is not a clone of the repository (no dvc.yaml and params.yaml)",
-            f"cd into yours, then `{command}`",
+            f"cd into yours or into a project of `losh init FOLDER`, then `{command}`",
         )
 
 

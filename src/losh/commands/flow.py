@@ -4,7 +4,6 @@ from itertools import pairwise
 from pathlib import Path
 
 import numpy as np
-from tqdm import tqdm
 
 from losh.errors import UserError
 from losh.flow.raft import FlowEstimator
@@ -15,6 +14,7 @@ from losh.predict.clips import open_clip
 from losh.predict.outputs import OutputPaths
 from losh.predict.video import video_writer
 from losh.runtime.machine import pick_device
+from losh.runtime.progress import Progress
 
 
 def show_flow(path: Path, out: Path, params: FlowParams) -> None:
@@ -35,7 +35,7 @@ def show_flow(path: Path, out: Path, params: FlowParams) -> None:
     lengths = []
     with video_writer(out, clip) as writer:
         pairs = pairwise(clip.frames())
-        for before, after in tqdm(pairs, total=clip.count - 1, unit="pair", disable=None):
+        for before, after in Progress(pairs, total=clip.count - 1, unit="pair"):
             first, second = (resize_frame(frame.image, size) for frame in (before, after))
             flow = estimator.estimate(first[None], second[None])[0]
             lengths.append(np.hypot(*flow).mean())

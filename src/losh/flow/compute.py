@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any
 
 import h5py
 import numpy as np
-from tqdm import tqdm
 
 from losh.errors import UserError
 from losh.media.resizing import resize_frame
@@ -34,6 +33,7 @@ from losh.runtime.files import (
     write_json,
 )
 from losh.runtime.parallel import WorkerRequirements, map_parts
+from losh.runtime.progress import Progress
 from losh.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
 
 if TYPE_CHECKING:
@@ -109,7 +109,7 @@ def compute_flow(
     work = partial(_compute_videos, frames_root.absolute(), params, recipe.get("weights", ""))
     name, count = f"flow {frames_root.name}", sum(len(task.pairs) for task in missing)
     with (
-        tqdm(desc=name, total=count, unit="pair") as bar,
+        Progress(desc=name, total=count, unit="pair") as bar,
         map_parts(work, missing, REQUIREMENTS) as computed,
     ):
         for task, row in zip(missing, computed, strict=True):

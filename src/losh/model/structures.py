@@ -41,7 +41,7 @@ def copy_to(x: Tensor, device: torch.device) -> Tensor:
     Pinned memory makes the copy asynchronous; otherwise the host would wait for the GPU.
     """
     fetched = x.is_cpu and device.type == "cuda"
-    return (x.pin_memory() if fetched else x).to(device, non_blocking=True)
+    return (x.pin_memory() if fetched else x).to(device, non_blocking=device.type == "cuda")
 
 
 def _changed(value: Any, change: Callable[[Tensor], Tensor]) -> Any:
