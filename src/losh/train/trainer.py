@@ -14,6 +14,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim import AdamW
+from tqdm import tqdm
 
 from losh.clips.batches import Batch, GlobalBatches, load_batches, make_batch, micro_batches
 from losh.clips.dataset import ClipDataset, ClipRequest, LoadedClip, readable
@@ -24,7 +25,6 @@ from losh.params import TrainParams
 from losh.runtime.distributed import Processes, read_later
 from losh.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
 from losh.runtime.machine import pick_precision, seconds
-from losh.runtime.progress import Progress
 from losh.train.criterion import Counts, Criterion, TrainingStep
 
 SAVE_EVERY = 180.0
@@ -143,7 +143,7 @@ class Trainer:
             print(f"train: no loss trains {shown}")
         return bool(parts)
 
-    def run_epoch(self, bar: Progress) -> dict[str, float]:
+    def run_epoch(self, bar: tqdm) -> dict[str, float]:
         """Run the rest of the current epoch; return the mean of each loss term over its steps.
 
         Raises:
@@ -201,7 +201,7 @@ class Trainer:
         if signals:
             number = self.stop.signal or signals
             if self.processes.is_main:
-                Progress.write(
+                tqdm.write(
                     f"stopped by signal {number}; the state is saved in {self.state_path.parent}, "
                     "and the same command resumes",
                     file=sys.stderr,
@@ -259,7 +259,7 @@ class Trainer:
             if self.params.on_error == "stop":
                 raise UserError(what, "Lower train.learning_rate, or set train.on_error to skip")
             if self.processes.is_main:
-                Progress.write(f"skipped a step: {what}")
+                tqdm.write(f"skipped a step: {what}")
             self.progress.skipped += 1
             terms = {"skipped_steps": 1.0}
         for name, value in terms.items():
