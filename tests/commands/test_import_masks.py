@@ -12,10 +12,11 @@ from fixtures.drawn_clip import draw_clip
 from fixtures.own_folder_fixture import write_runs
 from PIL import Image
 
-from losh.commands.import_masks import _label_studio_mask, import_masks
+from losh.commands.import_masks import import_masks
 from losh.datasets.formats import mask_of_code
 from losh.download.check_folder import check_folder
 from losh.errors import UserError
+from losh.exports.label_studio import decode_brush
 
 CLIP = draw_clip(0, 3)
 HEIGHT, WIDTH = CLIP.frames.shape[1:3]
@@ -166,7 +167,7 @@ def test_label_studios_run_lengths():
     ]
     bits = "".join(runs)
     data = [int(bits[i : i + 8].ljust(8, "0"), 2) for i in range(0, len(bits), 8)]
-    assert _label_studio_mask(data, 2, 2).tolist() == [[False, True], [False, False]]
+    assert decode_brush(data, 2, 2).tolist() == [[False, True], [False, False]]
 
 
 def test_videos_elsewhere_are_a_note_and_nothing_is_replaced(tmp_path):
@@ -193,5 +194,6 @@ def test_two_videos_of_one_name_are_not_mixed(tmp_path):
     triangle = {"image_id": 0, "category_id": 1, "segmentation": [[0, 0, 9, 0, 9, 9]]}
     value = {"images": images, "categories": CATEGORIES, "annotations": [triangle]}
     (tmp_path / "export.json").write_text(json.dumps(value))
-    with pytest.raises(UserError, match="2 videos named images"):
-        import_masks("coco", tmp_path / "export.json", tmp_path / "mine")
+    import_masks("coco", tmp_path / "export.json", tmp_path / "mine")
+    masks = {p.stem: list(json.loads(p.read_text())) for p in tmp_path.glob("mine/masks/*")}
+    assert masks == {"images_a": ["1"], "images_b": []}

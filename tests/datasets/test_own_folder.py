@@ -12,6 +12,7 @@ from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_ro
 from PIL import Image
 
 from losh.cli import main
+from losh.commands import contact_sheet
 from losh.datasets.folder import read_frames
 from losh.datasets.sources import open_reader
 from losh.download import download
@@ -289,6 +290,16 @@ def test_a_tiny_object_beside_unscored_pixels_is_only_a_note(own):
     Image.fromarray(values).save(own / "masks/walk/00002.png")
     checked = check_folder(own)
     assert not checked.faults and "specks or lines (3)" in checked.notes[0].what
+
+
+def test_the_contact_sheet_tints_what_each_sentence_means(own, tmp_path, monkeypatch):
+    monkeypatch.setattr(contact_sheet, "ROWS", 1)
+    write_rows(own, ROWS[0], "walk,the disc,2,test", "walk,a cow,none,test")
+    main(["check-data", str(own), "--sheet", str(tmp_path / "s.png")])
+    disc, nothing = (np.array(Image.open(tmp_path / name)) for name in ("s.png", "s-2.png"))
+    tinted = (disc != nothing).any(-1)[46:226, 6:246]  # the first frame, below two lines
+    truth = np.array(Image.fromarray(clip_of("walk").objects[0] == 2).resize((240, 180)))
+    assert (tinted & truth).sum() > 0.9 * (tinted | truth).sum()
 
 
 def test_absent_objects_and_void_pixels(own, tmp_path, monkeypatch):

@@ -23,6 +23,8 @@ from losh.media.decoding import RESTORE, damaged, read_bytes
 
 LONGEST_SIDE = 1 << 15
 """Pixels; a larger mask is a mistake that would fill the memory."""
+MOST_PIXELS = 1 << 27
+"""Of one mask: four frames of 8K video."""
 OBJECT = re.compile(rb'"(\d+)"\s*:\s*\[')
 """An object's key in MeViS's mask_dict.json: no other string there is a number before a list."""
 CACHED_OBJECTS = 64
@@ -134,6 +136,14 @@ class _PlainUnpickler(pickle.Unpickler):
         raise pickle.UnpicklingError(f"{module_name}.{global_name} could run code")
 
 
+def size_fault(height: int, width: int) -> str:
+    """Say why a mask of this size is not drawn; empty if it is within the limits."""
+    if max(height, width) < LONGEST_SIDE and height * width <= MOST_PIXELS:
+        return ""
+    limit = f"{MOST_PIXELS // 10**6} megapixels and {LONGEST_SIDE - 1:,} a side"
+    return f"is {width} x {height} pixels; the limit is {limit}"
+
+
 def mask_of_polygons(polygons: Any, height: int, width: int) -> np.ndarray:
     """Return the union of polygons [[x1, y1, x2, y2, ...], ...] in px as bool [height, width].
 
@@ -171,6 +181,8 @@ def mask_of_code(code: Any) -> np.ndarray:
         and isinstance(code.get("counts"), str | list)
     ):
         raise ValueError('is not {"size": [H, W], "counts": ...} of COCO')
+    if fault := size_fault(*size):
+        raise ValueError(fault)
     counts, fault = code["counts"], f"has run lengths that do not fill {size[0]} x {size[1]}"
     if isinstance(counts, list):
         if not all(type(length) is int and length >= 0 for length in counts):

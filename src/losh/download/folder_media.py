@@ -170,7 +170,7 @@ def _has_greys(values: set[int], solid: set[int]) -> bool:
         return True
     others = values - {0, VOID}
     thin = others - solid
-    has_white = any(VOID - NOISE < value <= VOID for value in solid | thin)
+    has_white = any(VOID - NOISE < value <= VOID for value in values)
     if not (thin and has_white) or 2 * len(thin) < len(others):
         return False
     return len(thin) > 2 or max(thin) > NOISE  # else tiny objects beside unscored pixels

@@ -1,0 +1,1 @@
+"""Read what annotation tools export, for `losh import-masks`: one module per tool."""
