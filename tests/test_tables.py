@@ -86,6 +86,6 @@ def test_what_cannot_be_known_is_not_guessed(path, data, what):
 
 
 def test_rows_typed_in_an_editor(path):
-    assert read(path, b"query\na man, in red\n", ["query"]).rows == {2: ["a man, in red"]}
+    assert read(path, b"query\na man, in red\n```", ["query"]).rows == {2: ["a man, in red"]}
     table = read(path, b'long, short\n"open,x\na, "b, c" \nd\n')
     assert table.rows == {3: ["a", "b, c "], 4: ["d", ""]} and table.faults[0][0] == 2

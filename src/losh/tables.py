@@ -16,6 +16,7 @@ from losh.runtime.spreadsheets import unescaped
 SEPARATORS = ",;\t|"
 NO_SEPARATOR = "\x1f"
 """For a table of one column, whose commas are text."""
+CODE_FENCE = re.compile(r"```\w*\s*")
 HEADER_WITHIN = 50
 """Rows that are searched for the header."""
 WORKBOOKS = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
@@ -176,6 +177,6 @@ def _split(lines: list[str], separator: str) -> Iterator[tuple[int, list[str] | 
             if lines[start].count('"') % 2 or any('"' in cell for cell in cells):
                 yield start + 1, None
                 cells = []
-        if any(map(tidy, cells)):
+        if any(map(tidy, cells)) and not CODE_FENCE.fullmatch(lines[start]):
             yield start + 1, [unescaped(cell) for cell in cells]
         start += length

@@ -138,7 +138,8 @@ def label_studio(root: Path) -> Path:
 def test_an_export_becomes_a_folder_without_faults(tool, export, objects, tmp_path):
     (tmp_path / "export").mkdir()
     folder = tmp_path / "mine"
-    assert import_masks(tool, export(tmp_path / "export"), folder) == []
+    notes = ["left out: empty annotation (1)"] if export is label_studio else []
+    assert import_masks(tool, export(tmp_path / "export"), folder) == notes
     checked = check_folder(folder)
     assert [fault.text() for fault in checked.faults] == []
     with (folder / "expressions.csv").open() as file:

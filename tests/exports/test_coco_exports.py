@@ -14,6 +14,7 @@ from fixtures.made_exports import SIZE, coco, imported, instance, put, square, s
         ("c1_0.png c1_1.png c2_0.png c2_1.png", {}, {"c1": [0, 1], "c2": [2, 3]}),
         ("v/z.png v/a.png", {"video_id": [0, 0], "frame_id": [0, 1]}, {"v": [0, 1]}),
         ("v/1.png v/2.png", {"video_id": [0, 1]}, {"v_0": [0], "v_1": [1]}),
+        ("v/0.0.png v/0.25.png v/0.5.png", {}, {"v": [0, 1, 2]}),
         ("v/1.bmp v/2.tif", {}, {"v": [0, 1]}),
     ],
 )

@@ -94,6 +94,12 @@ def test_tracks_on_images_need_these(tmp_path):
     assert run(tmp_path, *export).areas == {"v": {"5": {}, "6": {"0": 256}, "7": {"0": 256}}}
 
 
+def test_a_colour_mask_is_not_its_own_frame(tmp_path):
+    put(tmp_path / "labelmap.txt", "dog:9,0,0::\n")
+    Image.new("RGB", (4, 4), (9, 0, 0)).save(tmp_path / "0.png")
+    assert "not found" in imported("cvat", tmp_path).notes
+
+
 def test_colour_masks_keep_their_instances(tmp_path):
     put(tmp_path / "labelmap.txt", "background:0,0,0::\npet:dog:9,0,0::\n")
     for folder, reds in ("SegmentationClass", [9, 9, 9, 5]), ("SegmentationObject", [1, 1, 2, 3]):

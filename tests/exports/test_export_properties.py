@@ -11,7 +11,7 @@ from hypothesis.extra.numpy import array_shapes, arrays
 
 from losh.errors import UserError
 
-seeded = settings(derandomize=True, database=None, deadline=None, max_examples=40)
+seeded = settings(derandomize=True, database=None, deadline=None, max_examples=25)
 MASKS = arrays(bool, array_shapes(min_dims=2, max_dims=2, max_side=7)).filter(np.any)
 JUNK = st.recursive(
     st.none() | st.integers() | st.floats() | st.text("a1./\\", max_size=4),

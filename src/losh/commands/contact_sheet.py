@@ -15,7 +15,7 @@ from losh.datasets.reader import Expression, Video
 from losh.download.check_folder import Checked
 from losh.errors import UserError, reason
 from losh.media.decoding import decode_image
-from losh.media.drawing import overlay
+from losh.media.drawing import outline, overlay
 from losh.runtime.files import atomic_write
 
 COLUMNS, ROWS = 5, 40
@@ -77,7 +77,8 @@ def _strips(
             for instance in wanting:
                 tile = picture
                 if instance in masks:
-                    tile = overlay(picture, _tile(masks[instance] * np.uint8(255)) > 0)
+                    mask = _tile(masks[instance] * np.uint8(255)) > 0
+                    tile = outline(overlay(picture, mask), mask, (255, 255, 255))
                 tiles[instance].append(
                     (video.frame_names[t] if video.frame_names else str(t), tile)
                 )

@@ -20,11 +20,10 @@ from pycocotools import mask as coco_mask
 
 from losh.errors import UserError, first_line
 from losh.media.decoding import RESTORE, damaged, read_bytes
+from losh.runtime.limits import MAX_PIXELS
 
 LONGEST_SIDE = 1 << 15
 """Pixels; a larger mask is a mistake that would fill the memory."""
-MOST_PIXELS = 1 << 27
-"""Of one mask: four frames of 8K video."""
 OBJECT = re.compile(rb'"(\d+)"\s*:\s*\[')
 """An object's key in MeViS's mask_dict.json: no other string there is a number before a list."""
 CACHED_OBJECTS = 64
@@ -138,9 +137,9 @@ class _PlainUnpickler(pickle.Unpickler):
 
 def size_fault(height: int, width: int) -> str:
     """Say why a mask of this size is not drawn; empty if it is within the limits."""
-    if max(height, width) < LONGEST_SIDE and height * width <= MOST_PIXELS:
+    if max(height, width) < LONGEST_SIDE and height * width <= MAX_PIXELS:
         return ""
-    limit = f"{MOST_PIXELS // 10**6} megapixels and {LONGEST_SIDE - 1:,} a side"
+    limit = f"{MAX_PIXELS // 10**6} megapixels and {LONGEST_SIDE - 1:,} a side"
     return f"is {width} x {height} pixels; the limit is {limit}"
 
 

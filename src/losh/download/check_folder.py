@@ -13,7 +13,7 @@ from losh.datasets.folder import DENSE, MASKS, SPARSE, VIDEOS
 from losh.datasets.reader import Expression
 from losh.download.folder_media import Fault, Inspected, inspect, visible
 from losh.errors import UserError
-from losh.media.decoding import HDR_NOTE, NOTHING, is_hdr
+from losh.media.decoding import NOTHING, video_notes
 from losh.runtime.parallel import map_items
 from losh.runtime.progress import Progress
 from losh.tables import read_typed_table, tidy
@@ -223,7 +223,7 @@ def _members(cell: str, objects: list[str]) -> list[str]:
         return [known[cell]]
     if cell.lower() == NOTHING:
         return []
-    if re.fullmatch(r"\d+\.\d+([eE]\+?\d+)?", cell) and float(cell).is_integer():
+    if re.fullmatch(r"\d+(\.\d+)?([eE]\+?\d+)?", cell) and float(cell).is_integer():
         return [f"{float(cell):.0f}"]  # as spreadsheets write numbers
     for between in (r" ?\+ ?", r" ?[+,;&|] ?| and ", " "):
         names = set(re.split(between, cell.strip("[]")))
@@ -242,8 +242,8 @@ def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterato
     if {*checked.splits.values()} == {"train"}:
         yield Fault(TABLE, 0, "has no row of valid or test: nothing will be scored")
     for video in checked.videos.values():
-        if not video.frames and is_hdr(root / video.media):
-            yield Fault(video.media, 0, HDR_NOTE)
+        for note in () if video.frames else video_notes(root / video.media):
+            yield Fault(video.media, 0, note)
     sparse = {name: v for name, v in checked.videos.items() if len(v.masks) < v.num_frames}
     empty = [e for e in checked.expressions if checked.videos[e.video].groups.get(e.instance) == []]
     if unused := sum(bool(sparse) or e.split == "train" for e in empty):

@@ -12,7 +12,7 @@ import numpy as np
 from losh.datasets.folder import BINARY, INDEXED, MASKS, ONLY_OBJECT, RUNS, read_frames, read_runs
 from losh.datasets.formats import mask_of_code
 from losh.errors import UserError
-from losh.media.decoding import VOID, decode_image, natural, read_indices
+from losh.media.decoding import VOID, decode_image, in_frame_order, natural, read_indices
 
 IMAGES = (".jpg", ".jpeg", ".png")
 SHOWN = 5
@@ -48,7 +48,7 @@ class Inspected:
     media: str
     """Relative to the folder."""
     frames: list[str]
-    """File names in natural order; empty for a video file."""
+    """File names in order; empty for a video file."""
     num_frames: int = 0
     height: int = 0
     width: int = 0
@@ -78,7 +78,8 @@ def visible(folder: Path) -> list[Path]:
 def inspect(root: Path, video: tuple[str, str]) -> tuple[Inspected, list[Fault]]:
     """Look through one video, (name, path relative to `root`); it is usable without a fault."""
     name, media = video
-    frames = [p.name for p in visible(root / media) if p.suffix.lower() in IMAGES]
+    images = (path for path in visible(root / media) if path.suffix.lower() in IMAGES)
+    frames = [path.name for path in in_frame_order(images)]
     inspected = Inspected(media, frames)
     faults = list(_measure(root, inspected))
     folder, runs = f"{MASKS}/{name}", f"{MASKS}/{name}.json"

@@ -10,6 +10,8 @@ from losh.exports.export import Code, Export, Frame, Shape, draw_polygons, track
 from losh.media.decoding import encode_mask
 
 NUMBER_KEYS = ("frame_id", "frame_index", "frame_idx", "frame_number", "frame")
+OTHER_TASKS = ("person_keypoints", "captions", "stuff", "panoptic", "image_info", "labels")
+"""Files beside instances_*.json that list the same images again."""
 
 
 def read_coco(source: Path) -> Export:
@@ -17,9 +19,8 @@ def read_coco(source: Path) -> Export:
     export = Export(source)
     documents = export.documents(_fits, "`annotations`, and `images` or `videos`")
     if any(file.name.startswith("instances") for file in documents):
-        # They describe the same images again.
         for file in list(documents):
-            if file.name.startswith(("person_keypoints", "captions", "stuff", "panoptic")):
+            if file.name.startswith(OTHER_TASKS):
                 export.left_out[file.name] += 1
                 del documents[file]
     for file, data in documents.items():

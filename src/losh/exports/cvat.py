@@ -215,7 +215,7 @@ def _code(export: Export, row: Element, size: Size) -> Code:
 
 def _read_colours(export: Export, label_map: Path) -> None:
     """Read "Segmentation mask": per frame a PNG of labels, and perhaps one of instances."""
-    root = label_map.parent
+    root = label_map.parent.resolve()
     labels = []
     named: dict[int, list[str]] = {}
     for line in label_map.read_text(encoding="utf-8-sig").splitlines():
@@ -240,6 +240,7 @@ def _read_colours(export: Export, label_map: Path) -> None:
         subset = f"{export.subset_of(label_map)}/{subsets.get(name.with_suffix('').as_posix(), '')}"
         frame = Frame(name.with_suffix(".jpg").as_posix(), subset=subset)
         export.frames.append(frame)
+        export.mask_files.add(path)
         classes, is_grey = _colours_of(export, path)
         beside = root / "SegmentationObject" / name
         instances = _colours_of(export, beside)[0] if beside.is_file() else classes

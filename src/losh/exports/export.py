@@ -84,6 +84,8 @@ class Export:
     frames: list[Frame] = field(default_factory=list)
     left_out: Counter[str] = field(default_factory=Counter)
     notes: list[str] = field(default_factory=list)
+    mask_files: set[Path] = field(default_factory=set)
+    """Pictures that have the names of frames, and must not be taken for them."""
 
     def __iter__(self) -> Iterator[Frame]:
         return iter(self.frames)

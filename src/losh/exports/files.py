@@ -34,10 +34,10 @@ def stem_of(path: PurePosixPath | Path) -> str:
 
 
 class Files:
-    """The images and videos below a folder."""
+    """The images and videos below a folder, but for those `excluded`."""
 
-    def __init__(self, root: Path) -> None:
-        self.root = root
+    def __init__(self, root: Path, excluded: set[Path]) -> None:
+        self.root, self.excluded = root, excluded
 
     def find(self, wanted: PurePosixPath, subset: str, suffixes: tuple[str, ...]) -> Path | None:
         """Return the file that fits best; None if none does, or two fit equally.
@@ -81,7 +81,8 @@ class Files:
             folders[:] = [name for name in folders if name[0] != "." and len(folder.parts) < DEPTH]
             last = ["", *telling(folder.parts)][-1]
             for path in (folder / name for name in names if name.lower().endswith(STILLS + MOVIES)):
-                index.setdefault(_key(path), {}).setdefault(last, []).append(path)
+                if self.root / path not in self.excluded:
+                    index.setdefault(_key(path), {}).setdefault(last, []).append(path)
         return index
 
 

@@ -91,7 +91,9 @@ def _results(export: Export, task: dict[str, Any]) -> list[dict[str, Any]]:
         time = one.get("updated_at") or one.get("created_at") or ""
         return bool(one.get("ground_truth")), bool(one.get("result")), str(time)
 
-    return max(done, key=rank).get("result") or []
+    results = max(done, key=rank).get("result") or []
+    export.left_out["empty annotation"] += not results
+    return results
 
 
 def _images(data: dict[str, Any], targets: set[str]) -> list[str]:
@@ -132,7 +134,7 @@ def _code(export: Export, kind: str, region: dict[str, Any]) -> Code:
             return encode_mask(np.asarray(image.getchannel("A")) > 0)
     per_cent = np.array(size[::-1]) / 100
     if kind == "polygon":
-        return draw_polygons([np.reshape(region["points"], (-1, 2)) * per_cent], size)
+        return draw_polygons([np.array(region["points"], float).reshape(-1, 2) * per_cent], size)
     # The editor writes the centre as x and y, though its manual says the corner.
     centre, radii = per_cent * [[region["x"], region["y"]], [region["radiusX"], region["radiusY"]]]
     return draw_ellipse(centre, radii, region.get("rotation") or 0, size)

@@ -9,7 +9,7 @@ from losh.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
 from losh.exports.export import Export, Frame
 from losh.exports.files import MOVIES, STILLS, UPLOAD, Files, stem_of, telling
-from losh.media.decoding import natural
+from losh.media.decoding import in_frame_order
 from losh.tables import tidy
 
 ROBOFLOW = re.compile(r"(_(jpe?g|png|bmp|webp))?\.rf\.[0-9a-z]+$", re.IGNORECASE)
@@ -49,7 +49,7 @@ def sort_into_videos(export: Export) -> dict[str, Video]:
     stems = _original_stems(frames)
     groups = _groups(export, frames, stems)
     videos = [Video(_in_order(export, group, stems), names) for names, group in groups]
-    files = Files(export.root)
+    files = Files(export.root, export.mask_files)
     for video in videos:
         _find_media(export, video, files)
     _refuse_shared_files(export, videos)
@@ -147,8 +147,10 @@ def _longer_names(name: str, frame: Frame) -> list[str]:
 
 
 def _in_order(export: Export, frames: list[Frame], stems: dict[str, str]) -> dict[str, Frame]:
-    """Return a video's frames by names whose natural order is that of time."""
-    frames = sorted(frames, key=lambda frame: natural(stems[frame.file]))
+    """Return a video's frames by names that sort in the order of time."""
+    paths = in_frame_order(Path(f"{stems[frame.file]}.png") for frame in frames)
+    places = {path.name: place for place, path in enumerate(paths)}
+    frames = sorted(frames, key=lambda frame: places[f"{stems[frame.file]}.png"])
     names = [stems[frame.file].lstrip(".") or "frame" for frame in frames]
     numbers = [frame.number for frame in frames if frame.number is not None]
     ((name, count),) = Counter(names).most_common(1)
