@@ -14,6 +14,7 @@ from losh.datasets.reader import Expression
 from losh.download.folder_media import Fault, Inspected, inspect, visible
 from losh.errors import UserError
 from losh.media.decoding import NOTHING, video_notes
+from losh.runtime.limits import MAX_CHARACTERS
 from losh.runtime.parallel import map_items
 from losh.runtime.progress import Progress
 from losh.tables import read_typed_table, tidy
@@ -151,7 +152,9 @@ def _read_rows(root: Path, checked: Checked) -> list[Row]:
 
 def _faults_of(row: Row) -> Iterator[str]:
     for text in (row.expression, row.short) if row.short else (row.expression,):
-        if not any(character.isalpha() for character in text):
+        if len(text) > MAX_CHARACTERS:
+            yield f"has an expression of {len(text):,} characters; the limit is {MAX_CHARACTERS:,}"
+        elif not any(character.isalpha() for character in text):
             yield f"has an expression without a letter ({text!r})"
     if row.split not in SPLITS:
         yield f"has an unknown split {row.split!r}; it is one of {', '.join(SPLITS)}"
