@@ -173,12 +173,20 @@ def demo(
 @app.command()
 def check_data(
     folder: Annotated[Path, typer.Argument(help="holds expressions.csv, videos/ and masks/")],
+    sheet: Annotated[
+        Path | None, typer.Option(help="write a picture of each sentence with its masks")
+    ] = None,
 ) -> None:
     """Say what is wrong in a folder of your own data (docs/own_data.md)."""
+    from losh.commands.contact_sheet import require_picture, write_sheets
     from losh.download.check_folder import check_folder
 
+    if sheet:
+        require_picture(sheet)
     checked = check_folder(folder)
     print("\n".join(checked.lines(str(folder))))
+    for page in write_sheets(folder, checked, sheet) if sheet else ():
+        print(f"wrote {page}")
     if checked.faults:
         raise typer.Exit(1)
 
@@ -188,14 +196,17 @@ def import_masks(
     tool: Annotated[Literal["cvat", "coco", "youtube-vis", "label-studio"], typer.Argument()],
     source: Annotated[Path, typer.Argument(help="the exported file, or the folder that holds it")],
     folder: Annotated[Path, typer.Argument(help="is created: videos/, masks/, expressions.csv")],
+    join_labels: Annotated[
+        bool, typer.Option("--join-labels", help="untracked shapes of a label are one object")
+    ] = False,
 ) -> None:
     """Turn an annotation tool's masks into a folder of your own data."""
     from losh.commands.import_masks import import_masks as run
 
-    for note in run(tool, source, folder):
+    for note in run(tool, source, folder, join_labels):
         print(f"note: {note}", file=sys.stderr)
     print(f"wrote {folder}: turn the labels in expressions.csv into sentences, then")
-    print(f"  losh check-data {folder}")
+    print(f"  losh check-data {folder} --sheet sheet.png")
 
 
 @app.command()
