@@ -13,13 +13,15 @@ if TYPE_CHECKING:
     from losh.predict.clips import MaskedFrame
     from losh.predict.model import Model, load
     from losh.predict.settings import Settings
+    from losh.zero_shot.prompts import Prompt
 
 __version__ = "0.2.0"
-__all__ = ["MaskedFrame", "Model", "Settings", "__version__", "load"]
+__all__ = ["MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 
 _PLACES = {
     "MaskedFrame": "losh.predict.clips",
     "Model": "losh.predict.model",
+    "Prompt": "losh.zero_shot.prompts",
     "Settings": "losh.predict.settings",
     "load": "losh.predict.model",
 }

@@ -36,8 +36,14 @@ Out = typer.Option("--out", "-o")
 Rule = Annotated[settings.Rule, typer.Option(help="how the masks of both streams are joined")]
 Mode = Annotated[settings.Mode, typer.Option(help="what a short expression keeps")]
 Model = Annotated[
-    Path,
-    typer.Option(help="file, hf://owner/name, or clipseg, grounded_sam2 or sam3 (docs/models.md)"),
+    Path | None,
+    typer.Option(
+        help="file, hf://owner/name, losh_sam2, clipseg, grounded_sam2 or sam3 (default: the model "
+        "trained here, else losh_sam2)"
+    ),
+]
+Refine = Annotated[
+    settings.Refine | None, typer.Option(help="let SAM 2 track the model's most confident masks")
 ]
 Threshold = Annotated[
     float, typer.Option(help="probability above which a pixel belongs to the mask")
@@ -112,7 +118,7 @@ def predict(
     overwrite: Annotated[
         bool, typer.Option("--overwrite", help="also replace files of other programs")
     ] = False,
-    model: Model = DEFAULT_MODEL,
+    model: Model = None,
     short: Annotated[
         list[str] | None,
         typer.Option(help="short expression, once per sentence (default: made by the rule)"),
@@ -124,24 +130,42 @@ def predict(
     threshold: Threshold = DEFAULTS.threshold,
     chunk: Chunk = DEFAULTS.chunk,
     mode: Mode = DEFAULTS.mode,
+    refine: Refine = None,
+    candidates: Annotated[
+        Path | None, typer.Option(help="picture of the numbered candidates, .png (losh_sam2)")
+    ] = None,
+    pick: Annotated[
+        list[str] | None,
+        typer.Option(metavar="N", help="track this candidate; once per sentence, or auto"),
+    ] = None,
+    box: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="FRAME:LEFT,TOP,RIGHT,BOTTOM",
+            help="track the object in this box, in px; once per sentence, or auto",
+        ),
+    ] = None,
 ) -> None:
     """Mask what sentences refer to in your own video."""
-    chosen = Settings(rule, threshold, chunk, mode)
+    chosen = Settings(rule, threshold, chunk, mode, refine)
+    from losh.predict.corrections import parse_corrections
     from losh.predict.outputs import OutputPaths
     from losh.predict.predict import predict as run
 
-    files, say = OutputPaths(out, masks, rle, scores, overwrite), partial(print, flush=True)
-    summary = run(clip, sentences, files, model, short, chosen, rate, say=say)
+    corrections = parse_corrections(len(sentences), pick or (), box or ())
+    files = OutputPaths(out, masks, rle, scores, overwrite, candidates)
+    say = partial(print, flush=True)
+    summary = run(clip, sentences, files, model, short, chosen, rate, say, corrections)
     for note in summary.notes:
         print(f"note: {note}", file=sys.stderr)
-    covered = ", ".join(f"{100 * part:.1f} %" for part in summary.covered)
-    print(f"the masks cover {covered} of the pixels of {summary.frames} frames")
+    if covered := ", ".join(f"{100 * part:.1f} %" for part in summary.covered):
+        print(f"the masks cover {covered} of the pixels of {summary.frames} frames")
     print(f"wrote {', '.join(map(str, files.requested().values()))}")
 
 
 @app.command()
 def demo(
-    model: Model = DEFAULT_MODEL,
+    model: Model = None,
     port: Annotated[
         int | None, typer.Option(min=1, max=65535, help="default: the first free one from 7860")
     ] = None,
@@ -161,9 +185,11 @@ def demo(
     max_side: Annotated[
         int | None, typer.Option(min=1, help="longest side of a frame, in px")
     ] = None,
+    refine: Refine = None,
 ) -> None:
     """Try a model in the browser: a clip, a sentence, masks."""
-    chosen = Settings(rule, threshold, chunk, mode)
+    chosen = Settings(rule, threshold, chunk, mode, refine)
+    model = model or settings.default_model()
     check_model_file(model)
     from losh.demo import serve
 

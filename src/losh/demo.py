@@ -9,6 +9,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,12 +21,14 @@ from losh.errors import UserError, first_line
 from losh.media.drawing import overlay
 from losh.media.resizing import resize_frame
 from losh.predict.clips import MaskedFrame, VideoFile
+from losh.predict.corrections import Choice
 from losh.predict.model import Model, load
 from losh.predict.outputs import OutputPaths
-from losh.predict.predict import mask_into_files, warnings_about
+from losh.predict.predict import introduce, mask_into_files, warnings_about
 from losh.predict.settings import Settings
 from losh.predict.video import COLOURS, legend, video_writer
 from losh.runtime.layout import ROOT
+from losh.runtime.progress import listening
 
 INSTALL = "pip install 'gradio>=6.24,<7'"
 SENTENCE = "the large orange square that is right of the red square"
@@ -69,7 +72,7 @@ def serve(
         raise UserError("`losh demo` needs Gradio, which is not installed", f"Run: {INSTALL}")
     loaded = load(model, settings=settings)
     loaded.expressions(SENTENCE)  # loads the text parser: seconds that no visitor waits
-    print(f"weights: {loaded.trained_on}", flush=True)
+    introduce(loaded, partial(print, flush=True))
     # A browser in the terminal would cover the command's own output.
     display = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
     with tempfile.TemporaryDirectory(prefix="losh-demo-") as folder:
@@ -137,12 +140,14 @@ def mask_clip(
     max_seconds: float,
     progress: Callable[[int, int], None] = lambda done, count: None,
     max_side: int | None = None,
+    choice: Choice | None = None,
 ) -> tuple[list[str], pd.DataFrame]:
     """Mask a clip; write overlay.mp4, streams.mp4 and masks.zip into `folder`.
 
     Args:
         short: the short text; blank: the workflow's rule makes it.
         progress: called with the frames done and the number of frames.
+        choice: what to track; None: the model chooses.
 
     Returns:
         Notes, and a table with a row for each frame and mask: seconds, score (not calibrated),
@@ -154,7 +159,7 @@ def mask_clip(
     expressions = model.expressions(sentence, short.strip() or None)
     clip, masks = open_upload(path, max_seconds, max_side), folder / "masks"
     texts = {"long": expressions[0].long}
-    if model.settings.rule != "long" and model.reads_short:
+    if model.settings.rule != "long" and model.reads_short and not model.settings.refine:
         texts |= {"short": expressions[0].short}
         texts |= {"joint": f"both, by the rule {model.settings.rule}"}
     scale = PANEL / max(clip.size)
@@ -183,11 +188,13 @@ def mask_clip(
         files = OutputPaths(
             folder / "overlay.mp4", masks / "png", masks / "masks.json", masks / "scores.json"
         )
-        summary = mask_into_files(clip, model, expressions, files, watch)
+        targets = [choice.target] if choice else None
+        summary = mask_into_files(clip, model, expressions, files, watch, targets)
     shutil.make_archive(str(folder / "masks"), "zip", masks)
     shutil.rmtree(masks)
     warnings = warnings_about([sentence], model)
-    notes = [f"masked {summary.frames} frames", *warnings, *summary.notes]
+    chosen = [choice.describe(sentence)] if choice else []
+    notes = [f"masked {summary.frames} frames", *chosen, *warnings, *summary.notes]
     return notes, pd.DataFrame(rows)
 
 
@@ -205,6 +212,8 @@ def build_page(
     """
     import gradio as gr
 
+    from losh.demo_correction import CorrectionPanel, Search
+
     results.mkdir(parents=True, exist_ok=True)
     example = str(EXAMPLE) if EXAMPLE.exists() else None
     gr.set_static_paths([results, EXAMPLE] if example else [results])
@@ -216,35 +225,47 @@ def build_page(
         except UserError:
             return gr.Textbox(placeholder="")
 
+    def open_clip(path: str) -> VideoFile:
+        return open_upload(Path(path), max_seconds, max_side)
+
     def run(
         clip: str | None,
         sentence: str,
         short: str,
         progress: Any = gr.Progress(),  # noqa: B008  # how Gradio finds it
-    ) -> list[Any]:
+        choice: Choice | None = None,
+    ) -> dict[Any, Any]:
         for folder in results.iterdir():
             if time.time() - folder.stat().st_mtime > MAX_AGE:
                 shutil.rmtree(folder, ignore_errors=True)
         folder = Path(tempfile.mkdtemp(dir=results))
+        searched = {}
         try:
             if not clip:
                 raise UserError("there is no clip", "Upload one")
-            notes, table = mask_clip(
-                model,
-                Path(clip),
-                sentence,
-                short,
-                folder,
-                max_seconds,
-                lambda *n: progress(n),
-                max_side,
-            )
+            with listening(progress):
+                if panel and choice is None:
+                    video = open_clip(clip)
+                    (ranking,) = model.candidates(video, sentence, short=short.strip() or None)
+                    searched = panel.show(Search(clip, sentence, short, ranking), video)
+                    choice = Choice.of(ranking)
+                notes, table = mask_clip(
+                    model,
+                    Path(clip),
+                    sentence,
+                    short,
+                    folder,
+                    max_seconds,
+                    max_side=max_side,
+                    choice=choice,
+                )
         except UserError as error:
             text = html.escape(str(error).replace(clip or "\0", Path(clip or "").name))
-            return [f'<p class="error">{text}</p>', *[None] * 5]
-        message = "".join(f"<p>{html.escape(n.replace(clip, Path(clip).name))}</p>" for n in notes)
+            return dict.fromkeys(outputs) | {message: f'<p class="error">{text}</p>'}
+        text = "".join(f"<p>{html.escape(n.replace(clip, Path(clip).name))}</p>" for n in notes)
         files = [str(folder / name) for name in ("overlay.mp4", "streams.mp4", "masks.zip")]
-        return [message, *files, table.drop_duplicates("seconds"), table]
+        values = text, *files, table.drop_duplicates("seconds"), table
+        return dict(zip(outputs, values, strict=True)) | searched
 
     with gr.Blocks(
         title="LoSh", analytics_enabled=False, delete_cache=(MAX_AGE // 12, MAX_AGE)
@@ -282,7 +303,10 @@ def build_page(
                     title="Masked part of the frame, %",
                     height=200,
                 )
-        streams = gr.Video(label="Stream by stream", interactive=False, elem_id="streams")
+        panel = CorrectionPanel(open_clip) if model.correctable else None
+        streams = gr.Video(
+            label="Stream by stream", visible=not panel, interactive=False, elem_id="streams"
+        )
         archive = gr.File(label="Masks: PNG, COCO RLE, scores", elem_id="masks")
         gr.on(
             # Not `sentence.input`: Gradio 6 sends it for typed keys, not for a pasted text.
@@ -294,15 +318,17 @@ def build_page(
             trigger_mode="always_last",
             api_visibility="private",
         )
-        gr.on(
-            [start.click, sentence.submit],
-            run,
-            [clip, sentence, short],
-            [message, overlaid, streams, archive, scores, covered],
-            concurrency_limit=1,
-            trigger_mode="once",
-            api_visibility="private",
-        )
+        outputs = [message, overlaid, streams, archive, scores, covered]
+        event: dict[str, Any] = {
+            "outputs": outputs + (panel.outputs if panel else []),
+            "concurrency_id": "model",  # one queue for the button and the clicks
+            "concurrency_limit": 1,
+            "trigger_mode": "once",
+            "api_visibility": "private",
+        }
+        gr.on([start.click, sentence.submit], run, [clip, sentence, short], **event)
+        if panel:
+            panel.on_click(run, **event)
     # Fonts of the reader's system: none is fetched.
     fonts = {"font": ["system-ui", "sans-serif"], "font_mono": ["ui-monospace", "monospace"]}
     page.look = {"theme": gr.themes.Default(**fonts), "css": CSS}

@@ -14,7 +14,7 @@ from losh.evaluate.cases import write_cases
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
 from losh.media.stores import FrameStore
-from losh.params import EvaluateParams
+from losh.params import EvaluateParams, ZeroShotParams
 from losh.runtime.distributed import require_shared_folder, start, stop
 from losh.runtime.files import write_csv, write_json
 from losh.runtime.spreadsheets import write_table
@@ -27,6 +27,7 @@ def evaluate(
     root: Path = Path("data"),
     metrics: Path = Path("metrics"),
     model: Path | None = None,
+    zero_shot: ZeroShotParams | None = None,
 ) -> dict[str, Any]:
     """Score data/model/model.safetensors (or `model`) on dataset `name`.
 
@@ -40,6 +41,7 @@ def evaluate(
         root: the folder data/.
         metrics: the folder metrics/.
         model: another model file.
+        zero_shot: the section that sets up SAM 2 for `params.refine`; None: its defaults.
     """
     processes = start()
     try:
@@ -51,6 +53,7 @@ def evaluate(
             store.index["protocol"],
             protocol.own_data,
             stored=root / "candidates" / name,
+            zero_shot=lambda: zero_shot or ZeroShotParams(),
             **params.model_dump(include={option.name for option in fields(Options)}),
         )
         path = model or root / "model" / "model.safetensors"

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import cv2
 import numpy as np
 from pycocotools import mask as coco_mask
 
@@ -29,7 +30,8 @@ DIGITS = 4
 
 def encode(masks: np.ndarray) -> list[Rle]:
     """Masks `[N, H, W]` (bool) as N run-length codes."""
-    return coco_mask.encode(np.asfortranarray(np.moveaxis(masks, 0, -1).astype(np.uint8)))
+    # pycocotools reads columns; OpenCV transposes faster than NumPy.
+    return [coco_mask.encode(cv2.transpose(np.ascontiguousarray(m, np.uint8)).T) for m in masks]
 
 
 @dataclass(frozen=True)

@@ -12,11 +12,14 @@ class EvaluateParams(Section):
 
     rule: Literal["long", "product", "intersection", "mean"]
     """Which masks count: the long stream's (as released), or both streams' combined (ours)."""
-    candidates: Literal["long_short", "best", "union"] = "long_short"
-    """Which objects count that clipseg, grounded_sam2 or sam3 found: the one that the long
-    expression fits best (ours), the one with the highest score, or all."""
+    candidates: Literal["long_short", "best", "union", "long", "short", "no_text"] = "long_short"
+    """Which of a zero-shot model's objects count: the one that the expressions fit best (ours), the
+    one with the highest score, or all. losh_sam2 can also choose by one expression, or by none."""
     chooser: str | None = None
     """LoSh model file whose mask chooses among them (long_short, ours); null: GroundingDINO."""
+    refine: Literal["sam2"] | None = None
+    """sam2: the model's most confident masks prompt SAM 2 (zero_shot.sam2), whose masks are scored
+    (ours). Published: null"""
     precision: Precision
     """As train.precision. Published: fp32"""
     batch_size: BatchSize

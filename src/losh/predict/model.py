@@ -10,8 +10,10 @@ import numpy as np
 import torch
 
 from losh.errors import UserError, first_line
+from losh.inference.interface import TrackedObject
 from losh.params import ZeroShotParams, load_params
-from losh.predict.clips import ArrayClip, Clip, MaskedFrame, open_clip
+from losh.predict.clips import ArrayClip, Clip, Frame, MaskedFrame, open_clip
+from losh.predict.corrections import Correctable, Target
 from losh.predict.settings import (
     DEFAULT_MODEL,
     Expression,
@@ -23,6 +25,7 @@ from losh.runtime.machine import pick_device
 from losh.runtime.tagger import NoTagger
 from losh.segmenters.factory import Options, make_segmenter
 from losh.segmenters.network import describe_training as describe_training
+from losh.zero_shot.prompts import Ranking
 
 PROTOCOL = Options.protocol
 """Whose mask rule is taken for the user's own clips."""
@@ -48,6 +51,7 @@ class Model:
             rule=settings.rule,
             threshold=settings.threshold,
             chunk=settings.chunk,
+            refine=settings.refine,
             zero_shot=_zero_shot_params,
         )
         self.segmenter = make_segmenter(path, device, options)
@@ -60,7 +64,8 @@ class Model:
             self.window: int = network.config["window"]
             self.chunk = settings.chunk
         else:
-            self.settings = Settings(mode=settings.mode)  # the others are a network's
+            # The other settings are a network's.
+            self.settings = Settings(mode=settings.mode, refine=settings.refine)
 
     @overload
     def segment(
@@ -136,7 +141,52 @@ class Model:
         self, clip: Clip, pairs: Sequence[Expression], streams: bool = False
     ) -> Generator[MaskedFrame]:
         """Yield a clip's frames with the masks of sentences that are ready; see `stream`."""
-        with closing(self.tracker.start(clip, pairs)) as tracked:
+        yield from self._masked(self.tracker.start(clip, pairs), streams)
+
+    @property
+    def correctable(self) -> bool:
+        """Whether the model has `candidates` and can `track`, as losh_sam2 does."""
+        return isinstance(self.tracker, Correctable)
+
+    def candidates(
+        self,
+        frames: Frames | Clip,
+        sentence: str | Sequence[str],
+        *,
+        short: str | Sequence[str] | None = None,
+    ) -> list[Ranking]:
+        """Rank the objects that each sentence may mean, without tracking them.
+
+        Raises:
+            UserError: the model is not `correctable`, or frames or a sentence cannot be used.
+        """
+        return self.corrector().propose(clip_of(frames), self.expressions(sentence, short))
+
+    def track(
+        self, frames: Frames | Clip, targets: Sequence[Target], *, streams: bool = False
+    ) -> Generator[MaskedFrame]:
+        """Yield as `stream` does, for candidates, boxes or points; None gets empty masks.
+
+        Raises:
+            UserError: the model is not `correctable`, or a box or point is outside the video.
+        """
+        if not targets:
+            raise UserError("there is nothing to track", "Give a candidate or a losh.Prompt")
+        yield from self._masked(self.corrector().follow(clip_of(frames), targets), streams)
+
+    def corrector(self) -> Correctable:
+        """Return the tracker, or raise a UserError if it takes no corrections."""
+        if not isinstance(self.tracker, Correctable):
+            raise UserError(
+                "this model shows no candidates and takes no pick or box", "Use the model losh_sam2"
+            )
+        return self.tracker
+
+    @staticmethod
+    def _masked(
+        tracked: Generator[tuple[Frame, Sequence[TrackedObject]]], streams: bool
+    ) -> Generator[MaskedFrame]:
+        with closing(tracked):
             for frame, objects in tracked:
                 size = (frame.image.shape[0], frame.image.shape[1])
                 yield MaskedFrame(
@@ -220,8 +270,8 @@ def load(
 
     Args:
         model: a .safetensors file that `make run` or `losh import-checkpoint` wrote, hf://owner/name,
-            or clipseg, grounded_sam2 or sam3; None: data/model/model.safetensors, which `make run`
-            makes.
+            or losh_sam2, clipseg, grounded_sam2 or sam3; None: data/model/model.safetensors, which
+            `make run` makes.
         device: such as `cpu` or `cuda:1`; None: a GPU where there is one.
         settings: how masks are made; None: the defaults.
 

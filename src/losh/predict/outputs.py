@@ -37,11 +37,13 @@ class OutputPaths:
     """Scores per frame, .json."""
     overwrite: bool = False
     """Also replace files of other programs; never the clip, nor a folder of more than masks."""
+    candidates: Path | None = None
+    """The picture of the numbered candidates, .png."""
 
     def requested(self) -> dict[str, Path]:
         """Return the requested outputs by their options."""
-        options = ("-o", "--masks", "--rle", "--scores")
-        paths = (self.overlay, self.masks, self.rle, self.scores)
+        options = ("-o", "--masks", "--rle", "--scores", "--candidates")
+        paths = (self.overlay, self.masks, self.rle, self.scores, self.candidates)
         return {option: path for option, path in zip(options, paths, strict=True) if path}
 
     def check(self, clip: Path) -> None:
@@ -51,7 +53,9 @@ class OutputPaths:
             UserError: names the path, the option and the reason; or there is no output.
         """
         if not self.requested():
-            raise UserError("no output is named", "Give -o, --masks, --rle or --scores")
+            raise UserError(
+                "no output is named", "Give -o, --masks, --rle, --scores or --candidates"
+            )
         for option, path in self.requested().items():
             try:
                 self._check_output(option, path, clip)
@@ -62,7 +66,7 @@ class OutputPaths:
                 raise UserError(f"{option} {path} conflicts with {other} {outer}", ELSEWHERE)
 
     def _check_output(self, option: str, path: Path, clip: Path) -> None:
-        suffix = {"--masks": "", "-o": ".mp4"}.get(option, ".json")
+        suffix = {"--masks": "", "-o": ".mp4", "--candidates": ".png"}.get(option, ".json")
         if suffix and path.suffix.lower() != suffix:
             raise UserError(f"{option} {path} does not end in {suffix}", ELSEWHERE)
         if path.exists() and path.is_dir() == bool(suffix):

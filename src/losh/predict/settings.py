@@ -17,9 +17,12 @@ from losh.zero_shot import MODELS
 
 DEFAULT_MODEL = Path("data/model/model.safetensors")
 """`make run` makes it; the repository holds no trained model."""
+READY_MODEL = Path("losh_sam2")
+"""Needs no training, and can be corrected."""
 WORD = re.compile(r"[^\W\d_]+")
 Rule = Literal["long", "product", "intersection", "mean"]
 Mode = Literal["subject", "subject_with_position"]
+Refine = Literal["sam2"]
 
 
 @dataclass(frozen=True)
@@ -34,15 +37,24 @@ class Settings:
     """Frames at once, as evaluate.chunk; None: the whole clip, as published."""
     mode: Mode = "subject_with_position"
     """Of the short expression, as short_text.mode."""
+    refine: Refine | None = None
+    """sam2: the most confident masks prompt SAM 2, as evaluate.refine."""
 
     def __post_init__(self) -> None:
         for name, value, choices in (("rule", self.rule, Rule), ("mode", self.mode, Mode)):
             if value not in get_args(choices):
                 raise UserError(f"{name} is {value!r}", f"Use {' or '.join(get_args(choices))}")
+        if self.refine not in (None, *get_args(Refine)):
+            raise UserError(f"refine is {self.refine!r}", "Use sam2 or None")
         if not 0 <= self.threshold <= 1:
             raise UserError(f"threshold is {self.threshold}", "Give a number from 0 to 1")
         if self.chunk is not None and self.chunk < 1:
             raise UserError(f"chunk is {self.chunk}", "Give a number of frames, at least 1")
+
+
+def default_model() -> Path:
+    """Return the model of a command without --model: the one trained here, else losh_sam2."""
+    return DEFAULT_MODEL if DEFAULT_MODEL.is_file() else READY_MODEL
 
 
 def check_model_file(path: Path) -> None:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 
 import torch
@@ -17,10 +16,10 @@ from losh.runtime.hub import model_file
 from losh.runtime.machine import pick_precision
 from losh.segmenters.network import NetworkSegmenter
 from losh.segmenters.segmenter import Segmenter
+from losh.segmenters.zero_shot import ZeroShotSegmenter
 from losh.zero_shot import MODELS
-from losh.zero_shot.candidates import CandidateTracker, stored_candidates
 from losh.zero_shot.candidates import Rule as CandidateRule
-from losh.zero_shot.find import find_in_video
+from losh.zero_shot.candidates import stored_candidates
 
 
 @dataclass(frozen=True)
@@ -42,6 +41,7 @@ class Options:
     order: str = "window"
     candidates: CandidateRule = "long_short"
     chooser: str | None = None
+    refine: str | None = None
     stored: Path | None = None
     """data/candidates/D. If a zero-shot model has left candidates there, they are the model."""
     zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
@@ -57,6 +57,16 @@ def make_segmenter(model: str | Path, device: torch.device, options: Options) ->
     Raises:
         UserError: the file is missing, or is not a model file.
     """
+    segmenter = _unrefined(model, device, options)
+    has_sam2 = isinstance(segmenter, ZeroShotSegmenter) and "sam2" in MODELS[segmenter.name]
+    if options.refine is None or has_sam2:
+        return segmenter
+    from losh.segmenters.refined import RefinedSegmenter  # importing SAM 2 takes seconds
+
+    return RefinedSegmenter(segmenter, options.zero_shot(), device)
+
+
+def _unrefined(model: str | Path, device: torch.device, options: Options) -> Segmenter:
     if options.stored and (stored := stored_candidates(options.stored, options.candidates)):
         if options.chooser:
             chooser = _network(resolve_in_repo(Path(options.chooser)), device, options)
@@ -69,7 +79,7 @@ def make_segmenter(model: str | Path, device: torch.device, options: Options) ->
         name = read_model_file(path, weights=False)[0].get("zero_shot_model", "")
         if not name:
             return _network(path, device, options)
-    return _zero_shot(name, device, options)
+    return ZeroShotSegmenter(name, options.zero_shot(), device)
 
 
 def _network(path: Path, device: torch.device, options: Options) -> NetworkSegmenter:
@@ -87,14 +97,3 @@ def _network(path: Path, device: torch.device, options: Options) -> NetworkSegme
         options.order == "window",
     )
     return NetworkSegmenter(predictor, config, options.protocol, options.chunk)
-
-
-def _zero_shot(name: str, device: torch.device, options: Options) -> Segmenter:
-    """Make a zero-shot model; its weights are loaded with the first video."""
-    params = options.zero_shot()
-    find = partial(find_in_video, name, params, device=device)
-    return Segmenter(
-        CandidateTracker(find, params.prompt, options.candidates),
-        ", ".join(getattr(params, key) for key in MODELS[name]),
-        params.prompt == "short",
-    )

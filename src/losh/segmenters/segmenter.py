@@ -106,10 +106,14 @@ class Segmenter:
             else:
                 yield from predictions
 
+    def tracking(self, wanted: SampleSet, samples: list[Sample]) -> tuple[Tracker, StoredVideo]:
+        """Return the tracker and the frames by which the samples of one video are predicted."""
+        return self.tracker, StoredVideo(wanted.store, samples[0].video)
+
     def _track(self, wanted: SampleSet, samples: list[Sample]) -> Predictions:
-        video = StoredVideo(wanted.store, samples[0].video)
+        tracker, video = self.tracking(wanted, samples)
         pairs = list(dict.fromkeys((sample.long, sample.short) for sample in samples))
-        for t, (_, objects) in zip(video.indices, self.tracker.start(video, pairs), strict=True):
+        for t, (_, objects) in zip(video.indices, tracker.start(video, pairs), strict=True):
             for sample in samples:
                 if frame_of(sample) == t:
                     tracked = objects[pairs.index((sample.long, sample.short))]
@@ -127,3 +131,11 @@ class Segmenter:
     def is_cut(self, sentence: str) -> bool:
         """Return True if the model silently reads only the beginning of the sentence."""
         return False
+
+    def download_size(self, search: bool = True) -> int:
+        """Return the bytes of the weights that the first video will download.
+
+        Args:
+            search: False where boxes or points give all objects.
+        """
+        return 0
