@@ -232,6 +232,7 @@ stages:
       cmd: python stages/evaluate.py ${key}
       params:
         - evaluate
+        - zero_shot # SAM 2 of evaluate.refine
       deps:
         - stages/evaluate.py
         - src/losh/evaluate

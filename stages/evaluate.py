@@ -13,5 +13,7 @@ from losh.runtime.stage import run_dataset_stage
 
 if __name__ == "__main__":
     run_dataset_stage(
-        lambda params, name: launch(partial(evaluate, name, params.evaluate), processes_wanted())
+        lambda params, name: launch(
+            partial(evaluate, name, params.evaluate, zero_shot=params.zero_shot), processes_wanted()
+        )
     )

@@ -36,7 +36,7 @@ FREE = (
     *("train.augmentation.crop.", "train.augmentation.colour.", "train.sampling_weights"),
     *("train.checkpoint_blocks", "train.validation_every", "evaluate.trivial"),
     *("model.backbone.aligned", "train.cache_features"),
-    *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser"),
+    *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
 )
 
 

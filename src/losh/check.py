@@ -215,6 +215,8 @@ def named_files(params: Params) -> Iterator[NamedFile]:
         if weights.is_dir():
             advice = "Give a hub name, or the folder of a model"
             yield NamedFile(f"zero_shot.{key}", weights, ("find_candidates",), advice)
+    if params.evaluate.refine and (sam2 := resolve_in_repo(Path(params.zero_shot.sam2))).is_dir():
+        yield NamedFile("zero_shot.sam2", sam2, ("evaluate",), "Give a hub name, or SAM 2's folder")
     if params.evaluate.chooser is not None:
         yield NamedFile(
             "evaluate.chooser",
@@ -233,6 +235,8 @@ def named_files(params: Params) -> Iterator[NamedFile]:
 
 def hub_models(params: Params) -> Iterator[str]:
     """Return the models of the Hugging Face hub that the run will load."""
+    if params.evaluate.refine and not resolve_in_repo(Path(params.zero_shot.sam2)).is_dir():
+        yield params.zero_shot.sam2
     if params.zero_shot_model is not None:
         names = [getattr(params.zero_shot, key) for key in MODELS[params.zero_shot_model]]
         yield from (name for name in names if not resolve_in_repo(Path(name)).is_dir())

@@ -1,6 +1,9 @@
 """Progress: a bar on a terminal, an occasional line in a log."""
 
 import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from time import monotonic
 from typing import Any, TextIO
 
@@ -8,6 +11,19 @@ from tqdm import tqdm
 
 SHORTEST_PAUSE, LONGEST_PAUSE = 30.0, 600.0
 """Seconds between two lines of a log. Within these, the pause is a tenth of the time so far."""
+Listener = Callable[[float, str], object]
+"""Takes the part of a bar that is done, and its title with the time left."""
+_LISTENER: ContextVar[Listener | None] = ContextVar("listener", default=None)
+
+
+@contextmanager
+def listening(listener: Listener) -> Iterator[None]:
+    """Also report this thread's bars to a listener, such as a web page."""
+    token = _LISTENER.set(listener)
+    try:
+        yield
+    finally:
+        _LISTENER.reset(token)
 
 
 class Progress(tqdm):
@@ -23,6 +39,14 @@ class Progress(tqdm):
         if not stream.isatty() and not type(stream).__module__.startswith("ipykernel"):
             options |= {"file": _Log(stream), "ncols": 0, "dynamic_ncols": False, "position": 0}
         super().__init__(*arguments, **options)
+
+    def display(self, msg: str | None = None, pos: int | None = None) -> Any:
+        """Draw the bar, and tell the listener."""
+        if (listener := _LISTENER.get()) is not None and self.total:
+            form = "{desc}, {remaining} left" if self.n else "{desc}"
+            line = self.format_meter(**self.format_dict | {"bar_format": form, "ncols": None})
+            listener(self.n / self.total, line)
+        return super().display(msg, pos)
 
 
 class _Log:
