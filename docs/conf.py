@@ -33,7 +33,6 @@ exclude_patterns = [
 
 myst_heading_anchors = 4  # as the hosts of repositories make them
 nitpicky = True  # a link without a target is a fault
-suppress_warnings = ["toc.not_included"]  # docs/log/README.md lists the notebook's pages
 
 html_theme = "furo"
 html_title = "LoSh"

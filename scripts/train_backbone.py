@@ -1,7 +1,7 @@
 """Train the embedded visual backbone: a small Video-Swin, on dense labels of generated clips.
 
     python scripts/train_backbone.py --out src/losh/backbones/embedded/model.safetensors \\
-        --log docs/log/backbone
+        --log tmp/backbone
 
 LoSh's default starts from it, as published systems start from Kinetics weights. The clips are
 MovingShapes with seeds that no dataset uses. Predicted at each pixel (our choice): colour, shape,

@@ -12,8 +12,9 @@ import yaml
 ROOT = Path(__file__).parents[1]
 INDEX = ROOT / "docs" / "index.md"
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
-# The changelog and the notebook may name what has gone since.
-PRESENT = [page for page in PAGES if page.name != "CHANGELOG.md" and page.parent.name != "log"]
+FOLDER_NOTES = [ROOT / "data" / "README.md", ROOT / "metrics" / "README.md"]
+# The changelog may name what has gone since.
+PRESENT = [page for page in PAGES if page.name != "CHANGELOG.md"]
 
 LINK = re.compile(r"!?\[[^\]]*\]\(((?!https?:|mailto:)[^)\s]+)\)")
 FENCED = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
@@ -62,7 +63,7 @@ def unknown_parameters(text: str) -> list[str]:
     return unknown
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+@pytest.mark.parametrize("page", PAGES + FOLDER_NOTES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_every_link_and_anchor_leads_somewhere(page):
     assert dead_links(page) == []
 
@@ -76,11 +77,19 @@ def test_pages_name_what_exists(page):
 
 
 def test_the_index_lists_every_page():
-    """But for the notebook's, which docs/log/README.md lists."""
     links = LINK.findall(INDEX.read_text(encoding="utf-8"))
     listed = {(INDEX.parent / link.partition("#")[0]).resolve() for link in links}
-    pages = {page for page in PAGES if page.parent.name != "log" or page.name == "README.md"}
-    assert pages - {INDEX} <= listed
+    assert set(PAGES) - {INDEX} <= listed
+
+
+def test_the_design_shows_every_stage_and_package():
+    design = (ROOT / "docs" / "design.md").read_text(encoding="utf-8")
+    picture = (ROOT / "docs" / "pictures" / "stages.svg").read_text(encoding="utf-8")
+    for stage in yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]:
+        assert re.search(rf"^\| `{stage}(@D)?` ", design, re.MULTILINE), stage
+        assert f">{stage}</text>" in picture, stage
+    packages = [path.parent.name for path in (ROOT / "src" / "losh").glob("*/__init__.py")]
+    assert [name for name in packages if f"`{name}`" not in design] == []
 
 
 def test_hooks_use_the_locked_ruff():

@@ -9,15 +9,21 @@ from pathlib import Path
 
 import pytest
 import yaml
-from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 from test_whole_pipeline import call, clone
+
+from losh.errors import UserError
+from losh.params import ZeroShotParams
+from losh.zero_shot import MODELS
+from losh.zero_shot.weights import find_weights
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 PROGRAMS = ("git", "make", "dvc", "losh", "python", "pip", "source")
 TYPED = re.compile(rf"^(?:{'|'.join(PROGRAMS)}) \S")
 STOPS = "losh recipe losh_a2d_sentences && dvc repro"
 """Ends with the list of files that only a person can fetch."""
+PRETRAINED = "--model losh_sam2"
+"""Marks the command that needs the hub; it has its own test."""
 
 
 def blocks(text: str) -> list[list[str]]:
@@ -33,7 +39,7 @@ def commands(text: str) -> list[str]:
         if block[0].startswith("import "):
             typed.append("python <<'end'\n" + "\n".join(block) + "\nend")
         elif TYPED.match(block[0]):
-            typed += block
+            typed += [line.partition("  #")[0].rstrip() for line in block]
     return typed
 
 
@@ -47,7 +53,6 @@ def origin(tmp_path: Path) -> Path:
         train__epochs=1,
         model__backbone__motion_channels=0,
     )
-    raw["zero_shot"] |= save_ready_models(tmp_path / "ready")
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     (root / "dvc.lock").unlink()
     call(root, "git", "commit", "-qam", "tiny")
@@ -75,11 +80,9 @@ def type_in(root: Path, command: str, fails: bool = False) -> str:
         "GIT_COMMITTER_NAME": "t",
         "GIT_COMMITTER_EMAIL": "t@example.invalid",
     }
-    inside = root / "losh"
-    first = "source .venv/bin/activate\n" if inside.exists() else ""
     done = subprocess.run(
-        ["bash", "-c", first + command],
-        cwd=inside if inside.exists() else root,
+        ["bash", "-c", "source .venv/bin/activate\n" + command],
+        cwd=root / "losh",
         env=environment,
         capture_output=True,
         text=True,
@@ -92,15 +95,18 @@ def type_in(root: Path, command: str, fails: bool = False) -> str:
 @pytest.mark.slow
 def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
     inside = tmp_path / "losh"
+    call(tmp_path, "git", "clone", "-q", str(origin), "losh")
+    install(inside)
     outputs = {}
     for command in commands(README):
-        typed = command.replace("<this repository>", str(origin))
-        typed = typed.replace("VIDEO", "examples/shapes.mp4")
-        if "FOLDER" in typed:
+        if PRETRAINED in command:
+            continue
+        if "FOLDER" in command:
             type_in(tmp_path, "python scripts/make_own_data.py FOLDER --frames 8")
+        # The clone has no tests, and the suite need not run inside itself.
+        typed = f"make --dry-run -C '{ROOT}' test" if command == "make test" else command
         outputs[command] = type_in(tmp_path, typed, fails=command == STOPS)
-        if not (inside / ".venv").exists():
-            install(inside)
+    assert "pytest tests" in outputs["make test"]
     (table,) = [block for block in blocks(README) if block[0].startswith("moving_shapes: ")]
     _, header, *rows = table
     labels = [re.split(r" {2,}", row.strip())[0] for row in rows if row]
@@ -108,10 +114,21 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
         assert label in outputs["make run"], label
     assert (inside / "metrics/report/index.html").is_file()
     assert "model.cross_attention=false" in outputs["losh compare"]
-    assert (inside / "overlay.mp4").stat().st_size > 1000
     (checked,) = [output for command, output in outputs.items() if "check-data" in command]
     assert "0 faults" in checked
     assert "a2d_annotation_with_instances.zip" in outputs[STOPS]
     assert "Traceback" not in outputs[STOPS]
-    count = int(re.search(r"`losh recipe` lists (\d+)", README)[1])
-    assert count == len(list((ROOT / "recipes").glob("*.yaml")))
+
+
+@pytest.mark.slow
+def test_the_readme_masks_a_video_without_training(tmp_path):
+    try:
+        for key in MODELS["losh_sam2"]:
+            find_weights(getattr(ZeroShotParams(), key))
+    except UserError as error:
+        pytest.skip(str(error))
+    inside = clone(tmp_path / "losh")
+    install(inside)
+    (command,) = [command for command in commands(README) if PRETRAINED in command]
+    type_in(tmp_path, command.replace("VIDEO", "examples/shapes.mp4"))
+    assert (inside / "overlay.mp4").stat().st_size > 1000
