@@ -30,6 +30,7 @@ model:
     checkpoint: facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056
     aligned: google/siglip-base-patch16-224@7fd15f0689c79d79e38b1c2e2e2370a7bf2761ed
     aligned_side: 128
+    feature_dropout: 0.2
     embed_dim: 64
     motion_channels: 0
   text_encoder: google/siglip-base-patch16-224@7fd15f0689c79d79e38b1c2e2e2370a7bf2761ed

@@ -35,7 +35,7 @@ FREE = (
     *("model.cross_attention_", "train.consistency.", "train.augmentation.reach"),
     *("train.augmentation.crop.", "train.augmentation.colour.", "train.sampling_weights"),
     *("train.checkpoint_blocks", "train.validation_every", "evaluate.trivial"),
-    *("model.backbone.aligned", "train.cache_features"),
+    *("model.backbone.aligned", "model.backbone.feature_dropout", "train.cache_features"),
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
 )
 

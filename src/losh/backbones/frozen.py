@@ -24,7 +24,7 @@ class FrozenBackbone(Backbone):
         super().__init__()
         self.recipe = VisionRecipe(params)
         self.encoders = FrameEncoders(self.recipe)
-        width = params.embed_dim
+        width, self.dropout = params.embed_dim, params.feature_dropout
         self.strides = [STRIDE] if levels == 1 else [4 * 2**i for i in range(levels)]
         self.channels = [width] * levels
         self.project = nn.Sequential(nn.Linear(self.recipe.widths[0], width), nn.LayerNorm(width))
@@ -45,7 +45,10 @@ class FrozenBackbone(Backbone):
 
     def adapt(self, patches: Tensor, size: Sequence[int]) -> list[Tensor]:
         """Turn frozen features [B, T, h, w, C] of an input of `size` (H, W) into the levels."""
-        x = self.project(patches.flatten(0, 1).float()).permute(0, 3, 1, 2)
+        # The same channels in a whole clip, whose frames the consistency loss compares.
+        ones = torch.ones_like(patches[:, :1, :1, :1], dtype=torch.float32)
+        x = patches.float() * F.dropout(ones, self.dropout, self.training)
+        x = self.project(x.flatten(0, 1)).permute(0, 3, 1, 2)
         levels = []
         for layer, stride in zip(self.rescale, self.strides, strict=True):
             level, (rows, columns) = layer(x), (-(-side // stride) for side in size)

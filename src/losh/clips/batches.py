@@ -265,8 +265,8 @@ def pad_frames(
     for i, clip in enumerate(frames):
         _, h, w, _ = clip.shape
         # [T, H, W, 3] -> [T, 3, H, W]
-        pixels = copy_to(clip, device).permute(0, 3, 1, 2).float() / 255
-        batch[i, :, :, :h, :w] = (pixels - mean) / std
+        pixels = copy_to(clip, device).permute(0, 3, 1, 2).contiguous()
+        batch[i, :, :, :h, :w].copy_(pixels).div_(255).sub_(mean).div_(std)
         pad[i, :, :h, :w] = False
     return batch, pad
 

@@ -236,7 +236,7 @@ def decode_image(data: bytes, name: str, advice: str = FETCH_AGAIN) -> np.ndarra
     image = cv2.imdecode(np.frombuffer(data, np.uint8), flags) if data else None
     if image is None:
         raise UserError(f"{name} does not decode as an image", advice)
-    return np.ascontiguousarray(image[:, :, ::-1])
+    return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 
 
 def as_rows_first(mask: np.ndarray, height: int, width: int, path: Path) -> np.ndarray:

@@ -35,6 +35,8 @@ class BackboneParams(Section):
     motion_channels: int = Field(default=0, ge=0)
     """Channels of our 3-D convolutions at the finest level (any video_swin); 0: none. Published: 0
     """
+    feature_dropout: Fraction = 0.0
+    """Share of the frozen channels that training drops in each clip (dinov2, siglip)."""
     aligned: str | None = None
     """SigLIP whose text-aligned embeddings the base light reads: a hub name@commit or a folder."""
     aligned_side: Side = 192

@@ -12,6 +12,7 @@ from torch import Tensor, nn
 
 from losh.frozen.recipe import STRIDE
 from losh.model.losses import resized
+from losh.model.structures import size_of
 
 MASK_STRIDE = 4
 EMBEDDING = 8
@@ -45,6 +46,7 @@ class Proposals(nn.Module):
         nn.init.normal_(self.heads.weight, std=0.01)
         self.enlarge = nn.Conv2d(width, kernel_dim * 4, 1)
         self.edges = nn.Conv2d(3, kernel_dim, MASK_STRIDE, MASK_STRIDE)
+        self.colours = nn.Conv2d(3, kernel_dim, 1)
         self.mix = nn.Conv2d(kernel_dim, kernel_dim, 3, padding=1)
         self.foreground = nn.Conv2d(kernel_dim, 1, 1)
 
@@ -63,9 +65,11 @@ class Proposals(nn.Module):
         objectness, coarse, embedding = self.heads(x).float().split([1, 1, EMBEDDING], 1)
         objectness = objectness.masked_fill(~inside, OUTSIDE)
         pixels = resized(F.pixel_shuffle(self.enlarge(x), 2), size) + self.edges(frames)
+        coarse = coarse + objectness
+        pixels = pixels + self.colours(colour_cues(frames, resized(coarse, size).sigmoid()))
         pixels = pixels + self.mix(F.relu(pixels))
         apart = F.relu(self._distances(objectness, embedding) - 1)
-        coarse = (coarse + objectness - apart).clamp(min=OUTSIDE)
+        coarse = (coarse - apart).clamp(min=OUTSIDE)
         return x, pixels, objectness, resized(coarse, size) + self.foreground(F.relu(pixels))
 
     def _distances(self, objectness: Tensor, embedding: Tensor) -> Tensor:
@@ -83,6 +87,29 @@ class Proposals(nn.Module):
             distances.append((points - seed[:, None]).square().sum(2))
             free = free * (1 - (-distances[-1].detach() / 4).exp()) ** 2
         return torch.stack(distances, 1).unflatten(2, (height, width))
+
+
+@torch.no_grad()
+def colour_cues(frames: Tensor, foreground: Tensor) -> Tensor:
+    """Compare each pixel with the mean colours of the foreground and the background around it.
+
+    Patches are too coarse for outlines, and a few hundred masks do not teach this comparison.
+
+    Args:
+        frames: [M, 3, 4h, 4w].
+        foreground: probabilities [M, 1, h, w].
+
+    Returns:
+        [M, 3, h, w]: the distances to both colours, and their contrast.
+    """
+    colours, distances = F.avg_pool2d(frames, MASK_STRIDE), []
+    for weight in (foreground**2, (1 - foreground) ** 2):
+        sums = F.avg_pool2d(torch.cat([colours * weight, weight], 1), STRIDE // MASK_STRIDE)
+        sums = F.avg_pool2d(sums, 3, 1, 1)
+        mean = resized(sums[:, :3] / (sums[:, 3:] + 1e-4), size_of(colours.shape[2:]))
+        distances.append((colours - mean).abs().mean(1, keepdim=True))
+    inner, outer = distances
+    return torch.cat([inner, outer, 3 * (outer - inner) / (inner + outer + 0.1)], 1)
 
 
 def link_frames(masks: Tensor) -> Tensor:
