@@ -1,5 +1,6 @@
 """Every command of README.md, typed as it stands there in a fresh clone, at tiny sizes."""
 
+import json
 import os
 import re
 import shutil
@@ -130,5 +131,7 @@ def test_the_readme_masks_a_video_without_training(tmp_path):
     inside = clone(tmp_path / "losh")
     install(inside)
     (command,) = [command for command in commands(README) if PRETRAINED in command]
-    type_in(tmp_path, command.replace("VIDEO", "examples/shapes.mp4"))
+    type_in(tmp_path, f"{command} --scores scores.json")
+    frames = json.loads((inside / "scores.json").read_text())["frames"]
+    assert 0.01 < max(frame["covered"][0] for frame in frames) < 0.5
     assert (inside / "overlay.mp4").stat().st_size > 1000
