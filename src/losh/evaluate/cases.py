@@ -23,6 +23,7 @@ from losh.media.stores import FrameStore
 from losh.media.videos import StoredVideo
 from losh.model.structures import size_of
 from losh.runtime.files import atomic_write, write_json
+from losh.segmenters.network import JOINT as JOINT
 from losh.segmenters.segmenter import SampleSet
 
 STRIPS = 9

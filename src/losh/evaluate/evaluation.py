@@ -11,6 +11,7 @@ import pandas as pd
 from losh.clips.samples import read_expressions
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
+from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
 from losh.media.stores import FrameStore

@@ -79,13 +79,16 @@ class WholeVideos(Protocol):
         return self.scorer(setup, expressions[stored]) if stored.any() else Result()
 
 
+WHOLE_VIDEOS = {
+    "davis": evaluate_davis,
+    "youtube_vos": evaluate_youtube_vos,
+    "mevis": evaluate_youtube_vos,
+}
 PUBLISHED: dict[str, Protocol] = {
     "a2d": AnnotatedFrames(),
     # The published number is the overall IoU of each split (ReferFormer's evaluation).
     "refcoco": AnnotatedFrames(windows=False, by_split=True),
-    "davis": WholeVideos(evaluate_davis),
-    "youtube_vos": WholeVideos(evaluate_youtube_vos),
-    "mevis": WholeVideos(evaluate_youtube_vos),
+    **{name: WholeVideos(scorer) for name, scorer in WHOLE_VIDEOS.items()},
 }
 
 
