@@ -3,18 +3,18 @@
 import shutil
 from collections import Counter
 from dataclasses import replace
-from pathlib import Path
 
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.tiny_training import SHARED
 
 from losh.datasets.pairing import OTHER, SAME, Clip, draw_pairs, kind_of
 from losh.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.datasets.reader import reader_class
 from losh.params import PairsParams, PublishedParams
 
-DEV = Path(__file__).parents[3] / "shared/data/jhmdb_dev"
+DEV = SHARED / "jhmdb_dev"
 real = pytest.mark.skipif(not DEV.is_dir(), reason="JHMDB's dev half is not in ../shared/data")
 
 

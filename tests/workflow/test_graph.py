@@ -177,4 +177,4 @@ def test_the_ablation_is_queued_run_and_shown(project):
         assert "train.epochs=2" in row["changes"] and row["base"] == "sgmg"
         assert bool(row["mean_iou"]) == (row["state"] == "success")
     assert len({row["mean_iou"] for row in rows}) == 3 and "failed" in shown
-    assert (project.root / "docs" / "log" / "ablation.png").stat().st_size > 1000
+    assert (project.root / "metrics" / "ablation.png").stat().st_size > 1000

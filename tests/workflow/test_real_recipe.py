@@ -7,7 +7,7 @@ import sys
 import pytest
 import torch
 import yaml
-from fixtures.tiny_training import ROOT
+from fixtures.tiny_training import SHARED
 from test_whole_pipeline import call, clone
 
 from losh.clips.samples import build_samples, read_expressions
@@ -22,7 +22,6 @@ from losh.params import load_params
 from losh.runtime.distributed import start
 from losh.train.training import validate
 
-SHARED = ROOT.parent / "shared/data"
 DEV = SHARED / "jhmdb_dev"
 BAR = 0.35
 """Mean IoU on clips of unseen source videos."""

@@ -196,7 +196,7 @@ class TrainParams(Section):
     gamma: float = Field(gt=0, le=1)
     """Factor at each milestone. Published: 0.4"""
     precision: Precision
-    """auto: bf16 where the device has it, else fp16 on CUDA, else fp32. Published: fp16"""
+    """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
     checkpoint_blocks: bool = False

@@ -1,4 +1,4 @@
 """How things run: files, machine, processes, resuming.
 
-Nothing here may change a stage's result, and DVC does not watch it.
+DVC watches only the files here that can change a result; dvc.yaml names them.
 """
