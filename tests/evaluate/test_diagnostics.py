@@ -39,7 +39,7 @@ def test_one_visible_instance_is_no_choice():
 
 
 def test_stability_follows_the_frames_in_time():
-    rows = [row("a", 10, 0.5), row("a", 2, 0.9), row("b", 1, 0.3), row("a", 9, 0.1)]
+    rows = [row("a", 9, 0.1), row("a", 10, 0.5), row("b", 1, 0.3), row("a", 2, 0.9)]
     rows = with_stability(rows)
     assert [one.stability for one in rows] == pytest.approx([0.4, 0.4, None, 0.4])
     assert diagnostic_scores(rows) == pytest.approx({"stability": 0.4})
