@@ -1,12 +1,10 @@
 """transformers' own classes with small random weights: what reaches them, and what comes back."""
 
-import resource
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
 import torch
-from fixtures.dataset_fixtures import one_line_error
-from fixtures.ready_models import save_ready_models
 from pycocotools import mask as coco_mask
 from transformers import (
     CLIPSegForImageSegmentation,
@@ -17,7 +15,6 @@ from transformers import (
     Sam3VideoProcessor,
 )
 
-from losh.params import ZeroShotParams
 from losh.predict.clips import ArrayClip
 from losh.zero_shot import detector as detectors
 from losh.zero_shot import find, finders
@@ -29,12 +26,6 @@ LONG, SHORT = "the red square that moves left", "the red square"
 SIZE = (48, 64)
 LENGTH = 20
 """More frames than the trackers look back."""
-
-
-@pytest.fixture(scope="module")
-def params(tmp_path_factory: pytest.TempPathFactory) -> ZeroShotParams:
-    weights = save_ready_models(tmp_path_factory.mktemp("ready"))
-    return ZeroShotParams(threshold=0.5, sampled_frames=3, **weights)
 
 
 @pytest.fixture(scope="module")
@@ -101,14 +92,51 @@ def test_grounded_sam2_follows_the_surest_boxes_both_ways(params, clip, monkeypa
         np.testing.assert_array_equal(decoded(one), masks)
 
 
-def test_frames_that_the_disk_cannot_hold_are_one_line(clip):
-    usual = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (1000, usual[1]))
-    try:
-        with one_line_error("TMPDIR"):
-            next(finders._backwards(clip, 10))
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, usual)
+def test_sam3_limits_each_prompt_by_itself(params, clip):
+    sam3 = finders.Sam3(params.model_copy(update={"max_objects": 1}), torch.device("cpu"))
+    found = sam3.find(ArrayClip(clip.array[:2]), ["a", "b", "c"], {})
+    assert [len(objects) for objects in found.values()] == [1, 1, 1]
+
+
+def test_sam3_keeps_few_memories(params, clip, monkeypatch):
+    """As SAM 3 does, the script makes every 16th frame a conditioning frame."""
+    sam3 = finders.Sam3(params, torch.device("cpu"))
+    anchors, recent = {}, {}
+    outputs = {"cond_frame_outputs": anchors, "non_cond_frame_outputs": recent}
+
+    def propagate(session, start_frame_idx):
+        for t in range(160):
+            (recent if t % 16 else anchors)[t] = {"object_pointer": t, "maskmem_features": t}
+            yield SimpleNamespace(frame_idx=t)
+
+    monkeypatch.setattr(sam3.model, "propagate_in_video_iterator", propagate)
+    list(sam3._follow(SimpleNamespace(output_dict_per_obj={0: outputs}), clip))
+    assert [t for t in anchors if "maskmem_features" in anchors[t]] == [96, 112, 128, 144]
+    assert len(anchors) == 10 and len(recent) <= 16
+
+
+def test_sam3_removing_an_object_gives_no_other_its_mask():
+    def output(masks):
+        return SimpleNamespace(
+            object_ids=[*masks], obj_id_to_mask=masks, obj_id_to_tracker_score=dict(masks)
+        )
+
+    given = [output({0: "a", 1: "b", 2: "c", 3: "d"}), output({0: "A", 2: "B", 3: "C", 4: "E"})]
+    _, last = finders._realigned(given)
+    assert last.obj_id_to_mask == last.obj_id_to_tracker_score == {0: "A", 2: "c", 3: "d", 4: "E"}
+
+
+def test_the_detector_scores_the_subject_and_no_other_noun(params):
+    detector = Detector(params.detector, torch.device("cpu"))
+
+    def script(module, inputs, outputs):
+        outputs.logits[:] = -9.0
+        outputs.logits[0, 0, 2] = 0.0  # a token is a letter: the m of "man"
+        outputs.logits[0, 1, 10] = 9.0  # the d of "dog"
+
+    detector.model.register_forward_hook(script)
+    _, scores = detector.boxes(np.zeros((*SIZE, 3), np.uint8), "a man with a dog", 0.3)
+    assert scores.tolist() == [0.5]
 
 
 def test_sam3_is_asked_once_for_each_short_text(params, clip, capsys):
@@ -124,10 +152,9 @@ def test_sam3_is_asked_once_for_each_short_text(params, clip, capsys):
     model = Sam3VideoModel.from_pretrained(params.sam3)
     session = processor.init_video_session(video=list(short.array))
     processor.add_text_prompt(session, [cut.strip(), SHORT])  # in their order
-    outputs = [
-        processor.postprocess_outputs(session, output)
-        for output in model.propagate_in_video_iterator(session)
-    ]
+    raw = list(model.propagate_in_video_iterator(session))
+    assert raw[-1].removed_obj_ids, "so that transformers' own numbers are off in one frame"
+    outputs = [processor.postprocess_outputs(session, one) for one in finders._realigned(raw)]
     numbers = sorted({n for one in outputs for n in one["prompt_to_obj_ids"].get(SHORT, [])})
     assert len(numbers) == len(found[SHORT]) > 0
     for number, one in zip(numbers, found[SHORT], strict=True):

@@ -29,7 +29,7 @@ from losh.zero_shot.prompts import Option, Prompt, Ranking
 from losh.zero_shot.proposals import Proposer
 from losh.zero_shot.sam2 import load_sam2
 from losh.zero_shot.tracking import track
-from losh.zero_shot.views import View, link
+from losh.zero_shot.views import RECOGNISED, View
 from losh.zero_shot.weights import find_weights, missing_weights
 from losh.zero_shot.wording import subject_of
 
@@ -37,8 +37,6 @@ HOPELESS = 5.0
 """An object this far behind the most salient one is not shown to SigLIP."""
 LOOKS = 2
 """Views of an object that SigLIP sees."""
-RECOGNISED = 0.9
-"""Likeness to the clearest view from which another may start a lost track again."""
 
 
 @dataclass(frozen=True)
@@ -130,7 +128,7 @@ class LoshSam2:
         subjects = [subject_of(short) for _, short in sentences]
         proposed = Proposer(frames, self.params, self.device).propose(set(subjects))
         rivals = [
-            self._shortlist(link(proposed[subject]), long)
+            self._shortlist(proposed[subject], long)
             for (long, _), subject in zip(sentences, subjects, strict=True)
         ]
         shown = {_key(v): v for objects in rivals for views in objects for v in views[:LOOKS]}
@@ -152,9 +150,11 @@ class LoshSam2:
     def _shortlist(self, objects: list[list[View]], long: str) -> list[list[View]]:
         if not objects:
             return []
-        chances = salience(objects) + stated(objects, long)
-        order = np.argsort(-chances, kind="stable")[: self.params.max_objects]
-        return [objects[i] for i in order if chances[i] > chances.max() - HOPELESS]
+        salient = salience(objects)
+        placed = salient + stated(objects, long)
+        behind = np.minimum(salient.max() - salient, placed.max() - placed)
+        order = np.argsort(behind, kind="stable")[: self.params.max_objects]
+        return [objects[i] for i in order if behind[i] < HOPELESS]
 
     def _weigh(
         self, objects: list[list[View]], pair: tuple[str, str], looks: list[np.ndarray], count: int

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from functools import cache
 from itertools import product
 
 import numpy as np
@@ -9,21 +10,22 @@ import torch
 from pycocotools import mask as coco_mask
 from torchvision.ops import box_iou
 
+from losh.media.decoding import encode_mask
 from losh.params import ZeroShotParams
 from losh.runtime.progress import Progress
-from losh.zero_shot.candidates import Rle, box_of
+from losh.zero_shot.candidates import Rle, box_of, decode
 from losh.zero_shot.key_frames import KeyFrame
 from losh.zero_shot.networks import SAME, Detection, load_class_detector, load_phrase_detector
 from losh.zero_shot.prompts import Box
 from losh.zero_shot.sam2 import Encoded, load_sam2
-from losh.zero_shot.views import View, view_of
+from losh.zero_shot.views import View, link, view_of
 from losh.zero_shot.wording import class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
 UNNAMED = 0.1
 """Confidence in a region that no detector takes for the subject."""
-GRID = 5
+GRID = 7
 """Points along each side of a frame that prompt class-free regions."""
 
 
@@ -37,33 +39,33 @@ class Proposer:
         self.sam = load_sam2(params, device)
         self.encoded: dict[int, Encoded] = {}
         self.outlines: dict[tuple[int, Box], Rle | None] = {}
-        self.class_free: dict[int, list[View]] = {}
+        self.detected: dict[int, list[Detection]] = {}
 
-    def propose(self, subjects: Collection[str]) -> dict[str, list[View]]:
-        """Return each subject's regions, from the cheapest source that is sure of it.
+    def propose(self, subjects: Collection[str]) -> dict[str, list[list[View]]]:
+        """Return the views of each subject's objects, from the cheapest source that is sure of it.
 
         The sources are the class detector, the phrase detector, and SAM 2 without a class.
         """
         detector = load_class_detector(self.params.class_detector, self.device)
-        detected = {}
         for t, frame in Progress(self.frames.items(), "detect", unit="frame", leave=False):
-            detected[t] = detector.detect(frame.image, self.params.threshold)
+            self.detected[t] = detector.detect(frame.image, self.params.threshold)
             self.encoded[t] = self.sam.encode(frame.image)
-        views = {}
+        objects = {}
         for subject in subjects:
-            name = class_of(subject, detector.classes.values())
-            named = _labelled(detected, name)
+            named = _labelled(self.detected, class_of(subject, detector.classes.values()))
             if _highest(named) >= SURE_CLASS:
-                views[subject] = self._views(named)
-        unknown = sorted(set(subjects) - set(views))
+                objects[subject] = link(_distinct(self._views(named)), list(named))
+        unknown = sorted(set(subjects) - set(objects))
         phrased = self._detect_phrases(unknown)
+        class_free = cache(self._without_class)
         for subject in unknown:
-            named = _labelled(phrased, subject)
+            named, searched = _labelled(phrased, subject), list(phrased)
             sure = max(_highest(named), SURE_PHRASE)
-            views[subject] = self._views({t: _merge(named[t], detected[t], sure) for t in named})
+            views = self._views({t: _merge(named[t], self.detected[t], sure) for t in searched})
             if _highest(named) < SURE_PHRASE:
-                views[subject] += [view for t in named for view in self._without_class(t)]
-        return {subject: _distinct(found) for subject, found in views.items()}
+                views += class_free(searched[len(searched) // 2])
+            objects[subject] = link(_distinct(views), searched)
+        return objects
 
     def _detect_phrases(self, phrases: Sequence[str]) -> dict[int, list[Detection]]:
         """Search every second key frame: this detector costs twice as much."""
@@ -78,35 +80,49 @@ class Proposer:
 
     def _views(self, detected: dict[int, list[Detection]]) -> list[View]:
         return [
-            view_of(t, self.frames[t], mask, found.score)
+            view_of(t, self.frames[t], self._without_people(t, found.box, mask), found.score)
             for t, detections in detected.items()
             for found in sorted(detections, key=_prominence)[::-1][: self.params.max_objects]
             if (mask := self._outline(t, found.box))
         ]
 
     def _outline(self, t: int, box: Box) -> Rle | None:
-        """Return the mask of a box: of SAM 2's readings, a sure one that fills it."""
+        """Return the mask of a box: of SAM 2's readings, a sure one that fills it.
+
+        Readings that mostly agree with that one are added: each tends to miss another limb.
+        """
         if (t, box) not in self.outlines:
             masks = self.sam.segment(self.encoded[t], box, several=True)
             merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
-            self.outlines[t, box] = masks[np.argmax(merits)][0] if masks else None
+            self.outlines[t, box] = None
+            if masks:
+                best = masks[np.argmax(merits)][0]
+                alike = [decode(m) for m, _ in masks if coco_mask.iou([m], [best], [0]) > SAME]
+                self.outlines[t, box] = encode_mask(np.any(alike, 0))
         return self.outlines[t, box]
+
+    def _without_people(self, t: int, box: Box, mask: Rle) -> Rle:
+        """Take riders out of a thing's mask. What lies mostly on a person, such as a bag, stays."""
+        people = {one.box: one.score for one in self.detected[t] if one.label == "person"}
+        if box in people:
+            return mask
+        rest = decode(mask)
+        for other, score in people.items():
+            if score >= SURE_CLASS and _overlap(box, other) and (rider := self._outline(t, other)):
+                rest &= ~decode(rider)
+        return encode_mask(rest) if rest.sum() > coco_mask.area(mask) / 2 else mask
 
     def _without_class(self, t: int) -> list[View]:
         """Return the regions under a grid of points, but for those that span the frame."""
-        if t not in self.class_free:
-            height, width = self.encoded[t].size
-            steps = np.linspace(0, 1, GRID + 2)[1:-1].tolist()
-            self.class_free[t] = []
-            for x, y in product(steps, steps):
-                for mask, quality in self.sam.segment(
-                    self.encoded[t], (x * width, y * height), True
-                ):
-                    left, _, right, _ = box_of(mask)
-                    if quality > 0.7 and right - left < 0.9 * width:
-                        view = view_of(t, self.frames[t], mask, UNNAMED * quality)
-                        self.class_free[t].append(view)
-        return self.class_free[t]
+        height, width = self.encoded[t].size
+        views = []
+        for x, y in product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2):
+            point = x * width, y * height
+            for mask, quality in self.sam.segment(self.encoded[t], point, several=True):
+                left, _, right, _ = box_of(mask)
+                if quality > 0.7 and right - left < 0.9 * width:
+                    views.append(view_of(t, self.frames[t], mask, UNNAMED * quality))
+        return views
 
 
 def _labelled(

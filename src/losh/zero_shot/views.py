@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from math import dist, log
 
 import cv2
@@ -13,6 +14,9 @@ from losh.zero_shot.key_frames import FLOW_SIZE, KeyFrame
 
 LINKED = 0.5
 """Affinity from which two views may show one object."""
+ALIKE, RECOGNISED = 0.82, 0.92
+"""Likeness that an object keeps from one key frame to the next, and that identifies it after an
+absence."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -28,7 +32,7 @@ class View:
     centre: tuple[float, float]
     """x and y, 0 to 1."""
     is_cut: bool
-    """Whether it touches the left or the right edge."""
+    """Whether it touches an edge of the frame."""
     speed: float
     """Mean over its pixels, in the units of `KeyFrame.motion`."""
     rightward: float
@@ -58,21 +62,27 @@ def view_of(t: int, frame: KeyFrame, mask: Rle, confidence: float) -> View:
         confidence,
         area=float(pixels.mean()),
         centre=((left + right) / 2 / width, (top + bottom) / 2 / height),
-        is_cut=min(left, width - right) < 0.01 * width,
+        is_cut=min(left, top, width - right, height - bottom) < 0.01 * width,
         speed=float(np.average(np.linalg.norm(frame.motion, axis=2), weights=weights)),
         rightward=float(np.average(frame.motion[..., 0], weights=weights)),
         colours=np.sqrt(counts / counts.sum()),
     )
 
 
-def link(views: Sequence[View]) -> list[list[View]]:
-    """Group views into objects by colour, place and size; each object's clearest comes first."""
+def link(views: Sequence[View], searched: Sequence[int]) -> list[list[View]]:
+    """Group views into objects by colour, place and size; each object's clearest comes first.
+
+    Args:
+        searched: the frames in which views were looked for, in order.
+    """
     objects: list[list[View]] = []
-    for t in sorted({view.frame for view in views}):
+    for before, t in pairwise([None, *searched]):
         new = [view for view in views if view.frame == t]
         gains = np.zeros((len(new), len(objects)))
         for i, j in np.ndindex(gains.shape):
-            gains[i, j] = _gain(new[i], objects[j][-1])
+            last = objects[j][-1]
+            if new[i].likeness(last) > (ALIKE if last.frame == before else RECOGNISED):
+                gains[i, j] = _gain(new[i], last)
         matched = dict(zip(*linear_sum_assignment(gains, maximize=True), strict=True))
         for i, view in enumerate(new):
             if i in matched and gains[i, matched[i]] > 0:

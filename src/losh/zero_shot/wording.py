@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection
+from itertools import zip_longest
 
 from losh.short_text import words as lists
 
@@ -10,6 +11,8 @@ PEOPLE = re.compile(
     r"(person|human|adult|boy|girl|guy|kid|toddler|teenager|mother|father|player|athlete)s?"
 )
 """Nouns for the class that detectors call person. Others go to the open-vocabulary detector."""
+HEADS = {"man", "woman", "person", "boy", "girl", "guy"}
+"""They end a subject whatever verb follows; "baby" and "human" may stand before another noun."""
 PLACES = {
     "left": r"left(most)?",
     "right": r"right(most)?",
@@ -32,6 +35,7 @@ HEADING = re.compile(
     rf"(?:{GOING} (?:to )?|towards? )(?:the )?(?P<goal>left|right)(?:wards?)?(?! of| to)|"
     rf"{GOING} (?:from (?:the )?)?(?P<start>left|right)(?: to (?:the )?(?:left|right))?)\b"
 )
+PASSIVE = re.compile(r"\w{3,}ed|tied|used|held|worn|ridden|driven|thrown")
 STILL = re.compile(
     r"\b(parked|stationary|motionless|still|not moving|seated|lying|sleeping|waiting|watching|"
     r"(stand(s|ing)|sit(s|ting))(?! up| down))\b"
@@ -48,13 +52,16 @@ def subject_of(expression: str) -> str:
     skipped = lists.DETERMINERS | lists.PLACES | lists.ORDINALS | {"there"}
     words = _words(expression)
     subject: list[str] = []
-    for word in words:
+    for word, following in zip_longest(words, words[1:]):
         has_noun = bool(subject) and subject[-1] not in lists.COLOURS
         is_verb = word.endswith("ing") and word not in lists.ING_NOUNS | lists.COMPOUNDS
+        is_verb |= bool(PASSIVE.fullmatch(word)) and following in lists.PREPOSITIONS
         if (subject and word in ends | lists.DETERMINERS) or (has_noun and is_verb):
             break
         if word not in skipped | ends:
             subject.append(word)
+        if word in HEADS:
+            break
     return " ".join(subject or words) or expression
 
 
