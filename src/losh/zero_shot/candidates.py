@@ -1,11 +1,13 @@
 """Candidates: objects that fit a prompt, followed through a video, and which of them counts."""
 
+from __future__ import annotations
+
 import gzip
 import json
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import cv2
 import numpy as np
@@ -13,8 +15,11 @@ from pycocotools import mask as coco_mask
 
 from losh.errors import UserError
 from losh.media.decoding import encode_mask
-from losh.media.videos import F, StoredVideo, Tracker, Video
+from losh.media.videos import F, StoredVideo, Video
 from losh.runtime.files import atomic_write, quoted, read_json
+
+if TYPE_CHECKING:
+    from losh.inference.interface import Tracker
 
 Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str}."""
@@ -58,7 +63,7 @@ class FoundObject:
     """One, or several whose union is the object; empty where nothing is found."""
 
     @classmethod
-    def of(cls, score: float, mask: Rle | None) -> "FoundObject":
+    def of(cls, score: float, mask: Rle | None) -> FoundObject:
         """Return the object of one mask; without a mask its score is 0."""
         return cls(score, [mask]) if mask else cls(0.0, [])
 

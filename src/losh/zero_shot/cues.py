@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 
 import numpy as np
-from scipy.special import softmax
 
 from losh.zero_shot.views import View
 from losh.zero_shot.wording import heading_of, is_still, places_of
@@ -11,8 +10,10 @@ from losh.zero_shot.wording import heading_of, is_still, places_of
 Objects = Sequence[Sequence[View]]
 """The views of each object."""
 
-SAID = 3.0
+SAID = 5.0
 """Weight of a position or a direction that the sentence states."""
+CLEARLY = 0.2
+"""Share of the frame by which two positions clearly differ."""
 NOISE = 0.5
 """Speed that optical flow finds in things at rest."""
 
@@ -27,13 +28,16 @@ def stated(objects: Objects, expression: str) -> np.ndarray:
     """Return how well each object has the position and the motion that an expression states."""
     x, y = _mean(objects, "centre").T
     extent = np.sqrt(_mean(objects, "area"))
-    measures = {"left": -x, "right": x, "top": -y, "bottom": y, "middle": -2 * abs(x - 0.5)}
-    measures |= {"near": extent, "far": -extent}
-    weights, evidence = softmax(salience(objects)), np.zeros(len(objects))
+    # Each is positive where the word is true of the frame, and grows as it gets truer.
+    measures = {"left": 0.4 - x, "right": x - 0.6, "top": 0.4 - y, "bottom": y - 0.6}
+    measures |= {"middle": 0.1 - abs(x - 0.5), "near": extent, "far": 0.25 - extent}
+    salient, evidence = salience(objects), np.zeros(len(objects))
+    rivalry = np.exp((salient - salient.max()) / 3)
     for place in places_of(expression):
-        # A position is relative to the likely rivals, not to a bystander at the edge.
-        offset = measures[place] - weights @ measures[place]
-        evidence += SAID * np.tanh(offset / (np.sqrt(weights @ offset**2) + 0.05))
+        # Penalties only: a bonus would go to any bystander at the edge.
+        measure = measures[place] / CLEARLY
+        outdone = (rivalry * np.tanh(measure[None] - measure[:, None])).max(1)
+        evidence -= SAID * (outdone + np.tanh(np.maximum(-measure, 0)))
     direction = _mean(objects, "rightward") / (_mean(objects, "speed") + NOISE)
     evidence += SAID * heading_of(expression) * direction
     return evidence - 2 * _liveliness(objects) * is_still(expression)
