@@ -42,7 +42,7 @@ class ZeroShotParams(Section):
     """losh_sam2: weights of SigLIP, which compares regions with the expressions."""
     key_frames: int = Field(default=5, ge=1, le=1000)
     """losh_sam2: least number of frames in which objects are detected."""
-    absent_below: float = Field(default=-10.0, ge=-1000, le=1000)
+    absent_below: float = Field(default=-12.0, ge=-1000, le=1000)
     """losh_sam2: nothing fits a sentence whose best match has lower log odds; -1000: never."""
     track_all: bool = False
     """losh_sam2: also track candidates that no rule chooses, for union and evaluate.chooser."""
