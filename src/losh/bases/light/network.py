@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from losh.bases.contract import RVOSPipeline, StraightToOriginal
 from losh.bases.light.objective import LightObjective
 from losh.bases.light.parameters import Parameters
-from losh.bases.light.proposals import MASK_STRIDE, Proposals, link_frames
+from losh.bases.light.proposals import MASK_STRIDE, Proposals, link_frames, redundancy
 from losh.frozen.recipe import ALIGNED_STRIDE, STRIDE
 from losh.model.layers import DecoderLayer, EncoderLayer, TextProjection, sine_position
 from losh.model.structures import InputFormat, LayerPred, TextFeats, Tokens, VideoFeats, size_of
@@ -28,7 +28,7 @@ POOL = ALIGNED_STRIDE // STRIDE
 SPREAD = 0.02
 """The order of magnitude by which SigLIP's cosines differ within a frame."""
 CONFIDENCE = 4.0
-"""Factor of the logarithm of a mask's mean probability in its score."""
+"""Factor in a mask's score of the logarithm of its mean probability, and of its redundancy."""
 
 
 class Light(RVOSPipeline):
@@ -127,7 +127,8 @@ class Light(RVOSPipeline):
             for values in (memory, tokens.pos, tokens.extra[0])
         )
         x = x + self.shape(torch.stack([confidence, area.log() / 2 - 2], 2))
-        prior = self.params.alignment * cosine + CONFIDENCE * confidence[..., None]
+        quality = CONFIDENCE * (confidence - redundancy(inside)) + area.log() / 2
+        prior = self.params.alignment * cosine + quality[..., None]
         layers = []
         for layer in self.decoder:
             x = layer(x, place, memory, tokens.pos, tokens.pad)

@@ -112,6 +112,16 @@ def colour_cues(frames: Tensor, foreground: Tensor) -> Tensor:
     return torch.cat([inner, outer, 3 * (outer - inner) / (inner + outer + 0.1)], 1)
 
 
+def redundancy(masks: Tensor) -> Tensor:
+    """Return the largest share of each mask within a larger one: [M, N, h, w] in 0 to 1 -> [M, N].
+
+    With fewer objects than queries, the later seeds give parts of the same objects.
+    """
+    shared = masks.flatten(2) @ masks.flatten(2).transpose(1, 2)
+    own = shared.diagonal(dim1=1, dim2=2)[..., None]
+    return (shared * (own.transpose(1, 2) > own) / (own + 1)).amax(2).clamp(max=1)
+
+
 def link_frames(masks: Tensor) -> Tensor:
     """Reorder mask logits [B, K, N, h, w] so that a query follows one object through the K frames.
 
