@@ -15,7 +15,7 @@ from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 
 import losh
-from losh.bases.light.proposals import link_frames
+from losh.bases.light.proposals import link_frames, redundancy
 from losh.features.check import check_features
 from losh.features.compute import compute_features
 from losh.frozen.vision import FrameEncoders
@@ -183,6 +183,12 @@ def test_a_query_follows_its_object_through_the_frames():
             masks[0, t, n, 0, 6 * n + t : 6 * n + t + 3] = 9.0
     shuffled = torch.stack([masks[:, t].roll(t, 1) for t in range(3)], 1)
     assert torch.equal(link_frames(shuffled), masks)
+
+
+def test_a_part_of_a_larger_mask_is_redundant_and_another_object_is_not():
+    masks = torch.zeros(1, 3, 20, 30)
+    masks[0, 0, :, :5] = masks[0, 1, :, :15] = masks[0, 2, :, 20:] = 1
+    assert redundancy(masks)[0].tolist() == pytest.approx([1, 0, 0], abs=0.02)
 
 
 def test_no_source_video_is_in_both_training_and_validation(tiny_data):

@@ -107,6 +107,22 @@ sgmg:
     dice_low: 5.0
     encoder_reference: 25.0
     encoder_reference_streams: long
+light:
+  d_model: 32
+  num_heads: 2
+  ffn_dim: 64
+  dropout: 0.0
+  encoder_layers: 1
+  decoder_layers: 1
+  num_queries: 4
+  kernel_dim: 8
+  alignment: 120.0
+  epochs: 8
+  losses:
+    reference: 0.1
+    focal: 10.0
+    dice: 5.0
+    objectness: 5.0
 train:
   start_from:
   start_without: []
