@@ -119,7 +119,7 @@ def _encode_videos(root: Path, backbone: str, size: InputSize, tasks: Sequence[T
 
     frames, device = FrameStore(root), pick_device()
     for video, wanted, target in tasks:
-        encoders, tensors = _frame_encoders(backbone, target.parent), {}
+        encoders, tensors = _frame_encoders(backbone, target.parent), dict[str, Any]()
         for t, annotated in wanted.items():
             frame = normalised(_resized(frames, video, t, size), device)
             tensors |= {f"{i}/{t}": x for i, x in enumerate(encoders.encode(frame, annotated))}
