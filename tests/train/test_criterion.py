@@ -197,7 +197,7 @@ def test_what_the_short_stream_learns_where_its_text_fits_two_objects() -> None:
         own = {name: loss.sum for (part, name), loss in parts.items() if part == "short"}
         total = sum(own.values()) + parts["intersection", "intersection"].sum
         (gradient,) = torch.autograd.grad(total, output.short[-1].masks, allow_unused=True)
-        return {name: float(value) for name, value in own.items()}, bool(gradient.any())
+        return {name: value.item() for name, value in own.items()}, bool(gradient.any())
 
     released = short_losses("released", target)
     assert released == short_losses("released", clear) == short_losses("union", clear)
