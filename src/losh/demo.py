@@ -34,6 +34,8 @@ INSTALL = "pip install 'gradio>=6.24,<7'"
 SENTENCE = "the large orange square that is right of the red square"
 """Of the example clip, examples/shapes.mp4."""
 EXAMPLE = ROOT / "examples" / "shapes.mp4"
+REAL_EXAMPLE = ROOT / "examples" / "people.mp4", "the man in black walking to the table"
+"""The clip and the sentence for zero-shot models."""
 STREAMS = {"long": COLOURS[1], "short": COLOURS[2], "joint": COLOURS[0]}
 PANEL = 480
 """Longest side of one of the pictures side by side, pixels."""
@@ -215,8 +217,9 @@ def build_page(
     from losh.demo_correction import CorrectionPanel, Search
 
     results.mkdir(parents=True, exist_ok=True)
-    example = str(EXAMPLE) if EXAMPLE.exists() else None
-    gr.set_static_paths([results, EXAMPLE] if example else [results])
+    shown, wording = (EXAMPLE, SENTENCE) if model.segmenter.network else REAL_EXAMPLE
+    example = str(shown) if shown.exists() else None
+    gr.set_static_paths([results, shown] if example else [results])
 
     def parse(sentence: str) -> Any:
         """Show the short text that the rule makes, in grey."""
@@ -274,7 +277,7 @@ def build_page(
         with gr.Row():
             clip = gr.Video(example, sources=["upload"], label="Clip", height=300, elem_id="clip")
             with gr.Column():
-                sentence = gr.Textbox(SENTENCE, label="Long text", elem_id="long", max_length=500)
+                sentence = gr.Textbox(wording, label="Long text", elem_id="long", max_length=500)
                 short = gr.Textbox(
                     label="Short text",
                     info="In grey: made from the long text. Write your own to replace it.",

@@ -23,7 +23,7 @@ def page(tracker, browser, clip, tmp_path, monkeypatch):
     monkeypatch.setenv("GRADIO_ANALYTICS_ENABLED", "False")
     monkeypatch.setenv("GRADIO_TEMP_DIR", str(tmp_path / "uploads"))
     monkeypatch.setenv("no_proxy", "127.0.0.1")
-    monkeypatch.setattr("losh.demo.EXAMPLE", clip)
+    monkeypatch.setattr("losh.demo.REAL_EXAMPLE", (clip, "the square"))
     pytest.importorskip("gradio", reason="Gradio is not installed: pip install '.[demo]'")
     blocks = build_page(losh.load("losh_sam2"), tmp_path / "results", 1, 9)
     _, url, _ = blocks.launch(

@@ -1,5 +1,6 @@
 """The workflow with a model of others: its stage, its scores, and weights that are missing."""
 
+import json
 from pathlib import Path
 
 import httpx
@@ -15,7 +16,8 @@ from losh.params import ZeroShotParams, check_params
 from losh.predict.model import load
 from losh.train.inputs import take_model
 from losh.zero_shot import find
-from losh.zero_shot.weights import find_weights
+from losh.zero_shot.candidates import Candidate, read_candidates
+from losh.zero_shot.weights import Weights, find_weights
 
 
 def test_each_video_is_searched_once_and_scored(copied_data, tmp_path, monkeypatch):
@@ -42,6 +44,24 @@ def test_each_video_is_searched_once_and_scored(copied_data, tmp_path, monkeypat
     assert len(searched) == count
     scores = evaluate("tiny", tiny_params().evaluate, copied_data, tmp_path / "metrics")
     assert scores["samples"] > 0 and 0 < scores["mean_iou"] < 1
+
+
+def test_a_window_of_one_searches_annotated_frames_only(copied_data, tmp_path, monkeypatch):
+    file = copied_data / "frames" / "tiny" / "index.json"
+    index = json.loads(file.read_text()) | {"window": 1}
+    file.write_text(json.dumps(index))
+    monkeypatch.setattr(find, "find_weights", lambda name: Weights(name, None, "1"))
+    monkeypatch.setattr(
+        find,
+        "find_in_video",
+        lambda model, params, video, pairs: {video.name: [Candidate(1.0, video.indices)]},
+    )
+    find.find_candidates("tiny", "losh_sam2", ZeroShotParams(), copied_data, tmp_path / "scratch")
+    written = next((copied_data / "candidates" / "tiny").glob("*.gz"))
+    ((name, (found,)),) = read_candidates(written).items()
+    video = index["videos"][name]
+    assert None in found.masks
+    assert found.masks == [t if t in video["annotated"] else None for t in video["stored"]]
 
 
 def test_the_workflow_names_the_model(tmp_path):

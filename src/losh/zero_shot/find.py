@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import lru_cache, partial
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -73,6 +74,7 @@ def find_candidates(
     weights = {key: find_weights(getattr(params, key)).version for key in MODELS[model]}
     libraries = library_versions("torch", "transformers")
     recipe = [stage_digest("find_candidates"), libraries, model, weights, params.model_dump()]
+    recipe.append(_skips_neighbours(model, store))
     tasks = []
     for video, rows in table.groupby("video"):
         expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
@@ -104,8 +106,27 @@ def live_tracker(model: str, params: ZeroShotParams, device: torch.device) -> Tr
 
 
 def _find_in_stored_video(root: Path, model: str, params: ZeroShotParams, task: Task) -> None:
-    video = StoredVideo(FrameStore(root), task.video)
-    write_candidates(task.target, find_in_video(model, params, video, task.expressions))
+    store = FrameStore(root)
+    video = (_AnnotatedFrames if _skips_neighbours(model, store) else StoredVideo)(
+        store, task.video
+    )
+    candidates = find_in_video(model, params, video, task.expressions)
+    if _skips_neighbours(model, store):
+        for candidate in chain.from_iterable(candidates.values()):
+            masks = dict(zip(video.indices, candidate.masks, strict=True))
+            candidate.masks = [masks.get(t) for t in store.videos[task.video]["stored"]]
+    write_candidates(task.target, candidates)
+
+
+def _skips_neighbours(model: str, store: FrameStore) -> bool:
+    """Whether only annotated frames are searched: at a window of 1, others are there for flow."""
+    return model == "losh_sam2" and store.index["protocol"] == "a2d" and store.index["window"] == 1
+
+
+class _AnnotatedFrames(StoredVideo):
+    @property
+    def indices(self) -> list[int]:
+        return sorted(set(self.store.videos[self.name]["annotated"])) or super().indices
 
 
 def find_in_video(
