@@ -50,7 +50,7 @@ def own_motion(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     """
     estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
     flow = estimator.calc(first, second, np.zeros((*first.shape, 2), np.float32))
-    grid = np.dstack(np.indices(first.shape, np.float32)[::-1])
+    grid = np.dstack(list(np.indices(first.shape, np.float32)[::-1]))
     before, after = (points[::8, ::8].reshape(-1, 2) for points in (grid, grid + flow))
     camera, _ = cv2.estimateAffine2D(before, after, method=cv2.LMEDS)
     return flow if camera is None else grid + flow - cv2.transform(grid, camera)
