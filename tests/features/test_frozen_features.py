@@ -11,11 +11,14 @@ import torch
 import transformers
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.launched_training import finished, start_training, stopped_at, train_each
-from fixtures.tiny_training import tiny_params
+from fixtures.own_folder_fixture import make_own_folder
+from fixtures.tiny_training import ROOT, constant_flow, store_dataset, tiny_params
 from safetensors.torch import load_file
 
 import losh
 from losh.bases.light.proposals import link_frames, redundancy
+from losh.commands.recipe import use_recipe
+from losh.evaluate.evaluation import evaluate
 from losh.features.check import check_features
 from losh.features.compute import compute_features
 from losh.frozen.vision import FrameEncoders
@@ -24,7 +27,10 @@ from losh.inference.predictor import Predictor, TextCache
 from losh.media.resizing import InputSize
 from losh.model.checkpoint import build_model, load_model, save_model
 from losh.model.text_encoder import EMBEDDED
+from losh.params import check_params, parse_yaml
 from losh.train.inputs import load_train_samples, validation_videos, without_held_out
+from losh.train.training import train
+from losh.train_data import describe_train_data
 
 SIZES = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
 
@@ -174,6 +180,25 @@ def test_two_processes_learn_what_one_does(light, cached, trained, tmp_path):
     assert "2 process(es)" in finished(start_training(tmp_path, cached, light, LOSH_PROCESSES="2"))
     one, two = (json.loads((out / "metrics/train.json").read_text()) for out in (trained, tmp_path))
     assert one["loss"]["total"] == pytest.approx(two["loss"]["total"], rel=1e-2)
+
+
+@pytest.mark.parametrize("every", [1, 2])
+def test_the_recipe_for_own_data_trains_and_scores(every, light, tmp_path, monkeypatch):
+    """With masks in every frame whole videos are scored, which the cache does not hold."""
+    monkeypatch.setenv("LOSH_MY_CLIPS", str(make_own_folder(tmp_path / "own", every)))
+    use_recipe("my_videos", ROOT / "recipes", tmp_path / "params.yaml")
+    raw, siglip = parse_yaml((tmp_path / "params.yaml").read_text()), light["model__text_encoder"]
+    raw["model"]["text_encoder"] = raw["model"]["backbone"]["aligned"] = siglip
+    raw["model"]["backbone"]["checkpoint"] = light["model__backbone__checkpoint"]
+    raw["train"] |= {"epochs": 2, "short_side": 48}
+    params, data, scratch = check_params(raw), tmp_path / "data", tmp_path / "scratch"
+    check_features(params)
+    store_dataset(tmp_path, data, "my_clips", params.datasets["my_clips"])
+    constant_flow(data, "my_clips")
+    assert ("ride" in compute_features("my_clips", params, data, scratch)["videos"]) == (every > 1)
+    describe_train_data(["my_clips"], data / "train_data.json", data)
+    assert train(params, data / "model", tmp_path, data, scratch)["loss"]["consistency"] > 0
+    assert evaluate("my_clips", params.evaluate, data, tmp_path)["samples"] == 2 * every
 
 
 def test_a_query_follows_its_object_through_the_frames():
