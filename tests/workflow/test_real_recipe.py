@@ -23,7 +23,7 @@ from losh.runtime.distributed import start
 from losh.train.training import validate
 
 DEV = SHARED / "jhmdb_dev"
-BAR = 0.35
+BAR = 0.5
 """Mean IoU on clips of unseen source videos."""
 
 

@@ -10,8 +10,8 @@ from losh.frozen.weights import text_weights
 from losh.params import PairsParams, Params, PublishedParams
 
 JHMDB_SIZE = 240, 320
-JHMDB_CLIPS = {"published": (0, 928), "halves": (461, 467), "dev": (346, 115)}
-"""Split -> about so many training and scored clips."""
+JHMDB_CLIPS = {"published": (0, 928), "halves": (461, 467), "dev": (337, 124)}
+"""Split -> so many training and scored clips."""
 
 
 def check_features(params: Params) -> None:
