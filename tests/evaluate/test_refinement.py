@@ -5,13 +5,13 @@ import pytest
 from fixtures.dataset_fixtures import make_refer_davis17, make_refer_youtube_vos
 from fixtures.refcoco_fixture import make_refcoco
 from fixtures.tiny_training import store_dataset, tiny_params
-from losh.segmenters.refine import RefiningTracker
 
 import losh
 from losh.evaluate.bootstrap import read_table
 from losh.evaluate.evaluation import evaluate
 from losh.params import PublishedParams, ZeroShotParams
 from losh.runtime.files import quoted
+from losh.segmenters.refine import RefiningTracker
 from losh.zero_shot.candidates import FoundObject, encode
 
 FULL = 0.0
