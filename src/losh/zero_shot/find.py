@@ -73,8 +73,8 @@ def find_candidates(
     table = table[(table["split"] != "train") & table["video"].isin(store.videos)]
     weights = {key: find_weights(getattr(params, key)).version for key in MODELS[model]}
     libraries = library_versions("torch", "transformers")
-    recipe = [stage_digest("find_candidates"), libraries, model, weights, params.model_dump()]
-    recipe.append(_skips_neighbours(model, store))
+    code, skips = stage_digest("find_candidates"), _skips_neighbours(model, store)
+    recipe = [code, libraries, model, weights, params.model_dump(), skips]
     tasks = []
     for video, rows in table.groupby("video"):
         expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
