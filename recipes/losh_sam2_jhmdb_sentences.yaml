@@ -12,3 +12,8 @@ frames:
 train:
   datasets: [jhmdb_sentences]
   start_from: losh_sam2
+zero_shot: # less work than the defaults, chosen on the dev half
+  detection_side: 240 # the clips' own
+  least_prominence: 0.25 # the actor is hardly ever a small figure beside a large one
+  close_ups: true
+  absent_below: -1000.0 # every sentence has its person

@@ -57,7 +57,7 @@ class Networks:
     def __init__(self):
         self.classes, self.blind, self.encoded = {0: "car"}, False, 0
 
-    def detect(self, image, *arguments):
+    def detect(self, image, *arguments, side=None):
         label = "car" if len(arguments) == 1 else "tile"
         return [Detection(box_of(mask), 0.9, label) for mask in squares_in(image) if not self.blind]
 

@@ -6,6 +6,8 @@ from pydantic import Field
 
 from losh.params.section import Fraction, Section
 
+NEVER_ABSENT = -1000
+
 
 class ZeroShotParams(Section):
     """Stage find_candidates: zero-shot models named by train.start_from.
@@ -42,7 +44,14 @@ class ZeroShotParams(Section):
     """losh_sam2: weights of SigLIP, which compares regions with the expressions."""
     key_frames: int = Field(default=5, ge=1, le=1000)
     """losh_sam2: least number of frames in which objects are detected."""
-    absent_below: float = Field(default=-12.0, ge=-1000, le=1000)
+    detection_side: Annotated[int, Field(ge=64, le=2048)] | None = None
+    """losh_sam2: shorter side in px of the class detector's input; null: the frame's, kept within
+    320 to 480."""
+    least_prominence: Fraction = 0.0
+    """losh_sam2: skip boxes below this share of the frame's most prominent, by area x score^4."""
+    close_ups: bool = False
+    """losh_sam2: outline four boxes per pass of SAM 2, not one frame; faster for few boxes."""
+    absent_below: float = Field(default=-12.0, ge=NEVER_ABSENT, le=1000)
     """losh_sam2: nothing fits a sentence whose best match has lower log odds; -1000: never."""
     track_all: bool = False
     """losh_sam2: also track candidates that no rule chooses, for union and evaluate.chooser."""

@@ -11,6 +11,7 @@ from scipy.special import softmax
 
 from losh.media.videos import F, Video
 from losh.params import ZeroShotParams
+from losh.params.zero_shot import NEVER_ABSENT
 from losh.runtime.progress import Progress
 from losh.zero_shot.candidates import (
     CUES,
@@ -131,7 +132,10 @@ class LoshSam2:
             self._shortlist(proposed[subject], long)
             for (long, _), subject in zip(sentences, subjects, strict=True)
         ]
-        shown = {_key(v): v for objects in rivals for views in objects for v in views[:LOOKS]}
+        # SigLIP has nothing to decide about a lone object that may not be called absent.
+        least = 2 if self.params.absent_below == NEVER_ABSENT else 1
+        compared = [views for objects in rivals if len(objects) >= least for views in objects]
+        shown = {_key(view): view for views in compared for view in views[:LOOKS]}
         matcher = load_matcher(self.params.matcher, self.device)
         embedded = {
             key: matcher.region(frames[view.frame].image, view.mask)
@@ -139,6 +143,8 @@ class LoshSam2:
         }
 
         def looks(objects: list[list[View]], text: str) -> np.ndarray:
+            if len(objects) < least:
+                return np.zeros(len(objects))
             regions = [[embedded[_key(view)] for view in views[:LOOKS]] for views in objects]
             return np.array([np.mean([matcher.logit(one, text) for one in of]) for of in regions])
 

@@ -44,11 +44,17 @@ class ClassDetector:
         self.classes = {i: name.lower() for i, name in self.model.config.id2label.items()}
 
     @torch.inference_mode()
-    def detect(self, image: np.ndarray, threshold: float) -> list[Detection]:
-        """Return the objects of a picture, uint8 [H, W, 3] RGB, the surest first."""
+    def detect(
+        self, image: np.ndarray, threshold: float, *, side: int | None = None
+    ) -> list[Detection]:
+        """Return the objects of a picture, uint8 [H, W, 3] RGB, the surest first.
+
+        Args:
+            side: the shorter one, to which the picture is resized; None: see `DETECTION_SIDES`.
+        """
         options: dict[str, Any] = {"input_data_format": "channels_last", "return_tensors": "pt"}
         if self.processor.size.get("shortest_edge"):
-            side = int(np.clip(min(image.shape[:2]), *DETECTION_SIDES))
+            side = side or int(np.clip(min(image.shape[:2]), *DETECTION_SIDES))
             options["size"] = {"shortest_edge": side, "longest_edge": 3 * side}
         outputs = self.model(**self.processor(image, **options).to(self.model.device))
         (found,) = self.processor.post_process_object_detection(

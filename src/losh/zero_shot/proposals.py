@@ -14,6 +14,7 @@ from losh.media.decoding import encode_mask
 from losh.params import ZeroShotParams
 from losh.runtime.progress import Progress
 from losh.zero_shot.candidates import Rle, box_of, decode
+from losh.zero_shot.close_ups import outline_close_ups
 from losh.zero_shot.key_frames import KeyFrame
 from losh.zero_shot.networks import SAME, Detection, load_class_detector, load_phrase_detector
 from losh.zero_shot.prompts import Box
@@ -48,8 +49,9 @@ class Proposer:
         """
         detector = load_class_detector(self.params.class_detector, self.device)
         for t, frame in Progress(self.frames.items(), "detect", unit="frame", leave=False):
-            self.detected[t] = detector.detect(frame.image, self.params.threshold)
-            self.encoded[t] = self.sam.encode(frame.image)
+            self.detected[t] = detector.detect(
+                frame.image, self.params.threshold, side=self.params.detection_side
+            )
         objects = {}
         for subject in subjects:
             named = _labelled(self.detected, class_of(subject, detector.classes.values()))
@@ -79,27 +81,47 @@ class Proposer:
         }
 
     def _views(self, detected: dict[int, list[Detection]]) -> list[View]:
+        kept = [(t, one) for t, found in detected.items() for one in self._prominent(found)]
+        self._outline_all([(t, found.box) for t, found in kept])
         return [
             view_of(t, self.frames[t], self._without_people(t, found.box, mask), found.score)
-            for t, detections in detected.items()
-            for found in sorted(detections, key=_prominence)[::-1][: self.params.max_objects]
-            if (mask := self._outline(t, found.box))
+            for t, found in kept
+            if (mask := self.outlines[t, found.box])
         ]
+
+    def _prominent(self, detections: list[Detection]) -> list[Detection]:
+        ranked = sorted(detections, key=_prominence)[::-1][: self.params.max_objects]
+        least = self.params.least_prominence * max(map(_prominence, ranked), default=0)
+        return [one for one in ranked if _prominence(one) >= least]
+
+    def _encode(self, t: int) -> Encoded:
+        if t not in self.encoded:
+            self.encoded[t] = self.sam.encode(self.frames[t].image)
+        return self.encoded[t]
+
+    def _outline_all(self, boxes: list[tuple[int, Box]]) -> None:
+        """Add the masks of boxes, each with its frame's number, to `outlines`."""
+        new = [key for key in boxes if key not in self.outlines]
+        if self.params.close_ups:
+            masks = outline_close_ups(self.sam, [(self.frames[t].image, box) for t, box in new])
+        else:
+            masks = (self._outline(t, box) for t, box in new)
+        if new:
+            shown = Progress(masks, "outline", len(new), unit="box", leave=False)
+            self.outlines.update(zip(new, shown, strict=True))
 
     def _outline(self, t: int, box: Box) -> Rle | None:
         """Return the mask of a box: of SAM 2's readings, a sure one that fills it.
 
         Readings that mostly agree with that one are added: each tends to miss another limb.
         """
-        if (t, box) not in self.outlines:
-            masks = self.sam.segment(self.encoded[t], box, several=True)
-            merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
-            self.outlines[t, box] = None
-            if masks:
-                best = masks[np.argmax(merits)][0]
-                alike = [decode(m) for m, _ in masks if coco_mask.iou([m], [best], [0]) > SAME]
-                self.outlines[t, box] = encode_mask(np.any(alike, 0))
-        return self.outlines[t, box]
+        masks = self.sam.segment(self._encode(t), box, several=True)
+        if not masks:
+            return None
+        merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
+        best = masks[np.argmax(merits)][0]
+        alike = [decode(m) for m, _ in masks if coco_mask.iou([m], [best], [0]) > SAME]
+        return encode_mask(np.any(alike, 0))
 
     def _without_people(self, t: int, box: Box, mask: Rle) -> Rle:
         """Take riders out of a thing's mask. What lies mostly on a person, such as a bag, stays."""
@@ -107,18 +129,20 @@ class Proposer:
         if box in people:
             return mask
         rest = decode(mask)
-        for other, score in people.items():
-            if score >= SURE_CLASS and _overlap(box, other) and (rider := self._outline(t, other)):
+        near = [(t, one) for one in people if people[one] >= SURE_CLASS and _overlap(box, one)]
+        self._outline_all(near)
+        for key in near:
+            if rider := self.outlines[key]:
                 rest &= ~decode(rider)
         return encode_mask(rest) if rest.sum() > coco_mask.area(mask) / 2 else mask
 
     def _without_class(self, t: int) -> list[View]:
         """Return the regions under a grid of points, but for those that span the frame."""
-        height, width = self.encoded[t].size
+        height, width = self._encode(t).size
         views = []
         for x, y in product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2):
             point = x * width, y * height
-            for mask, quality in self.sam.segment(self.encoded[t], point, several=True):
+            for mask, quality in self.sam.segment(self._encode(t), point, several=True):
                 left, _, right, _ = box_of(mask)
                 if quality > 0.7 and right - left < 0.9 * width:
                     views.append(view_of(t, self.frames[t], mask, UNNAMED * quality))

@@ -42,13 +42,18 @@ class Encoded:
 
     def paste(self, logits: Tensor) -> Rle | None:
         """Turn the window's logits [h, w] into a mask of the whole frame."""
-        left, top, right, bottom = self.window
-        enlarged = torch.nn.functional.interpolate(
-            logits[None, None].float(), (bottom - top, right - left), mode="bilinear"
-        )
-        mask = np.zeros(self.size, bool)
-        mask[top:bottom, left:right] = (enlarged[0, 0] > 0).cpu().numpy()
-        return encode(mask)
+        return paste(logits, self.window, self.size)
+
+
+def paste(logits: Tensor, window: Window, size: Size) -> Rle | None:
+    """Turn a window's logits [h, w] into a mask of a frame of `size`; None if it is empty."""
+    left, top, right, bottom = window
+    enlarged = torch.nn.functional.interpolate(
+        logits[None, None].float(), (bottom - top, right - left), mode="bilinear"
+    )
+    mask = np.zeros(size, bool)
+    mask[top:bottom, left:right] = (enlarged[0, 0] > 0).cpu().numpy()
+    return encode(mask)
 
 
 class Sam2:
@@ -89,7 +94,6 @@ class Sam2:
             (height, width), window, output.fpn_hidden_states, output.fpn_position_encoding[-1]
         )
 
-    @torch.inference_mode()
     def segment(
         self, frame: Encoded, where: Box | tuple[float, float], several: bool
     ) -> list[tuple[Rle, float]]:
@@ -98,6 +102,15 @@ class Sam2:
         Args:
             several: three readings (whole, part, subpart) instead of one. Empty ones are left out.
         """
+        logits, qualities = self.logits(frame, where, several)
+        masks = zip(map(frame.paste, logits), qualities.tolist(), strict=True)
+        return [(mask, quality) for mask, quality in masks if mask]
+
+    @torch.inference_mode()
+    def logits(
+        self, frame: Encoded, where: Box | tuple[float, float], several: bool
+    ) -> tuple[Tensor, Tensor]:
+        """Return the R readings of `segment` as logits [R, side / 4, side / 4] and IoUs [R]."""
         model = self.model
         levels = [*frame.levels[:-1], frame.levels[-1] + model.no_memory_embedding]
         *fine, coarse = (
@@ -113,8 +126,7 @@ class Sam2:
             multimask_output=several,
             high_resolution_features=fine,
         )
-        masks = zip(map(frame.paste, logits[0, 0]), qualities[0, 0].tolist(), strict=True)
-        return [(mask, quality) for mask, quality in masks if mask]
+        return logits[0, 0], qualities[0, 0]
 
     def redraw(self, frame: Encoded, rough: Rle) -> Rle:
         """Return SAM 2's outline of the object under a rough mask; that mask if it sees none."""
