@@ -1,6 +1,6 @@
 """Compare our tracking with transformers' SAM 2 at its defaults: CPU seconds a frame, and J&F.
 
-Usage: python scripts/benchmark_sam2.py FRAMES MASKS [--count 16] [--step 4]
+Usage: python scripts/benchmark_sam2.py FRAMES MASKS [--count 16] [--step 1]
 
 FRAMES and MASKS are the folders of one DAVIS video. Both trackers start from the true box of
 object 1. The default gets slower until its memory is full, from the eighth frame on.
@@ -27,7 +27,7 @@ from losh.zero_shot.tracking import track
 from losh.zero_shot.weights import find_weights
 
 
-def main(frames: Path, masks: Path, count: int = 16, step: int = 4) -> None:
+def main(frames: Path, masks: Path, count: int = 16, step: int = 1) -> None:
     """Print the time and the score of both trackers as JSON."""
     images, labels = (
         np.stack([np.array(Image.open(file)) for file in sorted(folder.iterdir())[::step][:count]])
@@ -39,7 +39,7 @@ def main(frames: Path, masks: Path, count: int = 16, step: int = 4) -> None:
     model, processor = weights.network(Sam2VideoModel, cpu), weights.load(Sam2VideoProcessor)
 
     def ours() -> list[np.ndarray]:
-        (tracked,) = track(sam, clip, [[Prompt(0, box)]])
+        (tracked,) = track(sam, clip, [[Prompt(0, box)]], params.sam2_step)
         return [FoundObject.of(1, mask).mask(clip.size) for mask in tracked]
 
     def default() -> list[np.ndarray]:

@@ -85,7 +85,9 @@ def networks(monkeypatch):
         monkeypatch.setattr(losh_sam2, name, lambda *_: networks)
     monkeypatch.setattr(losh_sam2, "missing_weights", lambda *_: [])
     monkeypatch.setattr(
-        losh_sam2, "track", lambda _, video, objects: [[p[0].mask] * video.count for p in objects]
+        losh_sam2,
+        "track",
+        lambda _, video, objects, step: [[p[0].mask] * video.count for p in objects],
     )
     return networks
 

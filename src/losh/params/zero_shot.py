@@ -36,6 +36,9 @@ class ZeroShotParams(Section):
     """SAM 2's input side in px, a multiple of 32; null: 448, for grounded_sam2 1024."""
     sam2_memory: Annotated[int, Field(ge=1, le=6)] | None = None
     """Recent frames that SAM 2 attends to; null: 2, for grounded_sam2 6."""
+    sam2_step: int = Field(default=4, ge=1, le=16)
+    """losh_sam2 and refinement: SAM 2 tracks at least one frame in so many, optical flow the
+    others where it can."""
     class_detector: str = "facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
     """losh_sam2: weights of any object detector of transformers."""
     phrase_detector: str = "google/owlvit-base-patch32@cbc355fb364588351c5d51c7f74465e8e7ec6f72"

@@ -44,7 +44,9 @@ class RefiningTracker:
                 rough[i].append(encode(found.mask(size)))
                 scores[i].append(found.score)
         prompts = list(map(confident_prompts, rough, scores))
-        tracked = iter(track(sam, video, [given for given in prompts if given]))
+        tracked = iter(
+            track(sam, video, [given for given in prompts if given], self.params.sam2_step)
+        )
         masks = [next(tracked) if given else [None] * video.count for given in prompts]
         for t, frame in enumerate(video.frames()):
             yield frame, [FoundObject.of(s[t], m[t]) for s, m in zip(scores, masks, strict=True)]

@@ -41,7 +41,9 @@ class RefinedSegmenter(Segmenter):
             best = FoundObject.of(float(one.scores[one.best]), encode(one.masks[one.best]))
             found.setdefault(frame_of(sample), {})[sample.long, sample.short] = best
         video = _SomeFrames(wanted.store, samples[0].video, sorted(found))
-        return replace(self.refiner, inner=_Replay([found[t] for t in video.indices])), video
+        every = self.refiner.params.model_copy(update={"sam2_step": 1})
+        replay = _Replay([found[t] for t in video.indices])
+        return replace(self.refiner, inner=replay, params=every), video
 
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:
         """See Segmenter."""

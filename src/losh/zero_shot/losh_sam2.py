@@ -116,7 +116,8 @@ class LoshSam2:
         """Track the objects that do not have a mask in every frame yet."""
         known = [_masks(prompts, video.count) for prompts in objects]
         missing = [prompts for prompts, masks in zip(objects, known, strict=True) if not all(masks)]
-        tracked = iter(track(load_sam2(self.params, self.device), video, missing))
+        sam = load_sam2(self.params, self.device)
+        tracked = iter(track(sam, video, missing, self.params.sam2_step))
         return [masks if all(masks) else next(tracked) for masks in known]
 
     def _rank(

@@ -10,6 +10,7 @@ from losh.media.resizing import resize_frame
 from losh.media.videos import Size, Video
 from losh.runtime.progress import Progress
 from losh.zero_shot.candidates import Rle, box_of
+from losh.zero_shot.carrying import Skipped
 from losh.zero_shot.prompts import Box, Prompt
 from losh.zero_shot.sam2 import Encoded, Sam2, Track, Window
 
@@ -21,7 +22,9 @@ MARGIN = 0.15
 """Share of the frame around the objects that is encoded with them."""
 
 
-def track(sam: Sam2, video: Video, objects: Sequence[Sequence[Prompt]]) -> list[list[Rle | None]]:
+def track(
+    sam: Sam2, video: Video, objects: Sequence[Sequence[Prompt]], step: int = 1
+) -> list[list[Rle | None]]:
     """Return each object's mask in every frame; None where it is not seen.
 
     All objects share a frame's features. Below SAM 2's published input side, only a window around
@@ -30,6 +33,8 @@ def track(sam: Sam2, video: Video, objects: Sequence[Sequence[Prompt]]) -> list[
     Args:
         objects: the prompts of each. Tracking starts at the first; the others start it again where
             the object has been lost.
+        step: SAM 2 sees at least one frame in so many. Optical flow carries the masks to the
+            others, as long as it explains the picture and no object is lost.
     """
     distinct = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
     if not distinct:
@@ -40,23 +45,44 @@ def track(sam: Sam2, video: Video, objects: Sequence[Sequence[Prompt]]) -> list[
     encoder = _Encoder(sam, back)
     with Progress(desc="track", total=len(onward) + len(back), unit="frame", leave=False) as bar:
         for numbers, images in (onward, images_of(video, onward)), (back, backwards(video, back)):
-            tracks: dict[int, Track] = {}
-            for done, (t, image) in enumerate(zip(numbers, images, strict=True)):
-                given = {
-                    i: p for i, prompts in enumerate(distinct) for p in prompts if p.frame == t
-                }
-                new = [i for i in given if starts[i] == t]
-                boxes = [box_of(one.mask) if one.mask else None for one in tracks.values()]
-                boxes += [box_of(p.mask) if p.mask else p.box for p in given.values()]
-                frame = encoder.encode(t, image, boxes)
-                for one in tracks.values():
-                    one.advance(frame)
-                for i in new + [i for i in given if i in tracks and tracks[i].mask is None]:
-                    tracks[i] = Track(sam, frame, given[i], len(numbers) - done)
-                for i, one in tracks.items():
-                    masks[i][t] = one.mask
+            for t, found in _follow(encoder, distinct, numbers, images, step):
+                for i, mask in found.items():
+                    masks[i][t] = mask
                 bar.update()
     return [masks[distinct.index(prompts)] for prompts in objects]
+
+
+def _follow(
+    encoder: "_Encoder",
+    objects: Sequence[Sequence[Prompt]],
+    numbers: range,
+    images: Iterator[np.ndarray],
+    step: int,
+) -> Iterator[tuple[int, dict[int, Rle | None]]]:
+    """Yield each frame's number and the masks of the objects started so far, in one direction."""
+    tracks: dict[int, Track] = {}
+    seen: dict[int, Rle] = {}
+    waiting: dict[int, Skipped] = {}
+    tracked = np.empty(0)
+    for done, (t, image) in enumerate(zip(numbers, images, strict=True)):
+        given = {i: p for i, prompts in enumerate(objects) for p in prompts if p.frame == t}
+        new = [i for i in given if objects[i][0].frame == t]
+        boxes = [box_of(one.mask) if one.mask else None for one in tracks.values()]
+        if not new and None not in boxes and len(waiting) + 1 < step and t != numbers[-1]:
+            window = window_around(boxes, (image.shape[0], image.shape[1]), MARGIN)
+            if skipped := Skipped.attempt(image, tracked, seen, window):
+                waiting[t] = skipped
+                continue
+        boxes += [box_of(p.mask) if p.mask else p.box for p in given.values()]
+        frame = encoder.encode(t, image, boxes)
+        for one in tracks.values():
+            one.advance(frame)
+        for i in new + [i for i in given if i in tracks and tracks[i].mask is None]:
+            tracks[i] = Track(encoder.sam, frame, given[i], len(numbers) - done)
+        tracked, seen = image, {i: one.mask for i, one in tracks.items() if one.mask}
+        yield from ((number, one.masks(tracked, seen)) for number, one in waiting.items())
+        yield t, {i: one.mask for i, one in tracks.items()}
+        waiting.clear()
 
 
 class _Encoder:
