@@ -111,6 +111,17 @@ def test_appearance_and_position_choose_and_frames_are_encoded_once(model, netwo
     assert networks.encoded == model.params.key_frames
 
 
+def test_the_named_colour_beats_an_object_that_fits_every_text(model, networks):
+    networks.logit = lambda region, text: 0.0 if region[2] or ("red" in text and region[0]) else -9
+    assert meant(model, ROW, "a car", "a red car") == ["blue", "red"]
+
+
+def test_minor_boxes_and_a_lone_object_are_spared_the_matcher(model, networks):
+    networks.region = networks.logit = None
+    lean = replace(model, params=ZeroShotParams(least_prominence=0.6, absent_below=-1000))
+    assert meant(lean, ROW, "the red car") == ["blue"]
+
+
 def test_motion_is_relative_to_the_camera(model):
     """Red stays in place in the picture, so it moves right; green drifts with the wall."""
     t = np.arange(LENGTH)

@@ -28,9 +28,9 @@ Expressions = Sequence[tuple[str, str]]
 """(long, short) expressions."""
 
 CUES: dict[Rule, dict[str, float]] = {
-    "long_short": {"salience": 1, "long": 0.5, "short": 0.5, "long_stated": 1},
+    "long_short": {"salience": 1, "long": 0.5, "short": 0.5, "colour": 1, "long_stated": 1},
     "long": {"salience": 1, "long": 1, "long_stated": 1},
-    "short": {"salience": 1, "short": 1, "short_stated": 1},
+    "short": {"salience": 1, "short": 1, "colour": 1, "short_stated": 1},
     "no_text": {"salience": 1},
 }
 """Rule -> the weight of each cue of losh_sam2."""

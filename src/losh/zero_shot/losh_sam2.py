@@ -7,7 +7,7 @@ from math import log
 
 import numpy as np
 import torch
-from scipy.special import softmax
+from scipy.special import log_softmax, softmax
 
 from losh.media.videos import F, Video
 from losh.params import ZeroShotParams
@@ -32,7 +32,7 @@ from losh.zero_shot.sam2 import load_sam2
 from losh.zero_shot.tracking import track
 from losh.zero_shot.views import RECOGNISED, View
 from losh.zero_shot.weights import find_weights, missing_weights
-from losh.zero_shot.wording import subject_of
+from losh.zero_shot.wording import recoloured, subject_of
 
 HOPELESS = 5.0
 """An object this far behind the most salient one is not shown to SigLIP."""
@@ -149,8 +149,15 @@ class LoshSam2:
             regions = [[embedded[_key(view)] for view in views[:LOOKS]] for views in objects]
             return np.array([np.mean([matcher.logit(one, text) for one in of]) for of in regions])
 
+        def matches(objects: list[list[View]], long: str, short: str) -> dict[str, np.ndarray]:
+            # A clear view fits every colour better than a poor one, so colours compete per object.
+            colour = np.zeros(len(objects))
+            if len(objects) > 1 and (texts := recoloured(short)):
+                colour = log_softmax([looks(objects, text) for text in texts], 0)[0]
+            return {"long": looks(objects, long), "short": looks(objects, short), "colour": colour}
+
         return [
-            self._weigh(objects, pair, [looks(objects, text) for text in pair], video.count)
+            self._weigh(objects, pair, matches(objects, *pair), video.count)
             for pair, objects in zip(sentences, rivals, strict=True)
         ]
 
@@ -164,12 +171,16 @@ class LoshSam2:
         return [objects[i] for i in order if behind[i] < HOPELESS]
 
     def _weigh(
-        self, objects: list[list[View]], pair: tuple[str, str], looks: list[np.ndarray], count: int
+        self,
+        objects: list[list[View]],
+        pair: tuple[str, str],
+        looks: dict[str, np.ndarray],
+        count: int,
     ) -> list[tuple[Candidate, tuple[Prompt, ...]]]:
         """Turn objects into candidates, the best first.
 
         Args:
-            looks: SigLIP's logits [N] of the long and of the short expression.
+            looks: SigLIP's cues [N], by their names in `CUES`.
             count: frames of the video.
         """
         if not objects:
@@ -177,11 +188,12 @@ class LoshSam2:
         kind = np.array([log(max(view.confidence for view in views)) for views in objects])
         table = {
             "salience": salience(objects),
-            "long": looks[0],
-            "short": looks[1],
+            **looks,
             "long_stated": stated(objects, pair[0]),
             "short_stated": stated(objects, pair[1]),
-            "presence": np.maximum(*looks) + 2 * kind - self.params.absent_below,
+            "presence": np.maximum(looks["long"], looks["short"])
+            + 2 * kind
+            - self.params.absent_below,
         }
         cues = [{name: float(table[name][i]) for name in table} for i in range(len(objects))]
         scores = softmax([evidence(one, "long_short") for one in cues])

@@ -40,6 +40,10 @@ STILL = re.compile(
     r"\b(parked|stationary|motionless|still|not moving|seated|lying|sleeping|waiting|watching|"
     r"(stand(s|ing)|sit(s|ting))(?! up| down))\b"
 )
+COMMON_COLOURS = ("black", "white", "gray", "brown", "red", "yellow", "green", "blue")
+BASIC_COLOURS = {*COMMON_COLOURS, "orange", "pink", "purple"}
+RECOLOURED_WORDS = 16
+"""Well within the text encoder's length."""
 
 
 def _words(text: str) -> list[str]:
@@ -71,6 +75,20 @@ def class_of(subject: str, classes: Collection[str]) -> str | None:
         return "person"
     named = [name for name in classes if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
     return max(named, key=len, default=None)
+
+
+def recoloured(expression: str) -> list[str]:
+    """Return an expression, then the same with each common colour in place of its last colour.
+
+    Empty if it names no basic colour.
+    """
+    words = ["gray" if word == "grey" else word for word in _words(expression)[:RECOLOURED_WORDS]]
+    named = [i for i, word in enumerate(words) if word in BASIC_COLOURS]
+    if not named:
+        return []
+    i = named[-1]
+    colours = dict.fromkeys([words[i], *COMMON_COLOURS])
+    return [" ".join([*words[:i], colour, *words[i + 1 :]]) for colour in colours]
 
 
 def places_of(expression: str) -> list[str]:
