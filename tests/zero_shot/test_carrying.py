@@ -1,0 +1,65 @@
+"""Which frames optical flow spares SAM 2, with a scripted tracker of a textured red square."""
+
+from types import SimpleNamespace
+
+import cv2
+import numpy as np
+import pytest
+
+from losh.predict.clips import ArrayClip
+from losh.zero_shot import tracking
+from losh.zero_shot.candidates import decode, encode
+from losh.zero_shot.prompts import Prompt
+
+TEXTURE = cv2.resize(np.random.default_rng(0).integers(0, 200, (20, 30, 3), np.uint8), (180, 120))
+
+
+class RedTrack:
+    def __init__(self, sam, frame, prompt, length):
+        self.advance(frame)
+
+    def advance(self, frame):
+        self.mask = encode(frame.image[..., 0] == 255)
+
+
+@pytest.fixture
+def frames_encoded(monkeypatch):
+    """Track a square at these places, check every mask, and return the frames that SAM 2 saw."""
+    monkeypatch.setattr(tracking, "Track", RedTrack)
+
+    def run(lefts, start=0, step=4):
+        frames, seen = np.stack([TEXTURE] * len(lefts)), []
+        for t, left in enumerate(lefts):
+            frames[t, 0, 0] = t
+            if left is not None:
+                frames[t, 40:80, left : left + 40] = TEXTURE[:40, :40]
+                frames[t, 40:80, left : left + 40, 0] = 255
+
+        def encode_frame(image, window):
+            seen.append(int(image[0, 0, 0]))
+            return SimpleNamespace(image=image, window=window, levels=[])
+
+        sam, truths = SimpleNamespace(encode=encode_frame, is_reduced=False), frames[..., 0] == 255
+        prompt = Prompt(start, mask=encode(truths[start]))
+        (masks,) = tracking.track(sam, ArrayClip(frames), [[prompt]], step)
+        for mask, truth in zip(masks, truths, strict=True):
+            assert (decode(mask) ^ truth if mask else truth).sum() <= 0.06 * truth.sum()
+        return sorted(seen)
+
+    return run
+
+
+def test_steady_motion_is_carried_both_ways_from_the_prompt(frames_encoded):
+    assert frames_encoded(range(20, 44, 2), start=6) == [0, 2, 6, 10, 11]
+
+
+def test_a_step_of_one_tracks_every_frame(frames_encoded):
+    assert frames_encoded([20] * 4, step=1) == [0, 1, 2, 3]
+
+
+def test_a_jump_goes_to_the_tracker(frames_encoded):
+    assert frames_encoded([20, 20, 120, 120, 120]) == [0, 2, 4]
+
+
+def test_an_absence_begins_and_ends_in_the_right_frame(frames_encoded):
+    assert frames_encoded([20, 20, None, None, 20, 20, 20]) == [0, 2, 3, 4, 6]
