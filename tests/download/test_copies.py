@@ -16,6 +16,7 @@ from losh.datasets.published.jhmdb_sentences import Reader
 from losh.datasets.sources import downloaded_videos, open_reader
 from losh.download import download
 from losh.download.copies import COPIES
+from losh.errors import UserError
 from losh.media.decoding import image_size, read_image
 from losh.params import PublishedParams
 from losh.runtime.files import content_digest
@@ -85,3 +86,11 @@ def test_other_contents_are_refused_and_finished_parts_are_kept(served):
     (served / "masks").write_bytes(right)
     (served / "frames").unlink()
     assert download(KIND, PARAMS, Path("raw"))["found"]["videos"] == 4
+
+
+def test_an_unreachable_sample_list_stops_only_those_who_require_it(served, capsys):
+    (served / COPIES[KIND][-1].part).unlink()
+    with pytest.raises(UserError, match="by hand"):
+        download(KIND, PARAMS, Path("raw"))
+    assert download(KIND, PublishedParams(kind=KIND), Path("raw"))["found"]["videos"] == 4
+    assert "without the published list" in capsys.readouterr().out

@@ -125,7 +125,13 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
     if params.kind in COPIES:
         # First: once the required files are there, nothing is fetched any more.
         optional = [part for file in wanted if file.optional for part in file.parts]
-        _take_copies(params.kind, optional, ours, manual)
+        try:
+            _take_copies(params.kind, optional, ours, manual)
+        except UserError as error:
+            if params.require_sample_list:
+                raise
+            cause = str(error).splitlines()[0]
+            print(f"{name}: going on without the published list of scored frames ({cause})")
     for file in required:
         try:
             fetch(file.url, ours / file.file, file.md5)
