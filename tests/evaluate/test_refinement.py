@@ -46,7 +46,8 @@ def test_the_prompts_are_the_masks_that_are_scored_without_it(copied_data, untra
     assert not settings and plain["union"].nunique() > 2
     refined = scored(copied_data, untrained, zero_shot=own, threshold=0.49, refine="sam2")
     assert refined["union"].tolist() == pytest.approx(plain["union"].tolist(), abs=2)
-    assert settings == [own] * plain["video"].nunique()
+    every_frame = own.model_copy(update={"sam2_step": 1})  # scored frames lie far apart
+    assert settings == [every_frame] * plain["video"].nunique()
 
 
 def test_a_damaged_video_is_skipped_on_request(copied_data, untrained, monkeypatch):
