@@ -9,6 +9,7 @@ import torch
 
 from losh.media.videos import Size
 from losh.zero_shot.candidates import Rle, decode
+from losh.zero_shot.pictures import cut_square, quick_flow
 from losh.zero_shot.sam2 import Window, paste
 
 SIDE = 448
@@ -68,8 +69,7 @@ def _carry(
     image: np.ndarray, masks: Mapping[int, Rle], target: np.ndarray, window: Window
 ) -> dict[int, Carried]:
     source = _grey(image, window)
-    estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
-    flow = estimator.calc(target, source, np.zeros((SIDE, SIDE, 2), np.float32))
+    flow = quick_flow(target, source)
     y, x = np.indices(source.shape, np.float32) + flow.transpose(2, 0, 1)[::-1]
 
     def moved(picture: np.ndarray) -> np.ndarray:
@@ -77,8 +77,9 @@ def _carry(
 
     difference, carried = cv2.absdiff(moved(source), target), {}
     for i, mask in masks.items():
+        sharp = cut_square(decode(mask).astype(np.float32), window, SIDE)
         # Soft edges, so that two sides blend to an outline between theirs.
-        old = cv2.GaussianBlur(_cut(decode(mask).astype(np.float32), window), (0, 0), 1.5)
+        old = cv2.GaussianBlur(sharp, (0, 0), 1.5)
         new = moved(old)
         where, error = np.maximum(old, new) > 0.5, float("inf")
         if new.max() > 0.5:
@@ -88,10 +89,4 @@ def _carry(
 
 
 def _grey(image: np.ndarray, window: Window) -> np.ndarray:
-    return cv2.cvtColor(_cut(image, window), cv2.COLOR_RGB2GRAY)
-
-
-def _cut(picture: np.ndarray, window: Window) -> np.ndarray:
-    left, top, right, bottom = window
-    method = cv2.INTER_AREA if min(right - left, bottom - top) > SIDE else cv2.INTER_LINEAR
-    return cv2.resize(picture[top:bottom, left:right], (SIDE, SIDE), interpolation=method)
+    return cv2.cvtColor(cut_square(image, window, SIDE), cv2.COLOR_RGB2GRAY)

@@ -5,10 +5,10 @@ A small input of its own for each would cost as much, but SAM 2 then spills into
 
 from collections.abc import Iterator, Sequence
 
-import cv2
 import numpy as np
 
 from losh.zero_shot.candidates import Rle
+from losh.zero_shot.pictures import cut_square
 from losh.zero_shot.prompts import Box
 from losh.zero_shot.sam2 import Sam2, Window, paste
 
@@ -28,12 +28,7 @@ def outline_close_ups(sam: Sam2, boxes: Sequence[tuple[np.ndarray, Box]]) -> Ite
         for (image, box), (row, column) in zip(boxes[start:], TILES, strict=False):
             left, top, right, bottom = window = _surroundings(box, image)
             x, y = column * half, row * half
-            shrinks = min(right - left, bottom - top) > half
-            sheet[y : y + half, x : x + half] = cv2.resize(
-                image[top:bottom, left:right],
-                (half, half),
-                interpolation=cv2.INTER_AREA if shrinks else cv2.INTER_LINEAR,
-            )
+            sheet[y : y + half, x : x + half] = cut_square(image, window, half)
             corners = (np.reshape(box, (2, 2)) - (left, top)) / (right - left, bottom - top)
             on_sheet = tuple((corners.clip(0, 1) * half + (x, y)).ravel().tolist())
             placed.append((on_sheet, row, column, window, image.shape[:2]))

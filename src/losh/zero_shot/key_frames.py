@@ -7,6 +7,7 @@ import numpy as np
 
 from losh.media.resizing import resize_frame
 from losh.media.videos import Video
+from losh.zero_shot.pictures import quick_flow
 
 GAP, MOST = 25, 32
 """A long video gets a key frame every GAP frames, up to MOST."""
@@ -48,8 +49,7 @@ def own_motion(first: np.ndarray, second: np.ndarray) -> np.ndarray:
 
     The camera's is the affine motion that most of the picture shares.
     """
-    estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
-    flow = estimator.calc(first, second, np.zeros((*first.shape, 2), np.float32))
+    flow = quick_flow(first, second)
     grid = np.dstack(list(np.indices(first.shape, np.float32)[::-1]))
     before, after = (points[::8, ::8].reshape(-1, 2) for points in (grid, grid + flow))
     camera, _ = cv2.estimateAffine2D(before, after, method=cv2.LMEDS)
