@@ -89,6 +89,7 @@ def networks(monkeypatch):
         "track",
         lambda _, video, objects, step: [[p[0].mask] * video.count for p in objects],
     )
+    monkeypatch.setattr(losh_sam2, "retrack", lambda *_: iter(()))
     return networks
 
 
@@ -134,6 +135,14 @@ def test_an_object_that_enters_late_and_one_that_returns(model):
     clip = scene(red=([30] * 2 + [None] * 5 + [40] * 2, 40), green=([None] * 8 + [200], 40))
     red, green = model.propose(clip, [("the red car",) * 2, ("the green car",) * 2])
     assert {prompt.frame for prompt in red.best.prompts} == {0, 8} and green.best.frame == 8
+
+
+def test_a_track_that_a_key_frame_contradicts_is_mended(model, monkeypatch):
+    """The scripted first track stays where it began."""
+    clip = scene(red=(20 + 30 * np.arange(LENGTH), 40))
+    truth = [squares_in(image) for image in clip.array]
+    monkeypatch.setattr(losh_sam2, "retrack", lambda *given: ((t, *truth[t]) for t in given[-1]))
+    assert [one.rles for _, (one,) in model.start(clip, [("the car",) * 2])] == truth
 
 
 def test_what_no_detector_knows_is_proposed_without_a_class(model, networks):

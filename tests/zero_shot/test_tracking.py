@@ -57,6 +57,14 @@ def test_only_a_lost_object_is_prompted_again(params, monkeypatch):
     assert masks == [square(0), square(0), None, None, square(4), square(4)]
 
 
+def test_tracking_again_gives_the_same_masks_both_ways(params):
+    sam, prompts = load_sam2(params, CPU), [Prompt(2, mask=square(5))]
+    (masks,) = tracking.track(sam, CLIP, [prompts])
+    for numbers in range(2, 6), range(2, -1, -1):
+        again = list(tracking.retrack(sam, CLIP, 1, prompts, numbers))
+        assert any(masks) and again == [(t, masks[t]) for t in numbers]
+
+
 def test_a_track_forgets_old_frames(params):
     sam = load_sam2(params, CPU)
     frame = sam.encode(CLIP.array[0])

@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from math import log
 
 import numpy as np
@@ -25,11 +26,12 @@ from losh.zero_shot.candidates import (
 )
 from losh.zero_shot.cues import salience, stated
 from losh.zero_shot.key_frames import read_key_frames
+from losh.zero_shot.mending import mend
 from losh.zero_shot.networks import load_matcher
 from losh.zero_shot.prompts import Option, Prompt, Ranking
 from losh.zero_shot.proposals import Proposer
 from losh.zero_shot.sam2 import load_sam2
-from losh.zero_shot.tracking import track
+from losh.zero_shot.tracking import retrack, track
 from losh.zero_shot.views import RECOGNISED, View
 from losh.zero_shot.weights import find_weights, missing_weights
 from losh.zero_shot.wording import recoloured, subject_of
@@ -115,10 +117,12 @@ class LoshSam2:
     def _track(self, video: Video, objects: Sequence[Sequence[Prompt]]) -> list[list[Rle | None]]:
         """Track the objects that do not have a mask in every frame yet."""
         known = [_masks(prompts, video.count) for prompts in objects]
-        missing = [prompts for prompts, masks in zip(objects, known, strict=True) if not all(masks)]
-        sam = load_sam2(self.params, self.device)
-        tracked = iter(track(sam, video, missing, self.params.sam2_step))
-        return [masks if all(masks) else next(tracked) for masks in known]
+        missing = [i for i, one in enumerate(objects) if not (all(known[i]) or one in objects[:i])]
+        sam, step = load_sam2(self.params, self.device), self.params.sam2_step
+        tracked = track(sam, video, [objects[i] for i in missing], step)
+        for i, masks in zip(missing, tracked, strict=True):
+            known[i] = mend(masks, objects[i], partial(retrack, sam, video, step))
+        return [known[objects.index(prompts)] for prompts in objects]
 
     def _rank(
         self, video: Video, sentences: Expressions

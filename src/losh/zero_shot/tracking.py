@@ -52,6 +52,20 @@ def track(
     return [masks[distinct.index(prompts)] for prompts in objects]
 
 
+def retrack(
+    sam: Sam2, video: Video, step: int, prompts: Sequence[Prompt], numbers: range
+) -> Iterator[tuple[int, Rle | None]]:
+    """Track one object from its first prompt through ascending or descending frames; see `track`.
+
+    Yields each frame's number and mask, so that the caller may stop early.
+    """
+    images = (images_of if numbers.step > 0 else backwards)(video, numbers)
+    with Progress(desc="track again", total=len(numbers), unit="frame", leave=False) as bar:
+        for t, found in _follow(_Encoder(sam, range(0)), [prompts], numbers, images, step):
+            bar.update()
+            yield t, found[0]
+
+
 def _follow(
     encoder: "_Encoder",
     objects: Sequence[Sequence[Prompt]],
