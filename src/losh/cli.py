@@ -151,7 +151,9 @@ def predict(
     from losh.predict.corrections import parse_corrections
     from losh.predict.outputs import OutputPaths
     from losh.predict.predict import predict as run
+    from losh.runtime.machine import keep_freed_memory
 
+    keep_freed_memory()
     corrections = parse_corrections(len(sentences), pick or (), box or ())
     files = OutputPaths(out, masks, rle, scores, overwrite, candidates)
     say = partial(print, flush=True)
