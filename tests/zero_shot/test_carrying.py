@@ -63,3 +63,9 @@ def test_a_jump_goes_to_the_tracker(frames_encoded):
 
 def test_an_absence_begins_and_ends_in_the_right_frame(frames_encoded):
     assert frames_encoded([20, 20, None, None, 20, 20, 20]) == [0, 2, 3, 4, 6]
+
+
+def test_a_long_absence_is_sampled_and_still_ends_in_the_right_frame(frames_encoded):
+    lefts, encoded = [20] + [None] * 14 + [60] * 3, [0, 1, 2, 3, 4, 8, 12, 14, 15, 16, 17]
+    assert frames_encoded(lefts) == encoded
+    assert frames_encoded(lefts[::-1], start=17) == sorted(17 - t for t in encoded)

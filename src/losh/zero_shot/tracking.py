@@ -34,7 +34,8 @@ def track(
         objects: the prompts of each. Tracking starts at the first; the others start it again where
             the object has been lost.
         step: SAM 2 sees at least one frame in so many. Optical flow carries the masks to the
-            others, as long as it explains the picture and no object is lost.
+            others, as long as it explains the picture and no object is lost. In a long absence
+            of all objects, the others are tracked only if one has returned after them.
     """
     distinct = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
     if not distinct:
@@ -77,12 +78,17 @@ def _follow(
     tracks: dict[int, Track] = {}
     seen: dict[int, Rle] = {}
     waiting: dict[int, Skipped] = {}
-    tracked = np.empty(0)
+    passed: dict[int, np.ndarray] = {}
+    tracked, absence = np.empty(0), 0
     for done, (t, image) in enumerate(zip(numbers, images, strict=True)):
         given = {i: p for i, prompts in enumerate(objects) for p in prompts if p.frame == t}
         new = [i for i in given if objects[i][0].frame == t]
         boxes = [box_of(one.mask) if one.mask else None for one in tracks.values()]
-        if not new and None not in boxes and len(waiting) + 1 < step and t != numbers[-1]:
+        may_skip = not new and len(waiting) + len(passed) + 1 < step and t != numbers[-1]
+        if may_skip and absence >= step and not given:
+            passed[t] = image
+            continue
+        if may_skip and None not in boxes:
             window = window_around(boxes, (image.shape[0], image.shape[1]), MARGIN)
             if skipped := Skipped.attempt(image, tracked, seen, window):
                 waiting[t] = skipped
@@ -94,9 +100,34 @@ def _follow(
         for i in new + [i for i in given if i in tracks and tracks[i].mask is None]:
             tracks[i] = Track(encoder.sam, frame, given[i], len(numbers) - done)
         tracked, seen = image, {i: one.mask for i, one in tracks.items() if one.mask}
+        absence = 0 if seen else absence + 1
+        if passed:
+            ends = {i: one.mask for i, one in tracks.items() if i not in new}
+            yield from _look_back(encoder.sam, frame, ends, passed)
         yield from ((number, one.masks(tracked, seen)) for number, one in waiting.items())
         yield t, {i: one.mask for i, one in tracks.items()}
         waiting.clear()
+        passed.clear()
+
+
+def _look_back(
+    sam: Sam2, frame: Encoded, ends: dict[int, Rle | None], passed: dict[int, np.ndarray]
+) -> Iterator[tuple[int, dict[int, Rle | None]]]:
+    """Yield the masks of the frames passed just before `frame`, which has the masks `ends`."""
+    found: dict[int, dict[int, Rle | None]] = {t: dict.fromkeys(ends) for t in passed}
+    tracks = {
+        i: Track(sam, frame, Prompt(0, mask=mask), len(passed) + 1)
+        for i, mask in ends.items()
+        if mask
+    }
+    for t in reversed(passed):
+        if not any(one.mask for one in tracks.values()):
+            break
+        earlier = sam.encode(passed[t], frame.window)
+        for i, one in tracks.items():
+            one.advance(earlier)
+            found[t][i] = one.mask
+    yield from found.items()
 
 
 class _Encoder:
