@@ -28,6 +28,7 @@ from torch.optim import AdamW
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
+from losh.model.structures import copy_to
 from losh.train.criterion import Criterion, TrainingStep
 from losh.train.trainer import update_weights
 
@@ -133,3 +134,17 @@ def test_a_step_waits_for_the_gpu_at_the_matching_alone(
             parameter.grad = torch.zeros_like(parameter)
         norm = update_weights(AdamW(trained, fused=True), scaler, 0.1, scaled=True)
     assert norm.device == CUDA and waits.places == []
+
+
+def test_one_frame_expanded_to_a_window_is_pinned(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Pinning allocates with the same strides and then copies, as here."""
+    pinned = []
+
+    def pin(x: torch.Tensor) -> torch.Tensor:
+        pinned.append(torch.empty_strided(x.shape, x.stride(), dtype=x.dtype).copy_(x))
+        return pinned[-1]
+
+    monkeypatch.setattr(torch.Tensor, "pin_memory", pin)
+    monkeypatch.setattr(torch.Tensor, "to", lambda x, *_, **__: x)
+    window = torch.arange(12).view(1, 2, 2, 3).expand(3, -1, -1, -1)
+    assert copy_to(window, CUDA) is pinned[0] and torch.equal(pinned[0], window)

@@ -40,8 +40,9 @@ def copy_to(x: Tensor, device: torch.device) -> Tensor:
 
     Pinned memory makes the copy asynchronous; otherwise the host would wait for the GPU.
     """
-    fetched = x.is_cpu and device.type == "cuda"
-    return (x.pin_memory() if fetched else x).to(device, non_blocking=device.type == "cuda")
+    if x.is_cpu and device.type == "cuda":
+        x = x.contiguous().pin_memory()  # it keeps strides, and cannot fill an expanded tensor
+    return x.to(device, non_blocking=device.type == "cuda")
 
 
 def _changed(value: Any, change: Callable[[Tensor], Tensor]) -> Any:
