@@ -83,3 +83,18 @@ def test_mps_is_used_where_asked_by_one_process(equip, monkeypatch):
     monkeypatch.setattr("torch.backends.mps.is_available", lambda: False)
     with pytest.raises(UserError, match="no Apple GPU"):
         machine.check_device()
+
+
+@pytest.mark.parametrize(
+    ("flag", "kernels", "native"),
+    [
+        ("avx512_bf16", True, True),
+        ("amx_bf16", True, True),
+        ("avx512_f", True, False),
+        ("bf16", False, False),  # Apple's
+    ],
+)
+def test_which_cpus_compute_bfloat16(monkeypatch, flag, kernels, native):
+    monkeypatch.setattr("torch.cpu.get_capabilities", lambda: {"avx512_bf16": False, flag: True})
+    monkeypatch.setattr("torch.backends.mkldnn.is_available", lambda: kernels)
+    assert machine.cpu_has_bfloat16() is native

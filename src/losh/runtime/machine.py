@@ -30,6 +30,15 @@ def core_count() -> int:
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
+def cpu_has_bfloat16() -> bool:
+    """Return True if the CPU computes bfloat16 natively; emulated, it is slower than float32."""
+    import torch
+
+    capabilities = torch.cpu.get_capabilities()
+    native = any(capabilities.get(name) for name in ("avx512_bf16", "amx_bf16", "bf16"))
+    return native and torch.backends.mkldnn.is_available()  # oneDNN has the kernels
+
+
 def opencv_problem() -> str | None:
     """Return why OpenCV cannot be imported, with both ways out; None if it can."""
     command = [sys.executable, "-c", "import cv2"]
