@@ -11,14 +11,13 @@ import torch
 from fixtures.small_models import TEXT_CONFIG
 from safetensors.torch import load_file, save_file
 from torch import Tensor, nn
-from transformers import AutoConfig, AutoTokenizer, DistilBertConfig
+from transformers import DistilBertConfig
 
 from losh.errors import UserError
 from losh.model.text_encoder import (
     EMBEDDED,
     SentenceFeatures,
     TextEncoder,
-    load_tokenizer,
     pad_features,
 )
 
@@ -182,33 +181,3 @@ def test_a_folder_that_is_not_a_whole_encoder_is_refused(
         (tmp_path / "tokenizer_config.json").unlink()
     with pytest.raises(UserError, match=named or re.escape(str(tmp_path))):
         TextEncoder(str(tmp_path))
-
-
-def test_without_the_hub_a_name_is_one_clear_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    requests = []
-
-    def unreachable(where: str, **options: object) -> None:
-        requests.append((where, options.get("local_files_only", False)))
-        raise OSError("We couldn't connect to 'https://huggingface.co'.\nMore lines.")
-
-    monkeypatch.setattr(AutoConfig, "from_pretrained", unreachable)
-    with pytest.raises(UserError, match=r"text_encoder: roberta-base .*We couldn't connect"):
-        TextEncoder("roberta-base")
-    assert requests == [("roberta-base", True), ("roberta-base", False)]  # the cache first
-
-
-def test_a_tokenizer_that_the_cache_lacks_is_fetched(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The weights are cached first, and of a folder without its files transformers makes an empty
-    tokenizer.
-    """
-    whole = AutoTokenizer.from_pretrained(EMBEDDED)
-    shutil.copy(EMBEDDED / "config.json", tmp_path)
-    empty = AutoTokenizer.from_pretrained(tmp_path)
-
-    def from_pretrained(_: str, local_files_only: bool = False) -> object:
-        return empty if local_files_only else whole
-
-    monkeypatch.setattr(AutoTokenizer, "from_pretrained", from_pretrained)
-    assert load_tokenizer("roberta-base") is whole

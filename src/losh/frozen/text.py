@@ -6,9 +6,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from losh.errors import UserError
 from losh.frozen.weights import Weights
-from losh.runtime.files import UNREADABLE, reason_of
 
 
 class TextTower:
@@ -30,12 +28,8 @@ class TextTower:
         """The tokenizer; a UserError if it cannot be loaded."""
         from transformers import AutoTokenizer, PretrainedConfig
 
-        try:
-            # The model's own configuration would log complaints about ids that it never uses.
-            return AutoTokenizer.from_pretrained(self.weights.folder, config=PretrainedConfig())
-        except UNREADABLE as error:
-            what = f"{self.weights.key}: {self.weights.name} has no tokenizer ({reason_of(error)})"
-            raise UserError(what, "Fetch it again") from None
+        # The model's own configuration would log complaints about ids that it never uses.
+        return self.weights.files.load(AutoTokenizer, config=PretrainedConfig())
 
     @torch.no_grad()
     def encode(self, sentence: str, device: torch.device | str) -> Tensor:

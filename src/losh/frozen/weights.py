@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from losh.errors import UserError
-from losh.runtime.files import UNREADABLE, content_digest, reason_of, resolve_in_repo
-from losh.runtime.hub import fetch, fetch_model
+from losh.pretrained import weights as pretrained
+from losh.runtime.files import content_digest, resolve_in_repo
 
 ADVICE = "Give a folder, or owner/name@COMMIT with the 40 digits of a commit on the hub"
 TOWERS = {
@@ -46,12 +46,15 @@ class Weights:
         return self.name
 
     @cached_property
+    def files(self) -> pretrained.Weights:
+        """The files; those of the hub are fetched unless they are in its cache."""
+        name = self.name if self.is_folder else self.identity
+        return pretrained.find_weights(name, self.key, with_digest=False)
+
+    @property
     def folder(self) -> Path:
-        """The folder of the files; those of the hub are fetched unless they are in its cache."""
-        if self.is_folder:
-            return resolve_in_repo(Path(self.name))
-        fetch_model(self.identity)
-        return fetch(self.identity, "config.json").parent
+        """The folder of the files."""
+        return self.files.folder
 
     def config(self, tower: str) -> dict[str, Any]:
         """Return the sizes of the `vision` or `text` tower, without importing transformers."""
@@ -64,25 +67,10 @@ class Weights:
 
     def load(self, tower: str) -> Any:
         """Load the `vision` or `text` tower: float32, in eval mode, without gradients."""
-        import torch
         import transformers
-        from transformers.utils import logging
 
-        verbosity = logging.get_verbosity()
-        logging.disable_progress_bar()
-        logging.set_verbosity_error()  # it would list the other tower's weights as unused
-        try:
-            model, info = getattr(transformers, TOWERS[self.kind, tower]).from_pretrained(
-                self.folder, dtype=torch.float32, use_safetensors=True, output_loading_info=True
-            )
-        except UNREADABLE as error:
-            what = f"{self.key}: {self.name} cannot be loaded ({reason_of(error)})"
-            raise UserError(what, "Fetch it again") from None
-        finally:
-            logging.set_verbosity(verbosity)
-        if info["missing_keys"]:
-            raise UserError(f"{self.key}: {self.name} lacks {min(info['missing_keys'])}", ADVICE)
-        return model.eval().requires_grad_(False)
+        kind = getattr(transformers, TOWERS[self.kind, tower])
+        return self.files.network(kind, use_safetensors=True).requires_grad_(False)
 
 
 def read_config(folder: Path) -> dict[str, Any]:

@@ -1,8 +1,10 @@
 """Videos that are read frame by frame: their interface, and those of a stored dataset."""
 
+import inspect
 from collections.abc import Iterator
 from dataclasses import dataclass
 from importlib import import_module
+from itertools import islice
 from typing import Any, Protocol, TypeVar
 
 import numpy as np
@@ -36,7 +38,18 @@ class Video(Protocol[F]):
         """Size of the first frame."""
 
     def frames(self) -> Iterator[F]:
-        """Yield all frames in order; each call begins with the first one."""
+        """Yield all frames in order; each call begins with the first one.
+
+        A source that can seek also takes `start=0`, the first frame to yield: see `frames_from`.
+        """
+
+
+def frames_from(video: Video[F], start: int) -> Iterator[F]:
+    """Yield a video's frames from frame `start` on; one that cannot seek is read from its first."""
+    frames: Any = video.frames
+    if "start" in inspect.signature(frames).parameters:
+        return frames(start=start)
+    return islice(frames(), start, None)
 
 
 @dataclass(frozen=True)
@@ -70,9 +83,9 @@ class StoredVideo:
         height, width = self.store.frame(self.name, self.indices[0]).shape[:2]
         return height, width
 
-    def frames(self) -> Iterator[StoredFrame]:
-        """Yield all frames in order."""
-        return (StoredFrame(self.store.frame(self.name, t)) for t in self.indices)
+    def frames(self, start: int = 0) -> Iterator[StoredFrame]:
+        """Yield the frames in order, from the one at `start` in `indices`."""
+        return (StoredFrame(self.store.frame(self.name, t)) for t in self.indices[start:])
 
 
 def __getattr__(name: str) -> Any:

@@ -5,9 +5,8 @@ B sentences, S tokens of the longest, D channels.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,7 +16,7 @@ from torch.nn.utils.rnn import pad_sequence
 
 from losh.errors import UserError
 from losh.model.structures import TextFeats
-from losh.runtime.files import UNREADABLE, reason_of, resolve_in_repo
+from losh.pretrained.weights import Weights, find_weights
 
 # transformers takes seconds to import, and a training on cached features never needs it.
 if TYPE_CHECKING:
@@ -25,10 +24,6 @@ if TYPE_CHECKING:
 
 EMBEDDED = Path(__file__).parent / "embedded_text_encoder"
 """Our small RoBERTa for MovingShapes, trained by scripts/train_text_encoder.py."""
-ADVICE = (
-    "Give the path of a folder with config.json, the weights and the tokenizer; a name needs the "
-    "Hugging Face hub"
-)
 
 
 @dataclass(frozen=True)
@@ -181,41 +176,9 @@ def load_encoder(name_or_path: str, pooled: bool = False) -> PreTrainedModel:
         UserError: it cannot be loaded, is not an encoder, lacks weights, or has no pooler.
     """
     from transformers import AutoModel
-    from transformers.utils.logging import (
-        disable_progress_bar,
-        get_verbosity,
-        set_verbosity,
-        set_verbosity_error,
-    )
 
-    disable_progress_bar()  # loading takes milliseconds
-    config = encoder_config(name_or_path)
-    options = {"config": config, "dtype": torch.float32, "output_loading_info": True}
-    load = partial(with_pooler, pooled, AutoModel.from_pretrained, **options)
-    verbosity = get_verbosity()
-    set_verbosity_error()  # no table of weights: missing ones are reported below
-    try:
-        model, info = _from_files(name_or_path, load)
-    finally:
-        set_verbosity(verbosity)
-    missing = sorted(key for key in info["missing_keys"] if not key.startswith("pooler."))
-    if missing:
-        raise UserError(
-            f"model.text_encoder: {name_or_path} lacks weights: {', '.join(missing[:8])}", ADVICE
-        )
-    if any(key.startswith("pooler.") for key in info["missing_keys"]):
-        _initialise_pooler(model)
-    return model
-
-
-def _initialise_pooler(model: PreTrainedModel) -> None:
-    """Draw a pooler's weights, the same every time: features of a frozen encoder are cached."""
-    generator = torch.Generator().manual_seed(0)
-    for name, parameter in model.pooler.named_parameters():
-        if name.endswith("weight"):
-            nn.init.normal_(parameter, std=model.config.initializer_range, generator=generator)
-        else:
-            nn.init.zeros_(parameter)
+    config, files = encoder_config(name_or_path), _files(name_or_path, with_network=True)
+    return with_pooler(pooled, files.network, AutoModel, optional="pooler", config=config)
 
 
 def encoder_config(name_or_path: str) -> PretrainedConfig:
@@ -226,7 +189,7 @@ def encoder_config(name_or_path: str) -> PretrainedConfig:
     """
     from transformers import AutoConfig
 
-    config = _from_files(name_or_path, AutoConfig.from_pretrained)
+    config = _files(name_or_path).load(AutoConfig)
     if config.is_encoder_decoder or not hasattr(config, "hidden_size"):
         raise UserError(
             f"model.text_encoder: {name_or_path} is not a plain text encoder",
@@ -241,20 +204,9 @@ def load_tokenizer(name_or_path: str) -> PreTrainedTokenizerBase:
     Raises:
         UserError: it cannot be loaded.
     """
-    return _from_files(name_or_path, _whole_tokenizer)
-
-
-def _whole_tokenizer(where: str, **options: Any) -> PreTrainedTokenizerBase:
-    """Load a tokenizer; refuse the empty one that transformers makes if its files are missing.
-
-    The hub's cache may hold an encoder's weights without its tokenizer.
-    """
     from transformers import AutoTokenizer
 
-    tokenizer = AutoTokenizer.from_pretrained(where, **options)
-    if not tokenizer.get_vocab().keys() - set(tokenizer.all_special_tokens):
-        raise OSError("it has no tokenizer")
-    return tokenizer
+    return _files(name_or_path).load(AutoTokenizer)
 
 
 def with_pooler(pooled: bool, make: Any, *args: Any, **options: Any) -> Any:
@@ -276,17 +228,7 @@ def with_pooler(pooled: bool, make: Any, *args: Any, **options: Any) -> Any:
         return make(*args, **options)
 
 
-def _from_files(name_or_path: str, load: Callable[..., Any]) -> Any:
-    """Load from our package, a folder, the hub's cache, or else from the hub."""
-    embedded = name_or_path == "embedded"
-    folder = EMBEDDED if embedded else resolve_in_repo(Path(name_or_path))
-    on_disk = embedded or folder.is_dir()
-    where = str(folder) if on_disk else name_or_path
-    reason = ""
-    # The cache first: the same files every time, and no delay without a network.
-    for options in [{"local_files_only": True}] if on_disk else [{"local_files_only": True}, {}]:
-        try:
-            return load(where, **options)
-        except UNREADABLE as error:
-            reason = reason_of(error)
-    raise UserError(f"model.text_encoder: {name_or_path} cannot be loaded ({reason})", ADVICE)
+def _files(name_or_path: str, with_network: bool = False) -> Weights:
+    """Find the files in our package, a folder, the hub's cache, or else on the hub."""
+    name = str(EMBEDDED) if name_or_path == "embedded" else name_or_path
+    return find_weights(name, "model.text_encoder", with_network=with_network, with_digest=False)

@@ -1,8 +1,9 @@
 """Files of the Hugging Face hub, fetched by name."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from losh.errors import UserError, first_line
@@ -10,7 +11,15 @@ from losh.errors import UserError, first_line
 PREFIX = "hf:/"
 """Of a model on the hub, hf://owner/name, as a Path writes it."""
 MODEL = "model.safetensors"
-FILES = ["*.json", "*.txt", "*.model", "*.safetensors"]
+SETTINGS = [
+    *("config.json", "*processor_config.json", "tokenizer*", "*_tokens.json", "*_tokens_map.json"),
+    *("*vocab*", "merges.txt", "*.model", "*.codes"),
+]
+"""Configurations and tokenizers: what transformers reads beside the weights."""
+SAFETENSORS = "model*.safetensors*"
+PICKLES = "pytorch_model*.bin*"
+"""Fetched only where there are no safetensors; transformers reads them with `weights_only`."""
+FILES = [*SETTINGS, SAFETENSORS]
 """Of a repository that holds its weights in other forms too."""
 TOKENIZERS = ("tokenizer.json", "vocab.json", "vocab.txt")
 """A model that reads text has one of these."""
@@ -25,7 +34,8 @@ def explained(name: str) -> Iterator[None]:
     Raises:
         UserError: there is no such repository or file, no network, or its licence is not accepted.
     """
-    from huggingface_hub.errors import EntryNotFoundError, GatedRepoError, HTTPError
+    from huggingface_hub.errors import EntryNotFoundError, GatedRepoError
+    from huggingface_hub.utils import httpx
 
     try:
         yield
@@ -35,7 +45,7 @@ def explained(name: str) -> Iterator[None]:
             f"{repository} requires accepting its licence",
             f"Accept it at https://huggingface.co/{repository}, then run `hf auth login`",
         ) from None
-    except (OSError, ValueError, EntryNotFoundError, HTTPError) as error:
+    except (OSError, ValueError, EntryNotFoundError, httpx.HTTPError) as error:
         raise UserError(
             f"{name} cannot be fetched ({first_line(error)})",
             "Check the name and the network, or name a folder or file that you have",
@@ -60,35 +70,126 @@ def fetch(name: str, file: str) -> Path:
         return Path(hf_hub_download(repository, file, revision=revision or None))
 
 
-def cached_model(name: str) -> Path | None:
-    """Return the cache's folder of a model if it has the weights; never asks the network."""
+def snapshot(name: str) -> Path | None:
+    """Return the cache's folder of a model, whole or not; never asks the network."""
     from huggingface_hub import snapshot_download
     from huggingface_hub.errors import LocalEntryNotFoundError
 
     repository, _, revision = name.partition("@")
-    get = partial(snapshot_download, repository, revision=revision or None, allow_patterns=FILES)
     with explained(name), suppress(LocalEntryNotFoundError):
-        folder = Path(get(local_files_only=True))
-        files = {path.name for path in folder.iterdir()}
-        only_sees = "preprocessor_config.json" in files and "tokenizer_config.json" not in files
-        has_words = only_sees or repository.startswith(WORDLESS) or not files.isdisjoint(TOKENIZERS)
-        if has_words and any(file.endswith(".safetensors") for file in files):
-            return folder
+        local = snapshot_download(
+            repository, revision=revision or None, allow_patterns=[], local_files_only=True
+        )
+        return Path(local)
     return None
 
 
-def fetch_model(name: str) -> None:
-    """Fetch a model's files, unless the cache has its weights: no network is needed later.
+def cached_model(name: str, with_network: bool = True) -> Path | None:
+    """Return the cache's folder of a model if it is complete; never asks the network.
+
+    Args:
+        with_network: False asks only for configurations and the tokenizer.
+    """
+    repository, folder = name.partition("@")[0], snapshot(name)
+    if folder is None:
+        return None
+    wanted = _listed(repository, folder.name, with_network)
+    if wanted is None:
+        return folder if _looks_complete(repository, folder, with_network) else None
+    return folder if all((folder / file).is_file() for file in wanted) else None
+
+
+def _listed(repository: str, commit: str, with_network: bool) -> list[str] | None:
+    """Return the files to fetch; None if the cache has no list of the repository's files."""
+    from huggingface_hub import get_cached_repo_tree
+    from huggingface_hub.errors import CachedRepoTreeNotFoundError
+
+    try:
+        tree = get_cached_repo_tree(repository, revision=commit)
+    except CachedRepoTreeNotFoundError:
+        return None
+    files = [file.path for file in tree if "/" not in file.path]
+    patterns = [*SETTINGS]
+    if with_network:
+        is_safe = any(fnmatchcase(file, SAFETENSORS) for file in files)
+        patterns.append(SAFETENSORS if is_safe else PICKLES)
+    return [file for file in files if any(fnmatchcase(file, pattern) for pattern in patterns)]
+
+
+def _looks_complete(repository: str, folder: Path, with_network: bool) -> bool:
+    """Judge by its configuration a folder that transformers filled, or that was copied."""
+    files = {path.name for path in folder.iterdir() if path.is_file()}
+    if "config.json" not in files:
+        return False
+    config = (folder / "config.json").read_text("utf-8", "replace")
+    sees = re.search('"(vision_config|num_channels|patch_size)"', config) is not None
+    reads = '"text_config"' in config or not (sees or repository.startswith(WORDLESS))
+    return (
+        (not with_network or _has_weights(folder))
+        and (not reads or not files.isdisjoint(TOKENIZERS))
+        and (not sees or any(file.endswith("processor_config.json") for file in files))
+    )
+
+
+def _has_weights(folder: Path) -> bool:
+    """Whether a folder has weights in one file, or all shards, as in model-00001-of-00002."""
+    for pattern in ("model*.safetensors", "pytorch_model*.bin"):
+        if files := list(folder.glob(pattern)):
+            shards = re.search(r"-of-(\d+)", files[0].name)
+            if shards is None or int(shards[1]) == len(files):
+                return True
+    return False
+
+
+def complete_model(name: str, with_network: bool = True) -> bool:
+    """Download the files that the cache lacks; return whether there were any.
+
+    Args:
+        name: `owner/name@commit`.
 
     Raises:
         UserError: see `explained`.
     """
     from huggingface_hub import snapshot_download
 
-    repository, _, revision = name.partition("@")
-    if cached_model(name) is None:
-        with explained(name):
-            snapshot_download(repository, revision=revision or None, allow_patterns=FILES)
+    repository, _, commit = name.partition("@")
+    before = _files_of(name)
+    with explained(name):
+        patterns = FILES if with_network else SETTINGS
+        snapshot_download(
+            repository, revision=commit, allow_patterns=patterns, ignore_patterns="*/*"
+        )
+        if rest := sorted({*(_listed(repository, commit, with_network) or ())} - _files_of(name)):
+            snapshot_download(repository, revision=commit, allow_patterns=rest)
+    return _files_of(name) != before
+
+
+def _files_of(name: str) -> set[str]:
+    folder = snapshot(name)
+    return {path.name for path in folder.iterdir() if path.is_file()} if folder else set()
+
+
+def fetch_model(name: str, with_network: bool = True) -> Path:
+    """Return the cache's folder of a model, completed first; no network is needed later.
+
+    The folder's name is the commit. A name without one keeps the commit that the cache has.
+
+    Args:
+        with_network: False fetches only configurations and the tokenizer.
+
+    Raises:
+        UserError: see `explained`.
+    """
+    if folder := cached_model(name, with_network):
+        return folder
+    folder = snapshot(name) or fetch(name, "config.json").parent
+    try:
+        complete_model(f"{name.partition('@')[0]}@{folder.name}", with_network)
+    except UserError:
+        # Offline, the files at hand may be all that the caller reads.
+        if not (_has_weights(folder) if with_network else _files_of(name) & {*TOKENIZERS}):
+            raise
+    return folder
 
 
 def model_size(name: str) -> int:

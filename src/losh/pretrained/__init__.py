@@ -1,0 +1,1 @@
+"""Networks that others trained, and the one loader of their weights."""
