@@ -84,6 +84,9 @@ two flies on the wall | two flies
 the tire swing is moving | the tire swing
 a microphone stand on the stage | a microphone stand
 a small drawing on the wall | a small drawing
+the tennis balls slowly roll | the tennis balls
+a few apple slices | a few apple slices
+the dog toys | the dog toys
 """
 PLAIN_VERBS = """
 cows graze near the fence | cows
@@ -97,6 +100,14 @@ white car turn left | white car
 panda sit and eat | panda
 man in white swing baseball | man in white
 man in black shirt pour water into the glass | man in black shirt
+the crane circles slowly | the crane
+a crane circles | a crane
+the bird circles | the bird
+the dog barks | the dog
+a man waves | a man
+the boat sails | the boat
+the flag flutters in the wind | the flag
+the robot dances happily | the robot
 """
 KINDS = (REQUESTS, QUESTIONS, OPENINGS, CONTRACTIONS, NOUNS, PLAIN_VERBS)
 NO_SUBJECT = """

@@ -12,6 +12,7 @@ from typing import Literal
 from losh.runtime.limits import check_length
 from losh.runtime.progress import Progress
 from losh.short_text import words as lists
+from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening
 from losh.short_text.subject import (
     begins_noun,
@@ -90,7 +91,44 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
     and the end of a contraction.
     """
     whole = Short(" ".join(word.text for word in words if word.text), "whole")
-    words, steps = corrected(words[:READ]), []
+    words = corrected(words[:READ])
+    subject, steps = _choose(words, mode)
+    if denied := denials(words):
+        subject, steps = _without_denied(words, denied, subject, steps, mode)
+    text = _written(words, subject)
+    return Short(text, "+".join(steps)) if text and steps else whole
+
+
+def _without_denied(
+    words: list[Word], denied: list[Denial], subject: list[int], steps: list[str], mode: Mode
+) -> tuple[list[int], list[str]]:
+    """Return a choice of words that affirms nothing which the expression denies.
+
+    What follows "not" is dropped with it. What follows "without" stays as far as it is unbroken.
+    """
+    before = subject
+    clauses = {i for denial in denied if not denial.of_phrase for i in denial.span}
+    if not clauses.isdisjoint(subject):
+        rest = [i for i in range(len(words)) if i not in clauses]
+        chosen, steps = _choose([words[i] for i in rest], mode) if rest else ([], [])
+        subject = [rest[i] for i in chosen]
+    for denial in denied:
+        kept = list(takewhile(subject.__contains__, denial.span))
+        if len(kept) == 1 and len(denial.span) > 1:  # "the man with no"
+            kept = []
+        subject = [i for i in subject if i in kept or i not in denial.span]
+    if subject == before:
+        return subject, steps
+    subject = trimmed(words, subject)
+    left = [words[i] for i in subject]
+    # "everything" is no subject of "everything but the dog", nor "a big" of "a big not red car".
+    named = any(is_head(word) and word.lower not in lists.EVERYTHING for word in left)
+    return (subject, [*steps, "negation"]) if named and names_something(left) else ([], [])
+
+
+def _choose(words: list[Word], mode: Mode) -> tuple[list[int], list[str]]:
+    """Return the indices of the short text's words and the steps; none without a subject."""
+    steps = []
     start = opening(words)
     if start:
         steps.append("opening")
@@ -103,7 +141,7 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
         subject = trimmed(words, [i for i in subject if i not in location])
         steps.append("relation")
     if not names_something([words[i] for i in subject], kind == "auxiliary"):
-        return whole
+        return [], []
     if clothes := appearance_phrase(words, end):
         subject += trimmed(words, clothes)
         steps.append("appearance")
@@ -119,8 +157,7 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
     elif position := position_phrase(words, subject, end):
         subject = sorted({*subject, *position})
         steps.append("position")
-    text = _written(words, subject)
-    return Short(text, "+".join(steps)) if text and steps else whole
+    return subject, steps
 
 
 def _written(words: list[Word], chosen: list[int]) -> str:
@@ -156,6 +193,7 @@ COUNTED = re.compile(rf"{POSITION.pattern}|(?<!\S){_FROM}(?!\S)")
 SUBJECT_POSITION = re.compile(
     rf"(?<!\S)(?:{_RANK}|{_FIRST}|{_AT}|(?:{_ORDINAL} )?{_FROM}|to (?:the )?{_SIDE})(?!\S)"
 )
+_NEAR = re.compile(rf"(?<!\S)(?:near|{any_of(lists.NEARNESS)} (?:to|from)) the(?!\S)")
 _CLOTHED = re.compile(r"\S*(?:suit|shirt|coat|wear|dress|jacket|uniform|pants|shorts)")
 
 
@@ -185,11 +223,29 @@ def position_phrase(words: list[Word], subject: list[int], cut: int) -> list[int
             and leaves_position(words, after)
         ):
             chosen = span
-    # "on the left there is a man"
+    if chosen and words[chosen[0] - 1].lower in lists.ORDINALS:  # "standing second on the left"
+        chosen = [chosen[0] - 1, *chosen]
+    if chosen and is_anothers(words, range(cut, chosen[0])):
+        chosen = []
+    # "on the left there is a man", but not "on the left of the car there is a man"
     if not chosen and (leading := spans(POSITION, words, list(range(subject[0])))):
-        chosen = leading[0]
+        first = leading[0][0]
+        if not begins_relation(words, first) and not is_anothers(words, range(first)):
+            chosen = leading[0]
     places = {words[i].lower for i in chosen} & (lists.PLACES | lists.ORDINALS)
     return [] if places <= {words[i].lower for i in subject} else chosen
+
+
+def is_anothers(words: list[Word], between: range) -> bool:
+    """Whether a position after these words is not plainly the subject's.
+
+    "in the second seat on the left", "next to the woman on the left".
+    """
+    return bool(spans(_NEAR, words, list(between))) or any(
+        words[i].lower in lists.ORDINALS
+        or (begins_relation(words, i) and words[i].lower in lists.NEIGHBOURS)
+        for i in between
+    )
 
 
 def leaves_position(words: list[Word], i: int) -> bool:
@@ -249,7 +305,17 @@ def positions(words: list[Word], subject: list[int]) -> set[int]:
             continue
         if words[i].lower in lists.PLACE_ADJECTIVES | lists.ORDINALS:
             dropped.add(i)
+        # "the second largest dog" is not "the largest dog".
+        if words[i].lower in lists.ORDINALS and is_superlative(words[after]):
+            dropped.add(after)
+            if words[after].lower in {"most", "least"}:
+                dropped.add(after + 1)
     return dropped
+
+
+def is_superlative(word: Word) -> bool:
+    """Whether a word is "largest", "most" or the like; the tagger misses some."""
+    return word.tag in {"JJS", "RBS"} or (word.lower.endswith("est") and word.tag != "NN")
 
 
 def relations(words: list[Word], subject: list[int]) -> set[int]:
@@ -259,6 +325,8 @@ def relations(words: list[Word], subject: list[int]) -> set[int]:
     """
     links = (lists.PREPOSITIONS - {"of"}) | lists.WEARING
     starts = [n for n, i in enumerate(subject) if n and words[i].lower in links]
+    # "the second to last dog"
+    starts = [n for n in starts if [words[i].lower for i in subject[n + 1 : n + 2]] != ["last"]]
     dropped: set[int] = set()
     for n, end in pairwise([*starts, len(subject)]):
         link, rest = words[subject[n]].lower, subject[n + 1 : end]

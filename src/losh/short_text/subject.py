@@ -19,8 +19,9 @@ from losh.short_text.words import (
 # position in the picture.
 _PICTURE = "|".join(sorted(lists.PICTURE))
 BESIDE = re.compile(
-    rf"(?:(?:on|to|at) (?:the )?(?:left|right)(?: hand)?(?: side)?|in front|on top) of (?!(?:the "
-    rf")?(?:{_PICTURE})\b)"
+    r"(?:(?:on|to|at) (?:the )?(?:(?:far|very|extreme|immediate) )?(?:left|right)(?: hand)?"
+    rf"(?: side)?|in front|on top) (?:of|from(?= the (?!{lists.any_of(lists.PLACES)}\b))) "
+    rf"(?!(?:the )?(?:{_PICTURE})\b)"
 )
 # A full stop, but not that of "Mr." or "no. 7".
 STOP = re.compile(r"(?!(?:mrs?|ms|dr|st|no|nr|approx|\w)\.)[^.]*[.?!;]", re.IGNORECASE)
@@ -175,7 +176,7 @@ def begins_relation(words: list[Word], i: int) -> bool:
 
     "under the net", "next to a car", "in the hand of", "of the screen".
     """
-    lower = [word.lower for word in words[i : i + 7]]
+    lower = [word.lower for word in words[i : i + 9]]
     after = lower[1:2]
     if lower[0] in {"on", "to", "at", "in"} and BESIDE.match(" ".join(lower)):
         return True

@@ -1,9 +1,19 @@
 """Tell nouns from verbs where the tagger fails: it learnt from full sentences, not captions."""
 
 from dataclasses import replace
+from itertools import takewhile
 
 from losh.short_text import words as lists
-from losh.short_text.words import Word, is_being, is_head, is_modifier, is_participle, listed
+from losh.short_text.words import (
+    THIRD_PERSON,
+    Word,
+    is_being,
+    is_head,
+    is_manner,
+    is_modifier,
+    is_participle,
+    listed,
+)
 
 END = Word("", "", "")
 """What stands before the first word and after the last."""
@@ -12,9 +22,38 @@ END = Word("", "", "")
 def corrected(words: list[Word]) -> list[Word]:
     """Return the words with better tags: "can" in "a red can", "graze" in "cows graze"."""
     result = [END, END]
-    for word, after in zip(words, [*words[1:], END], strict=True):
-        result.append(replace(word, tag=_tag(result, word, after)))
+    for word, after, beyond in zip(words, [*words, END][1:], [*words, END, END][2:], strict=True):
+        tag = "VBZ" if _is_action(result, word, after, beyond) else _tag(result, word, after)
+        result.append(word if tag == word.tag else replace(word, tag=tag))
     return result[2:]
+
+
+def _is_action(past: list[Word], word: Word, after: Word, beyond: Word) -> bool:
+    """Whether a word in -s after a noun is its verb and no plural: "the crane circles slowly"."""
+    before = past[-1]
+    if not THIRD_PERSON.fullmatch(word.lower) or word.lower in lists.FUNCTION_WORDS:
+        return False
+    if not is_head(before) or before.tag == "NNS" or not before.text[-1:].isalpha():
+        return False
+    if before.lower.endswith("'s") or listed(word.lower, lists.GARMENTS | lists.PARTS):
+        return False
+    # Another verb follows in "the tennis balls slowly roll".
+    adverb = is_manner(after.lower)
+    following = beyond if adverb else after
+    if following.lower in lists.AUXILIARIES | lists.VERBS - lists.DIRECTIONS | {"of"}:
+        return False
+    if adverb:
+        return not (is_participle(beyond) or beyond.tag in lists.VERB_TAGS | {"JJ"})
+    acts = is_being(before) or listed(before.lower, lists.MOVERS)
+    if acts and listed(word.lower, lists.ACTIONS):
+        return True
+    # A plural cannot follow "a": "a crane circles", but "a car parts shop".
+    phrase = takewhile(lambda w: w.lower not in lists.FUNCTION_WORDS, reversed(past[2:]))
+    first = len(past) - len(list(phrase)) - 1
+    begins = past[first - 1].lower not in lists.PREPOSITIONS | lists.WEARING | lists.CONJUNCTIONS
+    counted = any(w.tag == "CD" or w.lower in {"few", "couple", "dozen"} for w in past[first:])
+    singular = past[first].lower in {"a", "an", "this", "another", "each", "every"}
+    return singular and begins and not counted and not is_head(after)
 
 
 def _tag(past: list[Word], word: Word, after: Word) -> str:
@@ -23,7 +62,11 @@ def _tag(past: list[Word], word: Word, after: Word) -> str:
     noun, verb = ("NNS", "VBZ") if word.lower.endswith("s") else ("NN", "VBP")
     if word.lower == "square" and (listed(after.lower, lists.VERBS) or not is_head(after)):
         return noun
+    if word.lower == "non":
+        return "JJ"
     if word.lower == "can":
+        if after.lower == "not" and not after.text:  # "can't"
+            return "MD"
         helps = after.lower in lists.VERBS | {"be", "not", "you"} or after.tag in {"VB", "RB"}
         is_tin = before.lower in lists.CANS or is_modifier(before) or is_participle(after)
         return "MD" if is_being(before) or (helps and not is_tin) else noun

@@ -31,7 +31,7 @@ PLACE_DEGREES = _words("far very extreme")
 PLACE_ADJECTIVES = PLACES - _words("behind corner side foreground background edge end") | {"far"}
 ORDINALS = _words(
     "first second third fourth forth fifth sixth seventh eighth ninth tenth last 1st 2nd 3rd 4th "
-    "5th 6th 7th 8th"
+    "5th 6th 7th 8th 9th 10th"
 )
 RANKS = _words("track row lane rank line")
 PICTURE = _words("screen image picture frame video photo scene clip footage")
@@ -47,6 +47,8 @@ RELATIONS = PREPOSITIONS - _words("in on at of with without from to like up down
 
 # The same with a preposition after them, unless they precede a noun ("the closest dog").
 NEARNESS = _words("closest nearest farthest furthest close closer nearer adjacent")
+# First words of the relations that place the subject by a neighbour: "next to", "to the left of".
+NEIGHBOURS = _words("next beside behind between on to at in left right")
 
 # Verbs that the tagger takes for nouns: "the ball moves left".
 MOVES = _words(
@@ -91,6 +93,7 @@ PRONOUNS = _words(
     "i you u he she it we they me us him them one ones what whoever whatever whichever there here "
     "all any how why please"
 )
+EVERYTHING = _words("all everything anything everyone anyone everybody anybody")
 DIRECTIONS = _words(
     "left right up down away forward forwards backward backwards around across over into towards "
     "toward through"
@@ -123,7 +126,22 @@ VERBS = THINGS | _words(
     "lean kneel crouch fall bounce rise enter leave approach appear disappear stay remain wait "
     "look stare talk speak sing smile laugh cry cries clap bark flap gallop trot wander roam glide "
     "drift rotate hang perch get make try tries "
-    "scratch stretch land dig feed flip hide hug kiss pass reach shout sway touch tumble wag yawn"
+    "scratch stretch land dig feed flip hide hug kiss pass reach shout sway touch tumble wag yawn "
+    "soar hover flutter swoop swerve sneeze howl growl roar hiss purr chirp sprint jog stroll nod "
+    "frown grin juggle dribble"
+)
+# Verbs after a being or a vehicle, and mostly nouns elsewhere: "the bird circles", "red circles".
+ACTIONS = _words(
+    "circle dart dash race speed cruise brake park reverse rear buck paddle row surf march pace "
+    "limp hunt bow point signal gesture pose wink whistle crow sink rock bob splash crash skid "
+    "dock exit cross cook paint read punch serve score bat pitch squat nap pant groom cough"
+)
+# Adverbs in -ly of degree or place, and other words in -ly. The rest say how something is done.
+NO_MANNER = _words(
+    "directly partially partly mostly only slightly barely fully completely immediately exactly "
+    "nearly really clearly entirely totally fly butterfly dragonfly firefly family belly jelly "
+    "lily holly bully rally dolly assembly supply curly ugly elderly woolly wooly lonely "
+    "lovely friendly silly"
 )
 # Without an object, a question asks for it: "what is the man holding?"
 TRANSITIVE = _words(
@@ -167,14 +185,17 @@ VERB_TAGS = {"VBZ", "VBD", "VBP", "VBN", "VB"}
 MODIFIER_TAGS = {"DT", "PDT", "JJ", "JJR", "JJS", "CD", "PRP$", "POS"}
 # A present participle by its form, with common misspellings ("walkng", "runnig").
 PARTICIPLE = re.compile(r"\w{2,}(?:ing|[^aeiou\W]ng|nig)")
+THIRD_PERSON = re.compile(r"(?!besides|always|sometimes|sideways|\w+wards)[a-z]{2,}[^siu\W]s")
 CONTRACTION = re.compile(r"(\w.*?)(n't|'s|'re|'m|'ve|'ll|'d)")
 WRITTEN_OUT = {
     "n't": "not", "'s": "is", "'re": "are", "'m": "am", "'ve": "have", "'ll": "will", "'d": "would"
 }  # fmt: skip
+STEMS = {"ca": "can", "wo": "will", "sha": "shall", "ai": "is"}
 NO_APOSTROPHE = {"cannot": "can't"} | {
     word.replace("'", ""): word
     for word in _words(
         "isn't aren't wasn't weren't doesn't don't didn't hasn't haven't can't won't couldn't "
+        "ain't hadn't wouldn't shouldn't mustn't "
         "that's there's here's what's where's who's he's she's they're i'm let's"
     )
 }
@@ -220,6 +241,13 @@ def is_head(word: Word) -> bool:
     return word.tag in NOUN_TAGS or listed(word.lower, BEINGS) or word.lower in {"one", "ones"}
 
 
+def is_manner(word: str) -> bool:
+    """Whether a word says how something moves, so that a verb is near: "slowly", "away"."""
+    if word.endswith("ly"):
+        return word not in NO_MANNER
+    return word in {"away", "fast", "forward", "forwards", "backward", "backwards", "overhead"}
+
+
 def listed(word: str, names: frozenset[str]) -> bool:
     """Whether a list has the word or its singular."""
     return (
@@ -245,7 +273,7 @@ def split_words(sentence: str) -> list[tuple[str, str]]:
         if not match or (match[2] == "'s" and _owns(match[1], bare[i + 1 :])):
             words.append((text, lower))
             continue
-        stem = {"ca": "can", "wo": "will", "sha": "shall", "ai": "is"}.get(match[1], match[1])
+        stem = STEMS.get(match[1], match[1])
         words += [(text, stem), ("", "us" if stem == "let" else WRITTEN_OUT[match[2]])]
     return words
 
