@@ -157,6 +157,14 @@ def test_nothing_fits(model, clip, capsys):
     assert capsys.readouterr().err.count('nothing fits "the blue car"') == 1
 
 
+def test_the_article_does_not_decide_whether_something_fits(model, networks):
+    by_colour = networks.logit
+    networks.logit = lambda region, text: by_colour(region, text) - 15 * (text[:2] != "a ")
+    clip = scene(red=([30] * LENGTH, 40))
+    assert meant(model, clip, "a car", "The car", "car", "that car") == ["red"] * 4
+    assert meant(model, clip, "a blue car", "the blue car") == [None] * 2
+
+
 def test_a_user_picks_another(model):
     (ranking,) = model.propose(ROW, [("the left car",) * 2])
     assert sum(option.score for option in ranking.options) == pytest.approx(1)

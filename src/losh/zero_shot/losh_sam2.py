@@ -27,7 +27,7 @@ from losh.zero_shot.candidates import (
 from losh.zero_shot.cues import salience, stated
 from losh.zero_shot.key_frames import read_key_frames
 from losh.zero_shot.mending import mend
-from losh.zero_shot.networks import load_matcher
+from losh.zero_shot.networks import as_caption, load_matcher
 from losh.zero_shot.prompts import Option, Prompt, Ranking
 from losh.zero_shot.proposals import Proposer
 from losh.zero_shot.sam2 import load_sam2
@@ -158,7 +158,12 @@ class LoshSam2:
             colour = np.zeros(len(objects))
             if len(objects) > 1 and (texts := recoloured(short)):
                 colour = log_softmax([looks(objects, text) for text in texts], 0)[0]
-            return {"long": looks(objects, long), "short": looks(objects, short), "colour": colour}
+            return {
+                "long": looks(objects, long),
+                "short": looks(objects, short),
+                "colour": colour,
+                "presence": np.maximum(*(looks(objects, as_caption(x)) for x in (long, short))),
+            }
 
         return [
             self._weigh(objects, pair, matches(objects, *pair), video.count)
@@ -192,12 +197,10 @@ class LoshSam2:
         kind = np.array([log(max(view.confidence for view in views)) for views in objects])
         table = {
             "salience": salience(objects),
-            **looks,
+            **{name: looks[name] for name in ("long", "short", "colour")},
             "long_stated": stated(objects, pair[0]),
             "short_stated": stated(objects, pair[1]),
-            "presence": np.maximum(looks["long"], looks["short"])
-            + 2 * kind
-            - self.params.absent_below,
+            "presence": looks["presence"] + 2 * kind - self.params.absent_below,
         }
         cues = [{name: float(table[name][i]) for name in table} for i in range(len(objects))]
         scores = softmax([evidence(one, "long_short") for one in cues])

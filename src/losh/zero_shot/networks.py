@@ -1,5 +1,6 @@
 """The networks by which losh_sam2 finds and recognises objects in single pictures."""
 
+import re
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -133,6 +134,15 @@ class Matcher:
         """Return SigLIP's log odds that a text is the caption of an embedded region."""
         cosine = torch.cosine_similarity(region, self.text(text), 0)
         return float(cosine * self.model.logit_scale.exp() + self.model.logit_bias)
+
+
+def as_caption(text: str) -> str:
+    """Return an expression with "a" or "an" in front, whichever article it had.
+
+    SigLIP learned from captions: it gives "the woman" 7 to 11 log odds less than "a woman".
+    """
+    bare = re.sub(r"^((an?|the|this|that|these|those)\s+)+", "", text.strip().lower())
+    return f"{'an' if bare.startswith(tuple('aeiou')) else 'a'} {bare}"
 
 
 def spotlight(image: np.ndarray, mask: Rle, side: int) -> np.ndarray:
