@@ -16,15 +16,16 @@ import typer
 from PIL import Image
 from transformers import Sam2VideoModel, Sam2VideoProcessor
 
+from losh.candidates.candidate import FoundObject
 from losh.evaluate.davis import j_and_f
 from losh.media.decoding import encode_mask
+from losh.media.masks import box_of
 from losh.params import ZeroShotParams
 from losh.predict.clips import ArrayClip
-from losh.zero_shot.candidates import FoundObject, box_of
-from losh.zero_shot.prompts import Prompt
-from losh.zero_shot.sam2 import load_sam2
-from losh.zero_shot.tracking import track
-from losh.zero_shot.weights import find_weights
+from losh.pretrained.prompts import Prompt
+from losh.pretrained.sam2 import load_sam2
+from losh.pretrained.weights import find_weights
+from losh.tracking.track import track
 
 
 def main(frames: Path, masks: Path, count: int = 16, step: int = 1) -> None:

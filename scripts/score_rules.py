@@ -13,6 +13,9 @@ import numpy as np
 import pandas as pd
 import typer
 
+from losh.candidates.candidate import FoundObject
+from losh.candidates.rules import CUES, choose
+from losh.candidates.stored import read_candidates
 from losh.clips.samples import build_samples, read_expressions
 from losh.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.evaluate.annotated_frames import Queries, average_precision
@@ -20,7 +23,6 @@ from losh.inference.overlap import a2d_scores, areas_of, iou
 from losh.media.stores import FrameStore
 from losh.runtime.files import quoted
 from losh.segmenters.segmenter import frame_of
-from losh.zero_shot.candidates import CUES, FoundObject, choose, read_candidates
 
 
 def main(dataset: str, data: Path = Path("data")) -> None:

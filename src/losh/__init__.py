@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from losh.predict.clips import MaskedFrame
     from losh.predict.model import Model, load
     from losh.predict.settings import Settings
-    from losh.zero_shot.prompts import Prompt
+    from losh.pretrained.prompts import Prompt
 
 __version__ = "0.2.0"
 __all__ = ["MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
@@ -21,7 +21,7 @@ __all__ = ["MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 _PLACES = {
     "MaskedFrame": "losh.predict.clips",
     "Model": "losh.predict.model",
-    "Prompt": "losh.zero_shot.prompts",
+    "Prompt": "losh.pretrained.prompts",
     "Settings": "losh.predict.settings",
     "load": "losh.predict.model",
 }

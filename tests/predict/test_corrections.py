@@ -72,6 +72,11 @@ def test_each_sentence_has_its_own_correction(run):
     assert (masks("m/1") == LEFT).all() and (masks("m/2") == RIGHT).all()
 
 
+def test_several_picks_give_their_union(run):
+    assert "candidates 2, 1 of 2, scores 0.30, 0.70" in run("--masks m --pick 2,1,2")
+    assert masks("m").all()
+
+
 def test_what_nothing_fits_is_said_and_has_empty_masks(run):
     printed = run("--masks m --candidates c.png", ["a unicorn", "a ghost", "a dog"])
     assert printed.count("nothing fits") == 2 and printed.count("no object was found") == 1
@@ -84,6 +89,8 @@ def test_what_nothing_fits_is_said_and_has_empty_masks(run):
         ("--pick 3", "1 to 2"),
         ("--pick 0", "from 1"),
         ("--pick two", "two"),
+        ("--pick 1,", "1,3"),
+        ("--pick 1,3", "1 to 2"),
         ("--pick 1 --pick 2", "each sentence"),
         ("--pick 1 --box 0,0,9,9", "both"),
         ("--box 1,2,3", "LEFT,TOP"),

@@ -46,7 +46,7 @@ def test_what_cannot_be_used_is_one_line(model, frames, tmp_path, monkeypatch):
         model.segment(frames, "...")
     monkeypatch.chdir(tmp_path)
     with pytest.raises(UserError, match="data/model/"):
-        losh.load()
+        losh.load("data/model/model.safetensors")
 
 
 def test_the_example_prints_places_frame_by_frame(place, tmp_path, monkeypatch, capsys):

@@ -4,14 +4,10 @@ import numpy as np
 import pytest
 from fixtures.fixed_tracker import FixedTracker
 
+from losh.candidates.candidate import Candidate
+from losh.candidates.stored import CandidateTracker, read_candidates, write_candidates
+from losh.media.masks import encode
 from losh.predict.clips import ArrayClip
-from losh.zero_shot.candidates import (
-    Candidate,
-    CandidateTracker,
-    encode,
-    read_candidates,
-    write_candidates,
-)
 
 LEFT, RIGHT = "the dog that runs left", "the dog that runs right"
 

@@ -6,10 +6,10 @@ import cv2
 import numpy as np
 import pytest
 
+from losh.media.masks import decode, encode
 from losh.predict.clips import ArrayClip
-from losh.zero_shot import tracking
-from losh.zero_shot.candidates import decode, encode
-from losh.zero_shot.prompts import Prompt
+from losh.pretrained.prompts import Prompt
+from losh.tracking import track as tracking
 
 TEXTURE = cv2.resize(np.random.default_rng(0).integers(0, 200, (20, 30, 3), np.uint8), (180, 120))
 

@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 import torch
 
-from losh.zero_shot.candidates import box_of
-from losh.zero_shot.close_ups import outline_close_ups
+from losh.candidates.close_ups import outline_close_ups
+from losh.media.masks import box_of
 
 
 class Bright:

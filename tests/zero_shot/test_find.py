@@ -10,14 +10,15 @@ from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import tiny_params
 from huggingface_hub import errors
 
+from losh.candidates.candidate import Candidate
+from losh.candidates.stored import read_candidates
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
 from losh.params import ZeroShotParams, check_params
 from losh.predict.model import load
+from losh.pretrained.weights import Weights, find_weights
 from losh.train.inputs import take_model
 from losh.zero_shot import find
-from losh.zero_shot.candidates import Candidate, read_candidates
-from losh.zero_shot.weights import Weights, find_weights
 
 
 def test_each_video_is_searched_once_and_scored(copied_data, tmp_path, monkeypatch):

@@ -15,12 +15,13 @@ from transformers import (
     Sam3VideoProcessor,
 )
 
+from losh.candidates.candidate import Candidate
+from losh.media.masks import encode
 from losh.predict.clips import ArrayClip
-from losh.zero_shot import detector as detectors
-from losh.zero_shot import find, finders
-from losh.zero_shot.candidates import Candidate, encode
-from losh.zero_shot.detector import Detector
-from losh.zero_shot.find import find_in_video
+from losh.pretrained.grounding_dino import Detector
+from losh.pretrained.prompts import Prompt
+from losh.zero_shot import finders
+from losh.zero_shot.find import find_in_video, make_model
 
 LONG, SHORT = "the red square that moves left", "the red square"
 SIZE = (48, 64)
@@ -50,6 +51,15 @@ def test_clipseg_masks_each_frame_by_the_prompt(params, clip):
     assert 0 < expected.float().mean() < 1
 
 
+def test_every_model_ranks_its_candidates_and_follows_a_pick_or_a_box(params, clip):
+    model, short = make_model("clipseg", params), ArrayClip(clip.array[:3])
+    (ranking,) = model.propose(short, [(LONG, SHORT)])
+    targets = [ranking.pick(1), Prompt(1, box=(4, 4, 30, 30))]
+    picked, boxed = zip(*(objects for _, objects in model.follow(short, targets)), strict=True)
+    assert [one.rles for one in picked] == [[mask] for mask in ranking.best.masks]
+    assert picked[ranking.best.frame].rles == [ranking.best.mask] and boxed[1].rles
+
+
 BOXES = [[4.0, 4.0, 30.0, 30.0], [30.0, 20.0, 60.0, 40.0]]
 
 
@@ -65,15 +75,12 @@ class FixedDetector:
             return torch.tensor(BOXES), torch.tensor([0.8, 0.7])
         return torch.tensor([[0.0, 0.0, 5.0, 5.0]]), torch.tensor([0.6])
 
-    judge = Detector.judge
-
 
 def test_grounded_sam2_follows_the_surest_boxes_both_ways(params, clip, monkeypatch):
     """The masks are those that transformers gives for the same boxes on the whole video."""
     fixed = FixedDetector(clip)
-    for module in (detectors, finders):
-        monkeypatch.setattr(module, "load_detector", lambda *_: fixed)
-    monkeypatch.setattr(find, "pick_precision", lambda *_: torch.float16)  # as a T4 has it
+    monkeypatch.setattr(finders, "load_detector", lambda *_: fixed)
+    monkeypatch.setattr(finders, "pick_precision", lambda *_: torch.float16)  # as a T4 has it
     found = find_in_video("grounded_sam2", params, clip, [(LONG, SHORT)])[SHORT]
     assert [round(one.score, 3) for one in found] == [0.8, 0.7]
     processor = Sam2VideoProcessor.from_pretrained(params.sam2)
@@ -110,7 +117,9 @@ def test_sam3_keeps_few_memories(params, clip, monkeypatch):
             yield SimpleNamespace(frame_idx=t)
 
     monkeypatch.setattr(sam3.model, "propagate_in_video_iterator", propagate)
-    list(sam3._follow(SimpleNamespace(output_dict_per_obj={0: outputs}), clip))
+    list(
+        sam3._follow(SimpleNamespace(output_dict_per_obj={0: outputs}, processed_frames=None), clip)
+    )
     assert [t for t in anchors if "maskmem_features" in anchors[t]] == [96, 112, 128, 144]
     assert len(anchors) == 10 and len(recent) <= 16
 
@@ -183,5 +192,5 @@ def test_a_long_expression_fits_the_object_where_its_box_is(clip):
     there, elsewhere = np.zeros((2, *SIZE), bool)
     there[4:30, 4:30], elsewhere[40:, :3] = True, True
     candidates = [Candidate(0.9, [encode(mask)] * LENGTH) for mask in (there, elsewhere)]
-    FixedDetector(clip).judge({10: clip.array[10]}, candidates, LONG)
+    finders.judge(FixedDetector(clip), {10: clip.array[10]}, candidates, LONG)
     assert [one.fits[LONG] for one in candidates] == pytest.approx([0.8, 0.0])

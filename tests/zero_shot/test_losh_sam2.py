@@ -9,22 +9,20 @@ import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
 
+from losh.candidates import proposals, rules
+from losh.candidates.candidate import Ranking
+from losh.candidates.regions import embed
+from losh.candidates.rules import choose
+from losh.candidates.stored import CandidateTracker, read_candidates, write_candidates
+from losh.media.masks import box_of, decode, encode
 from losh.params import ZeroShotParams
 from losh.predict.clips import ArrayClip
+from losh.pretrained.detectors import Detection
+from losh.pretrained.prompts import Prompt
 from losh.runtime.files import write_json
-from losh.zero_shot import losh_sam2, proposals
-from losh.zero_shot.candidates import (
-    CandidateTracker,
-    box_of,
-    choose,
-    decode,
-    encode,
-    read_candidates,
-    stored_candidates,
-    write_candidates,
-)
-from losh.zero_shot.networks import Detection
-from losh.zero_shot.prompts import Prompt
+from losh.zero_shot import losh_sam2
+from losh.zero_shot import model as steps
+from losh.zero_shot.find import stored_candidates
 
 COLOURS = ("red", "green", "blue")
 LENGTH = 9
@@ -81,15 +79,15 @@ def networks(monkeypatch):
     networks = Networks()
     for name in ("load_class_detector", "load_phrase_detector", "load_sam2"):
         monkeypatch.setattr(proposals, name, lambda *_: networks)
-    for name in ("load_matcher", "load_sam2"):
-        monkeypatch.setattr(losh_sam2, name, lambda *_: networks)
+    monkeypatch.setattr(rules, "load_matcher", lambda *_: networks)
+    monkeypatch.setattr(steps, "load_sam2", lambda *_: networks)
     monkeypatch.setattr(losh_sam2, "missing_weights", lambda *_: [])
     monkeypatch.setattr(
-        losh_sam2,
+        steps,
         "track",
         lambda _, video, objects, step: [[p[0].mask] * video.count for p in objects],
     )
-    monkeypatch.setattr(losh_sam2, "retrack", lambda *_: iter(()))
+    monkeypatch.setattr(steps, "retrack", lambda *_: iter(()))
     return networks
 
 
@@ -141,7 +139,7 @@ def test_a_track_that_a_key_frame_contradicts_is_mended(model, monkeypatch):
     """The scripted first track stays where it began."""
     clip = scene(red=(20 + 30 * np.arange(LENGTH), 40))
     truth = [squares_in(image) for image in clip.array]
-    monkeypatch.setattr(losh_sam2, "retrack", lambda *given: ((t, *truth[t]) for t in given[-1]))
+    monkeypatch.setattr(steps, "retrack", lambda *given: ((t, *truth[t]) for t in given[-1]))
     assert [one.rles for _, (one,) in model.start(clip, [("the car",) * 2])] == truth
 
 
@@ -197,6 +195,48 @@ def test_every_rule_chooses_a_tracked_object_from_what_is_stored(model, tmp_path
     for rule, colour in {"long_short": "green", "short": "red", "no_text": "blue"}.items():
         (chosen,) = choose(stored, long, rule)
         assert all(chosen.masks) and colour_of(ROW.array[0], chosen.masks[0]) == colour
+
+
+class ByColour:
+    """A chooser of every candidate whose colour the sentence names."""
+
+    def __init__(self, matcher):
+        self.matcher = matcher
+
+    def choose(self, sentence, candidates, frames):
+        looks = embed([one.regions[0] for one in candidates], frames, self.matcher)
+        chosen = [i for i, one in enumerate(looks) if COLOURS[one.argmax()] in sentence[0]]
+        return Ranking.of(sentence[0], candidates, [0.1 * one.argmax() for one in looks], chosen)
+
+
+COUNTED = {"red or blue": ["blue", "red"], "green": ["green"], "pink": []}
+
+
+def colours_found(tracker):
+    *_, (frame, objects) = tracker.start(ROW, [(text, "a car") for text in COUNTED])
+    return [[colour_of(frame.image, rle) for rle in one.rles] for one in objects]
+
+
+def test_another_chooser_takes_several_or_none_and_each_region_is_embedded_once(model, networks):
+    region, shown = networks.region, []
+    networks.region = lambda *given: shown.append(given) or region(*given)
+    assert colours_found(replace(model, chooser=ByColour(networks))) == [*COUNTED.values()]
+    assert len(shown) == 3
+
+
+def test_its_choice_is_stored(model, networks, tmp_path):
+    found = replace(model, chooser=ByColour(networks)).find(ROW, [(x, "a car") for x in COUNTED])
+    write_candidates(tmp_path / "video", found)
+    stored = CandidateTracker(lambda *_: read_candidates(tmp_path / "video"), "long", "long_short")
+    assert colours_found(stored) == [*COUNTED.values()]
+
+
+def test_candidates_have_the_detectors_label_and_their_regions(model):
+    (cars, tiles), frames = model.proposals(ROW, [("a car",) * 2, ("a tile",) * 2])
+    assert [one.label for one in cars + tiles] == ["car"] * 3 + ["tile"] * 3
+    assert {(one.frame, one.box) for one in cars[0].regions} == {
+        (t, (240, 70, 296, 126)) for t in frames
+    }
 
 
 def test_a_union_needs_all_candidates_tracked(model):

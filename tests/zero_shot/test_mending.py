@@ -3,9 +3,9 @@
 import numpy as np
 import pytest
 
-from losh.zero_shot.candidates import encode
-from losh.zero_shot.mending import mend
-from losh.zero_shot.prompts import Prompt
+from losh.media.masks import encode
+from losh.pretrained.prompts import Prompt
+from losh.tracking.mending import mend
 
 MASKS = {name: encode(np.arange(2)[None] == i) for i, name in enumerate("ab")} | {"-": None}
 CASES = {  # the track, the prompts, what tracking from a later prompt sees, the result, its cost

@@ -7,11 +7,11 @@ import pytest
 import torch
 
 from losh.errors import UserError
+from losh.media.masks import box_of
 from losh.params import ZeroShotParams
 from losh.predict.clips import ArrayClip, open_clip
-from losh.zero_shot.candidates import box_of
+from losh.pretrained.siglip import load_matcher
 from losh.zero_shot.losh_sam2 import LoshSam2
-from losh.zero_shot.networks import load_matcher
 from losh.zero_shot.weights import download_size
 
 PARAMS, CPU = ZeroShotParams(key_frames=1), torch.device("cpu")

@@ -1,17 +1,20 @@
 """Tracking and refinement with a small random SAM 2: what is encoded, kept and prompted."""
 
 import tracemalloc
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
 import torch
 
+from losh.candidates.candidate import Candidate
+from losh.candidates.stored import CandidateTracker
+from losh.media.masks import box_of, encode
 from losh.predict.clips import ArrayClip
-from losh.segmenters.refine import RefiningTracker, confident_prompts
-from losh.zero_shot import tracking
-from losh.zero_shot.candidates import Candidate, CandidateTracker, box_of, encode
-from losh.zero_shot.prompts import Prompt
-from losh.zero_shot.sam2 import LOOK_BACK, Encoded, Track, load_sam2
+from losh.pretrained.prompts import Prompt
+from losh.pretrained.sam2 import LOOK_BACK, Encoded, Track, load_sam2
+from losh.segmenters.refined import RefiningTracker, confident_prompts
+from losh.tracking import track as tracking
 
 CPU = torch.device("cpu")
 CLIP = ArrayClip(np.random.default_rng(0).integers(0, 255, (6, 48, 64, 3), np.uint8))
@@ -85,6 +88,24 @@ def test_ten_times_the_frames_go_backwards_in_the_same_memory(monkeypatch):
         peaks.append(tracemalloc.get_traced_memory()[1])
         tracemalloc.stop()
     assert peaks[1] < 1.2 * peaks[0]
+
+
+def test_going_backwards_and_mending_decode_only_the_frames_that_they_track(params, monkeypatch):
+    class Counting:
+        count, size, decoded = 200, CLIP.size, 0
+
+        def frames(self, start=0):
+            for _ in range(start, self.count):
+                self.decoded += 1
+                yield SimpleNamespace(image=CLIP.array[0])
+
+    monkeypatch.setattr(tracking, "BUFFER", CLIP.array[0].nbytes)
+    video = Counting()
+    assert len(list(tracking.backwards(video, range(199, -1, -1)))) == video.decoded == 200
+    for numbers in range(150, 153), range(150, 147, -1):
+        video = Counting()
+        again = tracking.retrack(load_sam2(params, CPU), video, 1, [Prompt(150, BOX)], numbers)
+        assert len(list(again)) == video.decoded == 3
 
 
 def test_a_mask_that_jumps_does_not_prompt_whatever_its_score():

@@ -9,8 +9,9 @@ from safetensors.torch import load_file, save_file
 from transformers import Sam2VideoModel
 
 from losh.params import ZeroShotParams
-from losh.zero_shot.sam2 import load_sam2
-from losh.zero_shot.weights import download_size, find_weights, missing_weights
+from losh.pretrained.sam2 import load_sam2
+from losh.pretrained.weights import find_weights
+from losh.zero_shot.weights import download_size, missing_weights
 
 CPU = torch.device("cpu")
 

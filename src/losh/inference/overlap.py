@@ -1,4 +1,4 @@
-"""Overlap of predicted and true masks: IoU, and the A2D-Sentences scores over samples."""
+"""The A2D-Sentences scores of predicted and true masks, over samples."""
 
 from __future__ import annotations
 
@@ -6,27 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 import numpy as np
-from numpy.typing import ArrayLike
+
+from losh.media.masks import Areas as Areas
+from losh.media.masks import areas_of as areas_of
+from losh.media.masks import iou as iou
 
 THRESHOLDS = (0.5, 0.6, 0.7, 0.8, 0.9)  # of precision at K, as published
-Areas = tuple[int, int]
-"""Pixels in both masks (intersection), and in either (union)."""
-
-
-def areas_of(prediction: np.ndarray, truth: np.ndarray) -> Areas:
-    """Return intersection and union of two masks, bool `[H, W]`."""
-    return int(np.count_nonzero(prediction & truth)), int(np.count_nonzero(prediction | truth))
-
-
-def iou(intersection: ArrayLike, union: ArrayLike) -> np.ndarray:
-    """Return intersection over union as float64; 1 where the union is empty.
-
-    The published A2D evaluation adds 1e-6 to both, which gives 1 there too. We do not add it: it
-    lifts an IoU of exactly one half over the threshold for masks of a few pixels, and changes
-    nothing else by more than 1e-6.
-    """
-    intersection, union = np.asarray(intersection, np.float64), np.asarray(union, np.float64)
-    return np.where(union > 0, intersection / np.maximum(union, 1), 1.0)
 
 
 def a2d_scores(areas: Sequence[Areas]) -> dict[str, float]:

@@ -1,14 +1,14 @@
-"""Import paths of earlier releases: a module that is gone gives the names of its successors."""
+"""Import paths of earlier releases: a module of moved.toml gives its successors' names too."""
 
 import sys
 import tomllib
 from collections.abc import Callable
 from functools import cache
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
 from types import ModuleType
-from typing import Any
+from typing import Any, cast
 
 
 @cache
@@ -34,23 +34,35 @@ def moved_names(module: str) -> Callable[[str], Any]:
 
 
 class MovedModules:
-    """Finder and loader of the modules that are gone, and of the packages that held them."""
+    """Finds and loads the modules of moved.toml, and the packages that held them."""
 
     def find_spec(self, fullname: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
         if not fullname.startswith("losh."):
             return None
         if not any(f"losh.{old}.".startswith(f"{fullname}.") for old in successors()):
             return None
-        loader: Any = self
-        return ModuleSpec(fullname, loader, is_package=True)
+        spec, loader = PathFinder.find_spec(fullname, path), cast(Any, self)
+        if spec is None or spec.origin is None:  # a folder that only holds a stale __pycache__
+            return ModuleSpec(fullname, loader, is_package=True)
+        if fullname.removeprefix("losh.") in successors():
+            spec.loader = _WithMovedNames(fullname, spec.origin)
+        return spec
 
     def create_module(self, spec: ModuleSpec) -> None:
         return None
 
     def exec_module(self, module: ModuleType) -> None:
-        vars(module)["__getattr__"] = moved_names(module.__name__)
+        vars(module).setdefault("__getattr__", moved_names(module.__name__))
+
+
+class _WithMovedNames(SourceFileLoader):
+    """Loads a module that still exists, and has lost some of its names."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        MovedModules().exec_module(module)
 
 
 def keep_old_paths() -> None:
-    """Add the finder last, so that it never hides a module that exists."""
-    sys.meta_path.append(MovedModules())
+    """Add the finder; it never hides a module that exists."""
+    sys.meta_path.insert(0, MovedModules())

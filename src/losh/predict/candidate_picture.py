@@ -5,14 +5,13 @@ from itertools import islice
 
 import cv2
 import numpy as np
-from pycocotools import mask as coco_mask
 
+from losh.candidates.candidate import Candidate, FoundObject
 from losh.media.drawing import overlay
 from losh.media.resizing import resize_frame, resize_mask
 from losh.predict.clips import Clip
 from losh.predict.corrections import Choice
 from losh.predict.video import BACKGROUND, COLOURS, INK, legend
-from losh.zero_shot.prompts import Option
 
 SIDE = 400
 """Longest side of a candidate's frame, in pixels."""
@@ -22,7 +21,7 @@ COLUMNS, GAP = 3, 3
 
 
 def draw_tiles(
-    clip: Clip, options: Sequence[Option], colour: tuple[int, int, int] = COLOURS[0]
+    clip: Clip, options: Sequence[Candidate], colour: tuple[int, int, int] = COLOURS[0]
 ) -> list[np.ndarray]:
     """Draw each candidate in its clearest frame, below its number, score and frame.
 
@@ -35,7 +34,7 @@ def draw_tiles(
     images = {t: resize_frame(frame.image, (height, width)) for t, frame in frames if t in wanted}
     tiles, font = [], cv2.FONT_HERSHEY_SIMPLEX
     for number, option in enumerate(options, 1):
-        mask = resize_mask(coco_mask.decode(option.mask).astype(bool), (height, width))
+        mask = resize_mask(FoundObject.of(0, option.mask).mask(clip.size), (height, width))
         image = images[option.frame]
         # A light tint on a darkened scene: the user must still see the object's own colours.
         image = overlay(np.where(mask[..., None], image, image // 2), mask, colour, 0.15)

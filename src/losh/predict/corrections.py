@@ -1,35 +1,23 @@
 """The user's corrections: a candidate's number or a box in place of the model's choice."""
 
+from __future__ import annotations
+
 import re
-from collections.abc import Generator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Protocol, runtime_checkable
+from typing import TYPE_CHECKING
 
 from losh.errors import UserError
-from losh.inference.interface import TrackedObject
-from losh.media.videos import F, Video
-from losh.zero_shot.prompts import Option, Prompt, Ranking
+from losh.pretrained.prompts import Prompt
+
+if TYPE_CHECKING:
+    from losh.candidates.candidate import Ranking, Target
 
 AUTO = "auto"
 """As a value of --pick or --box: this sentence is not corrected."""
 BOX = re.compile(r"(?:(\d{1,9}):)?" + ",".join([r" *(-?\d+(?:\.\d*)?) *"] * 4))
-Correction = int | Prompt | None
-"""A candidate's number from 1, a box or a point; None leaves the choice to the model."""
-Target = Option | Prompt | None
-"""What is tracked for a sentence; None gives empty masks."""
-
-
-@runtime_checkable
-class Correctable(Protocol):
-    """A tracker that chooses and tracks in two steps, so that a user can step in between."""
-
-    def propose(self, video: Video, sentences: Sequence[tuple[str, str]]) -> list[Ranking]:
-        """Rank the objects that each sentence may mean."""
-
-    def follow(
-        self, video: Video[F], targets: Sequence[Target]
-    ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
-        """Yield each frame with one object per target."""
+Correction = int | tuple[int, ...] | Prompt | None
+"""Candidates' numbers from 1, a box or a point; None leaves the choice to the model."""
 
 
 @dataclass(frozen=True)
@@ -41,15 +29,17 @@ class Choice:
     """None where a box or a point made the search needless."""
 
     @classmethod
-    def of(cls, ranking: Ranking, correction: Correction = None) -> "Choice":
+    def of(cls, ranking: Ranking, correction: Correction = None) -> Choice:
         """Apply a correction to a sentence's candidates.
 
         Raises:
             UserError: there is no candidate of that number.
         """
-        if isinstance(correction, int):
-            return cls(ranking.pick(correction), ranking)
-        return cls(correction or ranking.best, ranking)
+        if isinstance(correction, Prompt):
+            return cls(correction, ranking)
+        numbers = (correction,) if isinstance(correction, int) else correction
+        chosen = [*map(ranking.pick, numbers)] if numbers else ranking.chosen
+        return cls(chosen if len(chosen) > 1 else next(iter(chosen), None), ranking)
 
     def describe(self, sentence: str) -> str:
         """Return one line about it."""
@@ -60,8 +50,10 @@ class Choice:
         if self.target is None:
             why = "" if options else " (no object was found)"
             return f'nothing fits "{sentence}"{why}: its masks are empty'
-        number, score = options.index(self.target) + 1, self.target.score
-        return f'"{sentence}": candidate {number} of {len(options)}, score {score:.2f}'
+        chosen = self.target if isinstance(self.target, Sequence) else [self.target]
+        numbers = ", ".join(str(options.index(one) + 1) for one in chosen)
+        scores, s = ", ".join(f"{one.score:.2f}" for one in chosen), "s" * (len(chosen) > 1)
+        return f'"{sentence}": candidate{s} {numbers} of {len(options)}, score{s} {scores}'
 
 
 def parse_corrections(count: int, picks: Sequence[str], boxes: Sequence[str]) -> list[Correction]:
@@ -71,7 +63,7 @@ def parse_corrections(count: int, picks: Sequence[str], boxes: Sequence[str]) ->
         UserError: a value is malformed, their number is wrong, or a sentence has both.
     """
     corrections: list[Correction] = [None] * count
-    for option, values, parse in (("--pick", picks, _number), ("--box", boxes, _box)):
+    for option, values, parse in (("--pick", picks, _numbers), ("--box", boxes, _box)):
         if values and len(values) != count:
             raise UserError(
                 f"the numbers of sentences ({count}) and of {option} ({len(values)}) differ",
@@ -86,12 +78,15 @@ def parse_corrections(count: int, picks: Sequence[str], boxes: Sequence[str]) ->
     return corrections
 
 
-def _number(text: str) -> int:
-    if not re.fullmatch(r"0*[1-9]\d{0,8}", text):
+def _numbers(text: str) -> int | tuple[int, ...]:
+    parts = text.split(",")
+    if not all(re.fullmatch(r" *0*[1-9]\d{0,8} *", part) for part in parts):
         raise UserError(
-            f"--pick is {text!r}", "Give a number from 1, as in the picture of --candidates"
+            f"--pick is {text!r}",
+            "Give a number from 1, as in the picture of --candidates, or several such as 1,3",
         )
-    return int(text)
+    numbers = tuple(dict.fromkeys(map(int, parts)))
+    return numbers if len(numbers) > 1 else numbers[0]
 
 
 def _box(text: str) -> Prompt:

@@ -4,31 +4,27 @@ import sys
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from pathlib import Path
-from typing import overload
+from typing import cast, overload
 
 import numpy as np
 import torch
 
+from losh.candidates.candidate import Ranking, Target
 from losh.errors import UserError, first_line
 from losh.inference.interface import TrackedObject
-from losh.params import ZeroShotParams, load_params
 from losh.predict.clips import ArrayClip, Clip, Frame, MaskedFrame, open_clip
-from losh.predict.corrections import Correctable, Target
 from losh.predict.settings import (
-    DEFAULT_MODEL,
     Expression,
     Settings,
     check_model_file,
     check_sentences,
+    default_model,
 )
 from losh.runtime.machine import pick_device
 from losh.runtime.tagger import NoTagger
 from losh.segmenters.factory import Options, make_segmenter
-from losh.segmenters.network import describe_training as describe_training
-from losh.zero_shot.prompts import Ranking
+from losh.zero_shot.model import CandidateModel
 
-PROTOCOL = Options.protocol
-"""Whose mask rule is taken for the user's own clips."""
 Frames = np.ndarray | torch.Tensor | Sequence[np.ndarray] | str | Path
 
 
@@ -52,7 +48,7 @@ class Model:
             threshold=settings.threshold,
             chunk=settings.chunk,
             refine=settings.refine,
-            zero_shot=_zero_shot_params,
+            zero_shot=settings.zero_shot_params,
         )
         self.segmenter = make_segmenter(path, device, options)
         self.device, self.settings = device, settings
@@ -65,7 +61,9 @@ class Model:
             self.chunk = settings.chunk
         else:
             # The other settings are a network's.
-            self.settings = Settings(mode=settings.mode, refine=settings.refine)
+            self.settings = Settings(
+                mode=settings.mode, refine=settings.refine, zero_shot=settings.zero_shot
+            )
 
     @overload
     def segment(
@@ -145,8 +143,8 @@ class Model:
 
     @property
     def correctable(self) -> bool:
-        """Whether the model has `candidates` and can `track`, as losh_sam2 does."""
-        return isinstance(self.tracker, Correctable)
+        """Whether the model has `candidates` and can `track`, as zero-shot models do."""
+        return hasattr(self.tracker, "propose") and hasattr(self.tracker, "follow")
 
     def candidates(
         self,
@@ -167,6 +165,8 @@ class Model:
     ) -> Generator[MaskedFrame]:
         """Yield as `stream` does, for candidates, boxes or points; None gets empty masks.
 
+        A target that is a sequence of candidates gets their union.
+
         Raises:
             UserError: the model is not `correctable`, or a box or point is outside the video.
         """
@@ -174,13 +174,13 @@ class Model:
             raise UserError("there is nothing to track", "Give a candidate or a losh.Prompt")
         yield from self._masked(self.corrector().follow(clip_of(frames), targets), streams)
 
-    def corrector(self) -> Correctable:
+    def corrector(self) -> CandidateModel:
         """Return the tracker, or raise a UserError if it takes no corrections."""
-        if not isinstance(self.tracker, Correctable):
+        if not self.correctable:
             raise UserError(
                 "this model shows no candidates and takes no pick or box", "Use the model losh_sam2"
             )
-        return self.tracker
+        return cast(CandidateModel, self.tracker)
 
     @staticmethod
     def _masked(
@@ -232,17 +232,6 @@ class Model:
         return self.segmenter.is_cut(sentence)
 
 
-ZeroShotModel = Model
-"""The name under which earlier releases loaded zero-shot models."""
-
-
-def _zero_shot_params() -> ZeroShotParams:
-    """Return the section zero_shot of ./params.yaml if there is one, else the defaults."""
-    here = Path("params.yaml")
-    has_section = here.is_file() and "\nzero_shot:" in here.read_text(encoding="utf-8")
-    return load_params(here).zero_shot if has_section else ZeroShotParams()
-
-
 def clip_of(frames: Frames | Clip) -> Clip:
     """Return frames of any kind that the library takes as a clip.
 
@@ -270,15 +259,15 @@ def load(
 
     Args:
         model: a .safetensors file that `make run` or `losh import-checkpoint` wrote, hf://owner/name,
-            or losh_sam2, clipseg, grounded_sam2 or sam3; None: data/model/model.safetensors, which
-            `make run` makes.
+            or losh_sam2, clipseg, grounded_sam2 or sam3; None: data/model/model.safetensors if
+            `make run` has made it, else losh_sam2.
         device: such as `cpu` or `cuda:1`; None: a GPU where there is one.
         settings: how masks are made; None: the defaults.
 
     Raises:
         UserError: the file or the device does not exist, or the file is not a model file.
     """
-    path = DEFAULT_MODEL if model is None else Path(model)
+    path = default_model() if model is None else Path(model)
     check_model_file(path)
     return Model(str(path), _device(device), settings or Settings())
 

@@ -3,18 +3,24 @@
 Nothing slow is imported, so that mistakes are reported at once.
 """
 
+from __future__ import annotations
+
 import os
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Literal, NamedTuple, get_args
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, get_args
 
 from losh.errors import UserError
 from losh.runtime.hub import PREFIX
 from losh.runtime.limits import check_length
 from losh.zero_shot import MODELS
 
+if TYPE_CHECKING:
+    from losh.params import ZeroShotParams
+
+PARAMS = Path("params.yaml")
 DEFAULT_MODEL = Path("data/model/model.safetensors")
 """`make run` makes it; the repository holds no trained model."""
 READY_MODEL = Path("losh_sam2")
@@ -39,6 +45,8 @@ class Settings:
     """Of the short expression, as short_text.mode."""
     refine: Refine | None = None
     """sam2: the most confident masks prompt SAM 2, as evaluate.refine."""
+    zero_shot: Mapping[str, Any] = field(default_factory=dict, hash=False)
+    """Keys of the section zero_shot, which override those of ./params.yaml."""
 
     def __post_init__(self) -> None:
         for name, value, choices in (("rule", self.rule, Rule), ("mode", self.mode, Mode)):
@@ -50,10 +58,44 @@ class Settings:
             raise UserError(f"threshold is {self.threshold}", "Give a number from 0 to 1")
         if self.chunk is not None and self.chunk < 1:
             raise UserError(f"chunk is {self.chunk}", "Give a number of frames, at least 1")
+        if self.zero_shot:
+            _check_zero_shot(self.zero_shot, "settings")
+
+    def zero_shot_params(self) -> ZeroShotParams:
+        """Return the section zero_shot of ./params.yaml, overridden by `zero_shot`.
+
+        What neither gives has its default. The file's other sections are not read.
+
+        Raises:
+            UserError: the file names the section and is not YAML, or a key or value is wrong.
+        """
+        from losh.configuration import read_yaml
+
+        section = None
+        # Another tool's params.yaml need not even parse. UTF-16 has a zero beside each letter.
+        if PARAMS.is_file() and b"zero_shot" in PARAMS.read_bytes().replace(b"\0", b""):
+            values = read_yaml(PARAMS)
+            section = values.get("zero_shot") if isinstance(values, dict) else None
+        saved = _check_zero_shot({} if section is None else section, str(PARAMS))
+        return _check_zero_shot(saved.model_dump() | dict(self.zero_shot), "settings")
+
+
+def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:
+    from pydantic import ValidationError
+
+    from losh.params import ZeroShotParams
+    from losh.params.section import explain
+
+    try:
+        return ZeroShotParams.model_validate(
+            dict(section) if isinstance(section, Mapping) else section
+        )
+    except ValidationError as error:
+        raise UserError(f"{where}: {explain(error, 'zero_shot')}") from None
 
 
 def default_model() -> Path:
-    """Return the model of a command without --model: the one trained here, else losh_sam2."""
+    """Return the model that is used unless one is named: the one trained here, else losh_sam2."""
     return DEFAULT_MODEL if DEFAULT_MODEL.is_file() else READY_MODEL
 
 

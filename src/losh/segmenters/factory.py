@@ -6,6 +6,7 @@ from pathlib import Path
 
 import torch
 
+from losh.candidates.rules import ChoiceRule
 from losh.inference.predictor import Predictor, Rule
 from losh.inference.text_cache import TextCache
 from losh.media.resizing import InputSize
@@ -15,11 +16,11 @@ from losh.runtime.files import resolve_in_repo
 from losh.runtime.hub import model_file
 from losh.runtime.machine import pick_precision
 from losh.segmenters.network import NetworkSegmenter
+from losh.segmenters.refined import RefinedSegmenter
 from losh.segmenters.segmenter import Segmenter
-from losh.segmenters.zero_shot import ZeroShotSegmenter
 from losh.zero_shot import MODELS
-from losh.zero_shot.candidates import Rule as CandidateRule
-from losh.zero_shot.candidates import stored_candidates
+from losh.zero_shot.find import make_model, stored_candidates
+from losh.zero_shot.model import CandidateModel
 
 
 @dataclass(frozen=True)
@@ -39,7 +40,7 @@ class Options:
     precision: str = "auto"
     batch_size: int = 8
     order: str = "window"
-    candidates: CandidateRule = "long_short"
+    candidates: ChoiceRule = "long_short"
     chooser: str | None = None
     refine: str | None = None
     stored: Path | None = None
@@ -58,11 +59,9 @@ def make_segmenter(model: str | Path, device: torch.device, options: Options) ->
         UserError: the file is missing, or is not a model file.
     """
     segmenter = _unrefined(model, device, options)
-    has_sam2 = isinstance(segmenter, ZeroShotSegmenter) and "sam2" in MODELS[segmenter.name]
+    has_sam2 = isinstance(segmenter.tracker, CandidateModel) and "sam2" in segmenter.tracker.weights
     if options.refine is None or has_sam2:
         return segmenter
-    from losh.segmenters.refined import RefinedSegmenter  # importing SAM 2 takes seconds
-
     return RefinedSegmenter(segmenter, options.zero_shot(), device)
 
 
@@ -79,7 +78,8 @@ def _unrefined(model: str | Path, device: torch.device, options: Options) -> Seg
         name = read_model_file(path, weights=False)[0].get("zero_shot_model", "")
         if not name:
             return _network(path, device, options)
-    return ZeroShotSegmenter(name, options.zero_shot(), device)
+    ready = make_model(name, options.zero_shot(), device)
+    return Segmenter(ready, ready.description, ready.reads_short)
 
 
 def _network(path: Path, device: torch.device, options: Options) -> NetworkSegmenter:

@@ -14,6 +14,7 @@ from losh.errors import UserError
 from losh.inference.interface import Tracker
 from losh.media.stores import FrameStore
 from losh.media.videos import Size, StoredVideo
+from losh.zero_shot.model import CandidateModel
 
 if TYPE_CHECKING:
     from losh.segmenters.network import NetworkSegmenter
@@ -138,4 +139,4 @@ class Segmenter:
         Args:
             search: False where boxes or points give all objects.
         """
-        return 0
+        return self.tracker.download_size(search) if isinstance(self.tracker, CandidateModel) else 0

@@ -3,37 +3,30 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import lru_cache, partial
+from functools import partial
 from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-import numpy as np
+from typing import TYPE_CHECKING, Any
 
 from losh.clips.samples import read_expressions
+from losh.errors import UserError
 from losh.media.stores import FrameStore
 from losh.media.videos import StoredVideo, Video
 from losh.params import ZeroShotParams
-from losh.runtime.files import link, quoted, write_json
-from losh.runtime.machine import pick_device, pick_precision
+from losh.pretrained.weights import find_weights
+from losh.runtime.files import link, quoted, read_json, write_json
+from losh.runtime.machine import pick_device
 from losh.runtime.parallel import WorkerRequirements, map_items
 from losh.runtime.progress import Progress
 from losh.runtime.stage import SCRATCH, fingerprint, library_versions, prune, stage_digest
-from losh.zero_shot import MODELS
-from losh.zero_shot.candidates import (
-    Candidates,
-    CandidateTracker,
-    Expressions,
-    prompt_of,
-    write_candidates,
-)
-from losh.zero_shot.weights import find_weights
 
 if TYPE_CHECKING:
     import torch
 
-    from losh.inference.interface import Tracker
-    from losh.zero_shot.finders import Finder
+    from losh.candidates.candidate import Candidates, Expressions
+    from losh.candidates.rules import ChoiceRule
+    from losh.candidates.stored import CandidateTracker
+    from losh.zero_shot.model import CandidateModel
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=8.0)
 """A process holds up to two networks and a video's state; not measured with published weights."""
@@ -71,9 +64,12 @@ def find_candidates(
     store = FrameStore(root / "frames" / name)
     table = read_expressions(root / "short_text" / f"{name}.csv")
     table = table[(table["split"] != "train") & table["video"].isin(store.videos)]
-    weights = {key: find_weights(getattr(params, key)).version for key in MODELS[model]}
+    finder = make_model(model, params)
+    weights = {key: find_weights(one).version for key, one in finder.weights.items()}
     libraries = library_versions("torch", "transformers")
-    code, skips = stage_digest("find_candidates"), _skips_neighbours(model, store)
+    # At a window of 1, the frames beside the annotated ones are stored for flow alone.
+    is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
+    code, skips = stage_digest("find_candidates"), is_sparse and not finder.needs_neighbours
     recipe = [code, libraries, model, weights, params.model_dump(), skips]
     tasks = []
     for video, rows in table.groupby("video"):
@@ -81,7 +77,7 @@ def find_candidates(
         mark = fingerprint(recipe, store.videos[video]["sha256"], expressions)
         tasks.append(Task(video, expressions, items / f"{quoted(video)}.{mark}.json.gz"))
     missing = [task for task in tasks if not task.target.exists()]
-    work = partial(_find_in_stored_video, store.root.absolute(), model, params)
+    work = partial(_find_in_stored_video, store.root.absolute(), model, params, skips)
     with map_items(work, missing, REQUIREMENTS) as done:
         for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
             pass
@@ -89,38 +85,63 @@ def find_candidates(
     for task in tasks:
         link(task.target, out / f"{quoted(task.video)}.json.gz")
     prune(items, {task.target.name for task in tasks})
-    index: dict[str, object] = {"model": model, "weights": weights, "prompt": params.prompt}
-    if model == "losh_sam2":
-        index |= {"prompt": "long", "all_tracked": params.track_all}
-    write_json(out / "index.json", index)
+    write_json(out / "index.json", {"model": model, "weights": weights} | finder.index)
 
 
-def live_tracker(model: str, params: ZeroShotParams, device: torch.device) -> Tracker:
-    """Return the tracker of a model of `MODELS` for any video; nothing is loaded yet."""
-    if model == "losh_sam2":
-        from losh.zero_shot.losh_sam2 import LoshSam2
+def make_model(
+    model: str, params: ZeroShotParams, device: torch.device | None = None
+) -> CandidateModel:
+    """Return a model of `MODELS`; nothing is loaded yet.
 
-        return LoshSam2(params, device)
-    find = partial(find_in_video, model, params, device=device)
-    return CandidateTracker(find, params.prompt, "long_short")
+    Args:
+        device: None: the CPU.
+    """
+    import torch  # takes seconds: most runs look for nothing
+
+    from losh.zero_shot.finders import FINDERS, FinderModel
+    from losh.zero_shot.losh_sam2 import LoshSam2
+
+    kinds: dict[str, Any] = {LoshSam2.name: LoshSam2} | dict.fromkeys(FINDERS, FinderModel)
+    return kinds[model](params, device or torch.device("cpu"), name=model)
 
 
-def _find_in_stored_video(root: Path, model: str, params: ZeroShotParams, task: Task) -> None:
+def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None:
+    """Return the tracker of a dataset's candidates (data/candidates/<name>).
+
+    None if no zero-shot model was run.
+    """
+    path = folder / "index.json"
+    index: Any = read_json(path, "dvc repro") if path.is_file() else {"model": None}
+    if index["model"] is None:
+        return None
+    from losh.candidates.stored import CandidateTracker, read_candidates
+
+    if rule not in (rules := make_model(index["model"], ZeroShotParams()).rules):
+        raise UserError(
+            f"evaluate.candidates: {rule} is a rule of losh_sam2, not of {index['model']}",
+            f"Use {' or '.join(rules)}",
+        )
+
+    def read(video: Video, sentences: Expressions) -> Candidates:
+        assert isinstance(video, StoredVideo)
+        return read_candidates(folder / f"{quoted(video.name)}.json.gz")
+
+    return CandidateTracker(read, index["prompt"], rule, all_tracked=index.get("all_tracked", True))
+
+
+def _find_in_stored_video(
+    root: Path, model: str, params: ZeroShotParams, skips: bool, task: Task
+) -> None:
+    from losh.candidates.stored import write_candidates
+
     store = FrameStore(root)
-    video = (_AnnotatedFrames if _skips_neighbours(model, store) else StoredVideo)(
-        store, task.video
-    )
+    video = (_AnnotatedFrames if skips else StoredVideo)(store, task.video)
     candidates = find_in_video(model, params, video, task.expressions)
-    if _skips_neighbours(model, store):
+    if skips:
         for candidate in chain.from_iterable(candidates.values()):
             masks = dict(zip(video.indices, candidate.masks, strict=True))
             candidate.masks = [masks.get(t) for t in store.videos[task.video]["stored"]]
     write_candidates(task.target, candidates)
-
-
-def _skips_neighbours(model: str, store: FrameStore) -> bool:
-    """Whether only annotated frames are searched: at a window of 1, others are there for flow."""
-    return model == "losh_sam2" and store.index["protocol"] == "a2d" and store.index["window"] == 1
 
 
 class _AnnotatedFrames(StoredVideo):
@@ -136,36 +157,5 @@ def find_in_video(
     expressions: Expressions,
     device: torch.device | None = None,
 ) -> Candidates:
-    """Return the candidates of the prompts that the expressions make.
-
-    Where a prompt has several, the detector also says how well each long expression fits them.
-    The prompts of losh_sam2 are the long expressions.
-    """
-    import torch  # takes seconds: most runs look for nothing
-
-    from losh.zero_shot.detector import load_detector
-    from losh.zero_shot.losh_sam2 import LoshSam2
-
-    device = device or pick_device()
-    if model == "losh_sam2":
-        return LoshSam2(params, device).find(video, expressions)
-    dtype = pick_precision("auto", device)
-    prompts = sorted({prompt_of(pair, params.prompt) for pair in expressions})
-    wanted = np.linspace(0, video.count - 1, params.sampled_frames).round().astype(int).tolist()
-    images = {t: frame.image for t, frame in enumerate(video.frames()) if t in wanted}
-    # SAM's memory is bf16, which does not mix with fp16.
-    with torch.autocast(device.type, dtype, enabled=dtype == torch.bfloat16):
-        candidates = _load(model, params, device).find(video, prompts, images)
-        for pair in expressions if params.prompt == "short" else ():
-            rivals = candidates[prompt_of(pair, params.prompt)]
-            if len(rivals) > 1:
-                load_detector(params.detector, device).judge(images, rivals, pair[0])
-    return candidates
-
-
-@lru_cache(maxsize=1)
-def _load(model: str, params: ZeroShotParams, device: torch.device) -> Finder:
-    """Load the networks, once per process."""
-    from losh.zero_shot.finders import FINDERS
-
-    return FINDERS[model](params, device)
+    """Return a video's candidates as the stage stores them; see `CandidateModel.find`."""
+    return make_model(model, params, device or pick_device()).find(video, expressions)

@@ -1,32 +1,93 @@
-"""How each model finds the objects of prompts in a whole video."""
+"""Models of others, whose candidates come with their masks in the whole video."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
 from itertools import dropwhile
 from typing import Any, Protocol
 
 import cv2
 import numpy as np
 import torch
-from transformers import (
-    AutoProcessor,
-    CLIPSegForImageSegmentation,
-    Sam3VideoModel,
-    Sam3VideoProcessor,
-)
+import transformers
+from torchvision.ops import box_iou
 
+from losh.candidates.candidate import Candidate, Candidates, Chooser, Expressions
+from losh.candidates.key_frames import KeyFrames
+from losh.candidates.rules import BestFit
+from losh.candidates.stored import prompt_of
+from losh.media.masks import Rle, box_of, encode
 from losh.media.videos import Video
 from losh.params import ZeroShotParams
+from losh.pretrained.grounding_dino import Detector, load_detector
+from losh.pretrained.prompts import Prompt
+from losh.pretrained.sam2 import LOOK_BACK, load_sam2
+from losh.pretrained.weights import find_weights, set_existing
+from losh.runtime.machine import pick_precision
 from losh.runtime.progress import Progress
-from losh.zero_shot.candidates import Candidate, Candidates, Rle, encode
-from losh.zero_shot.detector import load_detector
-from losh.zero_shot.prompts import Prompt
-from losh.zero_shot.sam2 import LOOK_BACK, load_sam2
-from losh.zero_shot.tracking import track
-from losh.zero_shot.weights import find_weights
+from losh.tracking.track import track
+from losh.zero_shot.model import CandidateModel
 
 PROMPT_TOKENS = 32
 """SAM 3's maximum prompt length."""
+
+
+@dataclass(frozen=True)
+class FinderModel(CandidateModel):
+    """A model of `FINDERS`: its finder has followed every candidate that it proposes."""
+
+    def proposals(
+        self, video: Video, sentences: Expressions
+    ) -> tuple[list[list[Candidate]], KeyFrames]:
+        """See CandidateModel. They have no regions, and so no key frames."""
+        found = self.find(video, sentences)
+        return [found[prompt_of(pair, self.params.prompt)] for pair in sentences], {}
+
+    def find(self, video: Video, sentences: Expressions) -> Candidates:
+        """See CandidateModel. Where a prompt has several, GroundingDINO sets their `fits`."""
+        params, device = self.params, self.device
+        dtype = pick_precision("auto", device)
+        prompts = sorted({prompt_of(pair, params.prompt) for pair in sentences})
+        wanted = np.linspace(0, video.count - 1, params.sampled_frames).round().astype(int).tolist()
+        images = {t: frame.image for t, frame in enumerate(video.frames()) if t in wanted}
+        # SAM's memory is bf16, which does not mix with fp16.
+        with torch.autocast(device.type, dtype, enabled=dtype == torch.bfloat16):
+            found = _load(self.name, params, device).find(video, prompts, images)
+            for long, short in sentences if params.prompt == "short" else ():
+                if len(found[short]) > 1:
+                    judge(load_detector(params.detector, device), images, found[short], long)
+        return found
+
+    @property
+    def own_chooser(self) -> Chooser:
+        """See CandidateModel."""
+        return BestFit()
+
+
+def judge(
+    detector: Detector,
+    images: Mapping[int, np.ndarray],
+    candidates: Sequence[Candidate],
+    expression: str,
+) -> None:
+    """Set how well an expression fits each candidate.
+
+    That is the highest product of a box's score and its IoU with the candidate's box, averaged
+    over the pictures (ours).
+
+    Args:
+        images: frame -> picture.
+    """
+    fits = torch.zeros(len(candidates))
+    for t, image in images.items():
+        boxes, scores = detector.boxes(image, expression)
+        seen = {i: box_of(mask) for i, one in enumerate(candidates) if (mask := one.masks[t])}
+        if len(boxes) and seen:
+            overlaps = box_iou(torch.tensor([*seen.values()]), boxes)
+            fits[[*seen]] += (overlaps * scores).amax(1) / len(images)
+    for candidate, fit in zip(candidates, fits.tolist(), strict=True):
+        candidate.fits[expression] = fit
 
 
 class Finder(Protocol):
@@ -48,8 +109,8 @@ class ClipSeg:
     def __init__(self, params: ZeroShotParams, device: torch.device) -> None:
         weights = find_weights(params.clipseg)
         self.params, self.device = params, device
-        self.processor = weights.load(AutoProcessor)
-        self.model = weights.network(CLIPSegForImageSegmentation, device)
+        self.processor = weights.load(transformers.AutoProcessor)
+        self.model = weights.network(transformers.CLIPSegForImageSegmentation, device)
 
     @torch.inference_mode()
     def find(
@@ -115,8 +176,8 @@ class Sam3:
     def __init__(self, params: ZeroShotParams, device: torch.device) -> None:
         weights = find_weights(params.sam3)
         self.params, self.device = params, device
-        self.processor = weights.load(Sam3VideoProcessor)
-        self.model = weights.network(Sam3VideoModel, device)
+        self.processor = weights.load(transformers.Sam3VideoProcessor)
+        self.model = weights.network(transformers.Sam3VideoModel, device)
 
     def find(
         self, video: Video, prompts: list[str], images: Mapping[int, np.ndarray]
@@ -134,18 +195,18 @@ class Sam3:
 
     def _search(self, video: Video, texts: list[str]) -> tuple[Candidates, bool]:
         """Return the objects of texts, and whether they reached the limit that they share."""
-        self.model.max_num_objects = self.params.max_objects * len(texts)
+        set_existing(self.model, max_num_objects=self.params.max_objects * len(texts))
         session = self.processor.init_video_session(inference_device=self.device)
         self.processor.add_text_prompt(session, texts)
         masks: dict[int, list[Rle | None]] = defaultdict(lambda: [None] * video.count)
         scores = defaultdict(list)
-        prompt_of: dict[int, str] = {}
+        texts_of: dict[int, str] = {}
         was_full = False
         for output in _realigned(self._follow(session, video)):
             was_full |= len(output.object_ids) >= self.model.max_num_objects
             detected = self.processor.postprocess_outputs(session, output, [[*video.size]])
             for text, numbers in detected["prompt_to_obj_ids"].items():
-                prompt_of |= dict.fromkeys(numbers, text)
+                texts_of |= dict.fromkeys(numbers, text)
             for number, mask in zip(
                 detected["object_ids"].tolist(), detected["masks"], strict=True
             ):
@@ -153,15 +214,13 @@ class Sam3:
                 scores[number].append(output.obj_id_to_tracker_score[number])
         found: Candidates = {text: [] for text in texts}
         for number in masks:
-            found[prompt_of[number]].append(
-                Candidate(float(np.mean(scores[number])), masks[number])
-            )
+            found[texts_of[number]].append(Candidate(float(np.mean(scores[number])), masks[number]))
         return found, was_full
 
     def _follow(self, session: Any, video: Video) -> Iterator[Any]:
         """Yield the model's output of each frame, and drop the memories that it reads no more."""
         images = (frame.image for frame in video.frames())
-        session.processed_frames = _Frames(images, video.count, self.processor)
+        set_existing(session, processed_frames=_Frames(images, video.count, self.processor))
         frames = self.model.propagate_in_video_iterator(session, start_frame_idx=0)
         read = self.model.config.tracker_config.max_cond_frame_num
         for output in Progress(frames, "find objects", video.count, unit="frame", leave=False):
@@ -187,6 +246,12 @@ class Sam3:
 
 FINDERS: dict[str, Any] = {"clipseg": ClipSeg, "grounded_sam2": GroundedSam2, "sam3": Sam3}
 """`train.start_from` -> its finder."""
+
+
+@lru_cache(maxsize=1)
+def _load(name: str, params: ZeroShotParams, device: torch.device) -> Finder:
+    """Load the networks, once per process."""
+    return FINDERS[name](params, device)
 
 
 def _say_limit(reached: bool, params: ZeroShotParams) -> None:

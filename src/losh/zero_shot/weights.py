@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from losh.pretrained.weights import Weights, find_weights, is_at_hand
+from losh.pretrained.weights import is_at_hand
 from losh.runtime.hub import model_size
 from losh.zero_shot import MODELS
 
 if TYPE_CHECKING:
     from losh.params import ZeroShotParams
-
-__all__ = ["Weights", "download_size", "find_weights", "missing_weights"]
 
 
 def missing_weights(model: str, params: ZeroShotParams) -> list[str]:

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from losh.zero_shot.views import View
+from losh.candidates.regions import Region
 from losh.zero_shot.wording import heading_of, is_still, places_of
 
-Objects = Sequence[Sequence[View]]
-"""The views of each object."""
+Objects = Sequence[Sequence[Region]]
+"""The regions of each object."""
 
 SAID = 5.0
 """Weight of a position or a direction that the sentence states."""
@@ -20,7 +20,7 @@ NOISE = 0.5
 
 def salience(objects: Objects) -> np.ndarray:
     """Return how likely each object is meant, whatever is said: sure, large, lasting and moving."""
-    lasting = [np.logaddexp.reduce([view.clarity for view in views]) for views in objects]
+    lasting = [np.logaddexp.reduce([region.clarity for region in regions]) for regions in objects]
     return np.array(lasting) + _liveliness(objects)
 
 
@@ -48,4 +48,6 @@ def _liveliness(objects: Objects) -> np.ndarray:
 
 
 def _mean(objects: Objects, measure: str) -> np.ndarray:
-    return np.array([np.mean([getattr(view, measure) for view in views], 0) for views in objects])
+    return np.array(
+        [np.mean([getattr(region, measure) for region in regions], 0) for regions in objects]
+    )

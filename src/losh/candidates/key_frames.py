@@ -1,13 +1,14 @@
 """The frames in which objects are looked for, with their motion relative to the camera."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import cv2
 import numpy as np
+from torch import Tensor
 
 from losh.media.resizing import resize_frame
 from losh.media.videos import Video
-from losh.zero_shot.pictures import quick_flow
+from losh.tracking.pictures import quick_flow
 
 GAP, MOST = 25, 32
 """A long video gets a key frame every GAP frames, up to MOST."""
@@ -23,9 +24,15 @@ class KeyFrame:
     """uint8 [H, W, 3] RGB."""
     motion: np.ndarray
     """float32 [h, w, 2]: to the right and down, in pixels of `FLOW_SIZE` per frame."""
+    embeddings: dict[tuple[object, str], Tensor] = field(default_factory=dict, repr=False)
+    """Of its regions, by matcher and run lengths; see `regions.embed`."""
 
 
-def read_key_frames(video: Video, least: int) -> dict[int, KeyFrame]:
+KeyFrames = dict[int, KeyFrame]
+"""By their numbers in the video."""
+
+
+def read_key_frames(video: Video, least: int) -> KeyFrames:
     """Return evenly spaced frames by their number, the first and the last among them."""
     last, size = video.count - 1, video.size
     count = max(least, min(video.count // GAP, MOST))

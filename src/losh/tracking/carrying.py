@@ -7,10 +7,10 @@ import cv2
 import numpy as np
 import torch
 
+from losh.media.masks import Rle, decode
 from losh.media.videos import Size
-from losh.zero_shot.candidates import Rle, decode
-from losh.zero_shot.pictures import cut_square, quick_flow
-from losh.zero_shot.sam2 import Window, paste
+from losh.pretrained.sam2 import Window, paste
+from losh.tracking.pictures import cut_square, quick_flow
 
 SIDE = 448
 """Of the square to which a window is resized."""

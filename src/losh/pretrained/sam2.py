@@ -6,15 +6,14 @@ from typing import Any
 
 import numpy as np
 import torch
-from pycocotools import mask as coco_mask
+import transformers
 from torch import Tensor
-from transformers import Sam2VideoConfig, Sam2VideoModel, Sam2VideoProcessor
 
+from losh.media.masks import Box, Rle, box_of, decode, encode, mask_iou
 from losh.media.videos import Size
 from losh.params import ZeroShotParams
-from losh.zero_shot.candidates import Rle, box_of, decode, encode
-from losh.zero_shot.prompts import Box, Prompt
-from losh.zero_shot.weights import find_weights
+from losh.pretrained.prompts import Prompt
+from losh.pretrained.weights import find_weights, set_existing
 
 FAST_SIDE = 448
 """The encoder's attention windows divide it, so that no work goes into padding."""
@@ -64,19 +63,22 @@ class Sam2:
     ) -> None:
         """Load the weights; see `load_sam2`."""
         weights = find_weights(name)
-        config = weights.load(Sam2VideoConfig)
+        config = weights.load(transformers.Sam2VideoConfig)
         self.side = side or (min(FAST_SIDE, config.image_size) if fast else config.image_size)
         self.is_reduced = self.side < config.image_size
-        config.image_size = config.prompt_encoder_config.image_size = self.side
-        config.memory_attention_rope_feat_sizes = [self.side // 16] * 2
-        config.vision_config.backbone_feature_sizes = [[self.side // n] * 2 for n in (4, 8, 16)]
+        set_existing(config.prompt_encoder_config, image_size=self.side)
+        set_existing(
+            config, image_size=self.side, memory_attention_rope_feat_sizes=[self.side // 16] * 2
+        )
+        levels = [[self.side // n] * 2 for n in (4, 8, 16)]
+        set_existing(config.vision_config, backbone_feature_sizes=levels)
         self.device = device
-        self.model = weights.network(Sam2VideoModel, device, config=config)
+        self.model = weights.network(transformers.Sam2VideoModel, device, config=config)
         if memory := memory or (FAST_MEMORY if fast else None):
             # Set after loading: in the configuration it would change the shape of a weight.
-            self.model.num_maskmem = min(memory + 1, config.num_maskmem)
-        self.processor = weights.load(Sam2VideoProcessor)
-        self.processor.target_size = self.side
+            set_existing(self.model, num_maskmem=min(memory + 1, config.num_maskmem))
+        self.processor = weights.load(transformers.Sam2VideoProcessor)
+        set_existing(self.processor, target_size=self.side)
 
     @torch.inference_mode()
     def encode(self, image: np.ndarray, window: Window | None = None) -> Encoded:
@@ -132,7 +134,7 @@ class Sam2:
         """Return SAM 2's outline of the object under a rough mask; that mask if it sees none."""
         box = box_of(rough)
         masks = self.segment(frame, box, several=False) + self.segment(frame, box, several=True)
-        overlaps = [coco_mask.iou([mask], [rough], [0])[0, 0] for mask, _ in masks]
+        overlaps = [mask_iou(mask, rough) for mask, _ in masks]
         return masks[np.argmax(overlaps)][0] if max(overlaps, default=0) > 0.5 else rough
 
     def points(self, frame: Encoded, where: Box | tuple[float, float]) -> tuple[Tensor, Tensor]:
@@ -151,12 +153,12 @@ class Track:
         self.sam, self.steps = sam, 0
         self.session: Any = sam.processor.init_video_session(inference_device=sam.device)
         # The session gets features instead of pixels, but counts its frames here.
-        self.session.processed_frames = range(length)
+        set_existing(self.session, processed_frames=range(length))
         if where := prompt.box or prompt.point:
             points, labels = sam.points(frame, where)
             inputs = {"point_coords": points, "point_labels": labels}
             self.session.add_point_inputs(self.session.obj_id_to_idx(0), 0, inputs)
-            self.session.obj_with_new_inputs = [0]
+            set_existing(self.session, obj_with_new_inputs=[0])
         else:
             assert prompt.mask is not None
             left, top, right, bottom = frame.window

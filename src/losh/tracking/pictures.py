@@ -1,4 +1,4 @@
-"""What losh_sam2 does to pictures without a network: cut a window, estimate flow."""
+"""What tracking does to pictures without a network: cut a window, estimate flow."""
 
 import cv2
 import numpy as np

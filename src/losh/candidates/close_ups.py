@@ -7,10 +7,9 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from losh.zero_shot.candidates import Rle
-from losh.zero_shot.pictures import cut_square
-from losh.zero_shot.prompts import Box
-from losh.zero_shot.sam2 import Sam2, Window, paste
+from losh.media.masks import Box, Rle
+from losh.pretrained.sam2 import Sam2, Window, paste
+from losh.tracking.pictures import cut_square
 
 TILES = (0, 0), (0, 1), (1, 0), (1, 1)
 """Row and column of each close-up on the sheet."""

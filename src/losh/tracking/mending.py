@@ -3,10 +3,8 @@
 from collections.abc import Callable, Iterator, Sequence
 from itertools import takewhile
 
-from pycocotools import mask as coco_mask
-
-from losh.zero_shot.candidates import Rle
-from losh.zero_shot.prompts import Prompt
+from losh.media.masks import Rle, mask_iou
+from losh.pretrained.prompts import Prompt
 
 Follow = Callable[[Sequence[Prompt], range], Iterator[tuple[int, Rle | None]]]
 """Tracks one object from its first prompt through some frames; yields their numbers and masks."""
@@ -34,7 +32,7 @@ def mend(
         for i, prompt in enumerate(ahead):
             back = range(prompt.frame, (ahead[i - 1].frame if i else start) - way, -way)
             better: dict[int, Rle | None] = {}
-            if _overlap(mended[prompt.frame], prompt.mask) < APART:
+            if not prompt.mask or mask_iou(mended[prompt.frame], prompt.mask) < APART:
                 retraced, has_met = _until_met(follow([prompt], back), mended)
                 if has_met:
                     onward = range(prompt.frame, end, way)
@@ -52,11 +50,7 @@ def _until_met(
     """Return a track's masks before it meets `masks`, and whether it does."""
     found: dict[int, Rle | None] = {}
     for t, mask in track:
-        if _overlap(mask, masks[t]) > JOINED:
+        if mask and mask_iou(mask, masks[t]) > JOINED:
             return found, True
         found[t] = mask
     return found, False
-
-
-def _overlap(mask: Rle | None, other: Rle | None) -> float:
-    return float(coco_mask.iou([mask], [other], [0])[0, 0]) if mask and other else 0.0

@@ -1,18 +1,15 @@
 """GroundingDINO: boxes of what an expression names, in single pictures."""
 
 import re
-from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
 import numpy as np
 import torch
-from pycocotools import mask as coco_mask
+import transformers
 from torch import Tensor
-from torchvision.ops import box_convert, box_iou, nms
-from transformers import AutoModelForZeroShotObjectDetection, AutoProcessor
+from torchvision.ops import nms
 
-from losh.zero_shot.candidates import Candidate
-from losh.zero_shot.weights import find_weights
+from losh.pretrained.weights import find_weights
 from losh.zero_shot.wording import subject_of
 
 SAME = 0.7
@@ -25,8 +22,8 @@ class Detector:
     def __init__(self, name: str, device: torch.device) -> None:
         """Load the model; see `find_weights`."""
         weights = find_weights(name)
-        self.processor = weights.load(AutoProcessor)
-        self.model = weights.network(AutoModelForZeroShotObjectDetection, device)
+        self.processor = weights.load(transformers.AutoProcessor)
+        self.model = weights.network(transformers.AutoModelForZeroShotObjectDetection, device)
 
     @torch.inference_mode()
     def boxes(
@@ -61,28 +58,6 @@ class Detector:
             return []
         spans = self.processor.tokenizer(text, return_offsets_mapping=True)["offset_mapping"]
         return [i for i, (a, b) in enumerate(spans[:length]) if noun.start() <= a < b <= noun.end()]
-
-    def judge(
-        self, images: Mapping[int, np.ndarray], candidates: Sequence[Candidate], expression: str
-    ) -> None:
-        """Set how well an expression fits each candidate.
-
-        That is the highest product of a box's score and its IoU with the candidate's box, averaged
-        over the pictures (ours).
-
-        Args:
-            images: frame -> picture.
-        """
-        fits = torch.zeros(len(candidates))
-        for t, image in images.items():
-            boxes, scores = self.boxes(image, expression)
-            visible = [i for i, candidate in enumerate(candidates) if candidate.masks[t]]
-            if len(boxes) and visible:
-                rectangles = coco_mask.toBbox([candidates[i].masks[t] for i in visible])
-                corners = box_convert(torch.from_numpy(rectangles).float(), "xywh", "xyxy")
-                fits[visible] += (box_iou(corners, boxes) * scores).amax(1) / len(images)
-        for candidate, fit in zip(candidates, fits.tolist(), strict=True):
-            candidate.fits[expression] = fit
 
 
 @lru_cache(maxsize=1)

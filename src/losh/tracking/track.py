@@ -6,13 +6,13 @@ from itertools import islice
 import cv2
 import numpy as np
 
+from losh.media.masks import Box, Rle, box_of
 from losh.media.resizing import resize_frame
-from losh.media.videos import Size, Video
+from losh.media.videos import Size, Video, frames_from
+from losh.pretrained.prompts import Prompt
+from losh.pretrained.sam2 import Encoded, Sam2, Track, Window
 from losh.runtime.progress import Progress
-from losh.zero_shot.candidates import Rle, box_of
-from losh.zero_shot.carrying import Skipped
-from losh.zero_shot.prompts import Box, Prompt
-from losh.zero_shot.sam2 import Encoded, Sam2, Track, Window
+from losh.tracking.carrying import Skipped
 
 BUFFER = 200 << 20
 """Bytes of frames that wait for the backward pass, and as many of features."""
@@ -169,14 +169,14 @@ def window_around(boxes: Sequence[Box | None], size: Size, margin: float) -> Win
 def images_of(video: Video, numbers: range) -> Iterator[np.ndarray]:
     """Yield consecutive frames, all at the size of the video's first."""
     size = video.size
-    for frame in islice(video.frames(), numbers.start, numbers.stop):
+    for frame in islice(frames_from(video, numbers.start), len(numbers)):
         yield resize_frame(frame.image, size)
 
 
 def backwards(video: Video, numbers: range) -> Iterator[np.ndarray]:
     """Yield the frames of a descending range, in bounded memory and without temporary files.
 
-    A video is read forwards only. So a long one is read once per block, which waits as JPEG.
+    A video decodes forwards only. So it is read in blocks, and a long block waits as JPEG.
     """
     fit = max(1, BUFFER // (3 * video.size[0] * video.size[1]))
     for start in range(0, len(numbers), fit * COMPRESSION):

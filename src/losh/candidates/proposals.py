@@ -7,19 +7,16 @@ from itertools import product
 
 import numpy as np
 import torch
-from pycocotools import mask as coco_mask
 from torchvision.ops import box_iou
 
-from losh.media.decoding import encode_mask
+from losh.candidates.close_ups import outline_close_ups
+from losh.candidates.key_frames import KeyFrames
+from losh.candidates.regions import Region, link, region_of
+from losh.media.masks import Box, Rle, area, box_of, decode, encode_mask, mask_iou, union
 from losh.params import ZeroShotParams
+from losh.pretrained.detectors import SAME, Detection, load_class_detector, load_phrase_detector
+from losh.pretrained.sam2 import Encoded, load_sam2
 from losh.runtime.progress import Progress
-from losh.zero_shot.candidates import Rle, box_of, decode
-from losh.zero_shot.close_ups import outline_close_ups
-from losh.zero_shot.key_frames import KeyFrame
-from losh.zero_shot.networks import SAME, Detection, load_class_detector, load_phrase_detector
-from losh.zero_shot.prompts import Box
-from losh.zero_shot.sam2 import Encoded, load_sam2
-from losh.zero_shot.views import View, link, view_of
 from losh.zero_shot.wording import class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
@@ -33,17 +30,15 @@ GRID = 7
 class Proposer:
     """Proposes regions in one video. No frame or box goes through a network twice."""
 
-    def __init__(
-        self, frames: dict[int, KeyFrame], params: ZeroShotParams, device: torch.device
-    ) -> None:
+    def __init__(self, frames: KeyFrames, params: ZeroShotParams, device: torch.device) -> None:
         self.frames, self.params, self.device = frames, params, device
         self.sam = load_sam2(params, device)
         self.encoded: dict[int, Encoded] = {}
         self.outlines: dict[tuple[int, Box], Rle | None] = {}
         self.detected: dict[int, list[Detection]] = {}
 
-    def propose(self, subjects: Collection[str]) -> dict[str, list[list[View]]]:
-        """Return the views of each subject's objects, from the cheapest source that is sure of it.
+    def propose(self, subjects: Collection[str]) -> dict[str, list[list[Region]]]:
+        """Return the regions of each subject's objects, from the cheapest sure source.
 
         The sources are the class detector, the phrase detector, and SAM 2 without a class.
         """
@@ -56,17 +51,17 @@ class Proposer:
         for subject in subjects:
             named = _labelled(self.detected, class_of(subject, detector.classes.values()))
             if _highest(named) >= SURE_CLASS:
-                objects[subject] = link(_distinct(self._views(named)), list(named))
+                objects[subject] = link(_distinct(self._regions(named)), list(named))
         unknown = sorted(set(subjects) - set(objects))
         phrased = self._detect_phrases(unknown)
         class_free = cache(self._without_class)
         for subject in unknown:
             named, searched = _labelled(phrased, subject), list(phrased)
             sure = max(_highest(named), SURE_PHRASE)
-            views = self._views({t: _merge(named[t], self.detected[t], sure) for t in searched})
+            regions = self._regions({t: _merge(named[t], self.detected[t], sure) for t in searched})
             if _highest(named) < SURE_PHRASE:
-                views += class_free(searched[len(searched) // 2])
-            objects[subject] = link(_distinct(views), searched)
+                regions += class_free(searched[len(searched) // 2])
+            objects[subject] = link(_distinct(regions), searched)
         return objects
 
     def _detect_phrases(self, phrases: Sequence[str]) -> dict[int, list[Detection]]:
@@ -80,11 +75,17 @@ class Proposer:
             for t in Progress(numbers, "detect by name", unit="frame", leave=False)
         }
 
-    def _views(self, detected: dict[int, list[Detection]]) -> list[View]:
+    def _regions(self, detected: dict[int, list[Detection]]) -> list[Region]:
         kept = [(t, one) for t, found in detected.items() for one in self._prominent(found)]
         self._outline_all([(t, found.box) for t, found in kept])
         return [
-            view_of(t, self.frames[t], self._without_people(t, found.box, mask), found.score)
+            region_of(
+                t,
+                self.frames[t],
+                self._without_people(t, found.box, mask),
+                found.score,
+                found.label,
+            )
             for t, found in kept
             if (mask := self.outlines[t, found.box])
         ]
@@ -120,8 +121,7 @@ class Proposer:
             return None
         merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
         best = masks[np.argmax(merits)][0]
-        alike = [decode(m) for m, _ in masks if coco_mask.iou([m], [best], [0]) > SAME]
-        return encode_mask(np.any(alike, 0))
+        return union([mask for mask, _ in masks if mask_iou(mask, best) > SAME])
 
     def _without_people(self, t: int, box: Box, mask: Rle) -> Rle:
         """Take riders out of a thing's mask. What lies mostly on a person, such as a bag, stays."""
@@ -134,19 +134,19 @@ class Proposer:
         for key in near:
             if rider := self.outlines[key]:
                 rest &= ~decode(rider)
-        return encode_mask(rest) if rest.sum() > coco_mask.area(mask) / 2 else mask
+        return encode_mask(rest) if rest.sum() > area(mask) / 2 else mask
 
-    def _without_class(self, t: int) -> list[View]:
+    def _without_class(self, t: int) -> list[Region]:
         """Return the regions under a grid of points, but for those that span the frame."""
         height, width = self._encode(t).size
-        views = []
+        regions = []
         for x, y in product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2):
             point = x * width, y * height
             for mask, quality in self.sam.segment(self._encode(t), point, several=True):
                 left, _, right, _ = box_of(mask)
                 if quality > 0.7 and right - left < 0.9 * width:
-                    views.append(view_of(t, self.frames[t], mask, UNNAMED * quality))
-        return views
+                    regions.append(region_of(t, self.frames[t], mask, UNNAMED * quality))
+        return regions
 
 
 def _labelled(
@@ -185,11 +185,11 @@ def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> l
     return list(merged.values())
 
 
-def _distinct(views: list[View]) -> list[View]:
+def _distinct(regions: list[Region]) -> list[Region]:
     """Keep the surest of regions that are nearly the same."""
-    kept: list[View] = []
-    for view in sorted(views, key=lambda view: -view.confidence):
-        others = [other.mask for other in kept if other.frame == view.frame]
-        if not others or coco_mask.iou(others, [view.mask], [0]).max() < SAME:
-            kept.append(view)
+    kept: list[Region] = []
+    for region in sorted(regions, key=lambda region: -region.confidence):
+        others = [other.mask for other in kept if other.frame == region.frame]
+        if all(mask_iou(other, region.mask) < SAME for other in others):
+            kept.append(region)
     return kept

@@ -1,0 +1,66 @@
+"""Types and functions of zero-shot models that earlier releases offered under other names."""
+
+from collections.abc import Generator, Mapping, Sequence
+from functools import lru_cache
+from typing import Any, Protocol, runtime_checkable
+
+import numpy as np
+import torch
+
+from losh.candidates.candidate import Candidate, Expressions, Ranking, Target
+from losh.candidates.regions import Region, region_of
+from losh.candidates.rules import ChoiceRule
+from losh.inference.interface import TrackedObject
+from losh.media.videos import F, Video
+from losh.params import ZeroShotParams
+from losh.pretrained import grounding_dino
+from losh.pretrained.prompts import Prompt
+from losh.segmenters.segmenter import Segmenter
+from losh.zero_shot.find import make_model
+from losh.zero_shot.finders import judge
+
+View, view_of, Rule, live_tracker = Region, region_of, ChoiceRule, make_model
+
+
+class _AnyCandidate(type):
+    def __instancecheck__(cls, instance: Any) -> bool:
+        return isinstance(instance, Candidate)
+
+
+class Option(Candidate, metaclass=_AnyCandidate):
+    """A candidate that is given by its prompts."""
+
+    def __init__(self, score: float, prompts: tuple[Prompt, ...], **others: Any) -> None:
+        super().__init__(score, prompts=prompts, **({"masks": []} | others))
+
+
+@runtime_checkable
+class Correctable(Protocol):
+    """A tracker with the two public steps of a `CandidateModel`."""
+
+    def propose(self, video: Video, sentences: Expressions) -> list[Ranking]: ...
+
+    def follow(
+        self, video: Video[F], targets: Sequence[Target]
+    ) -> Generator[tuple[F, Sequence[TrackedObject]]]: ...
+
+
+class Detector(grounding_dino.Detector):
+    """GroundingDINO with `judge` as a method."""
+
+    def judge(
+        self, images: Mapping[int, np.ndarray], candidates: Sequence[Candidate], expression: str
+    ) -> None:
+        judge(self, images, candidates, expression)
+
+
+load_detector = lru_cache(maxsize=1)(Detector)
+
+
+class ZeroShotSegmenter(Segmenter):
+    """What `make_segmenter` returns for a zero-shot model's name."""
+
+    def __init__(self, name: str, params: ZeroShotParams, device: torch.device) -> None:
+        model = make_model(name, params, device)
+        super().__init__(model, model.description, model.reads_short)
+        self.name, self.params = name, params

@@ -1,0 +1,74 @@
+"""Masks as COCO's run lengths, and the overlap of masks."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+from numpy.typing import ArrayLike
+from pycocotools import mask as coco_mask
+
+Rle = dict[str, Any]
+"""COCO compressed run-length code: {"size": [H, W], "counts": str}."""
+Box = tuple[float, float, float, float]
+"""Left, top, right and bottom in pixels."""
+Areas = tuple[int, int]
+"""Pixels in both masks (intersection), and in either (union)."""
+
+
+def encode_mask(mask: np.ndarray) -> Rle:
+    """Encode a mask, bool [H, W]."""
+    return _as_text(coco_mask.encode(np.asfortranarray(mask, np.uint8)))
+
+
+def encode(mask: np.ndarray) -> Rle | None:
+    """Encode a mask, bool [H, W]; None if it is empty."""
+    return encode_mask(mask) if mask.any() else None
+
+
+def decode(mask: Rle) -> np.ndarray:
+    """Decode a mask to bool [H, W]."""
+    return coco_mask.decode(mask).astype(bool)
+
+
+def union(masks: Sequence[Rle]) -> Rle:
+    """Return the union of one or more masks of one size."""
+    return _as_text(coco_mask.merge(list(masks)))
+
+
+def area(mask: Rle) -> int:
+    """Return a mask's number of pixels."""
+    return int(coco_mask.area(mask))
+
+
+def box_of(mask: Rle) -> Box:
+    """Return the box around a mask."""
+    left, top, width, height = coco_mask.toBbox(mask).tolist()
+    return left, top, left + width, top + height
+
+
+def areas_of(prediction: np.ndarray, truth: np.ndarray) -> Areas:
+    """Return intersection and union of two masks, bool `[H, W]`."""
+    return int(np.count_nonzero(prediction & truth)), int(np.count_nonzero(prediction | truth))
+
+
+def iou(intersection: ArrayLike, union: ArrayLike) -> np.ndarray:
+    """Return intersection over union as float64; 1 where the union is empty.
+
+    The published A2D evaluation adds 1e-6 to both, which gives 1 there too. We do not add it: it
+    lifts an IoU of exactly one half over the threshold for masks of a few pixels, and changes
+    nothing else by more than 1e-6.
+    """
+    intersection, union = np.asarray(intersection, np.float64), np.asarray(union, np.float64)
+    return np.where(union > 0, intersection / np.maximum(union, 1), 1.0)
+
+
+def mask_iou(mask: Rle | None, other: Rle | None) -> float:
+    """Return the `iou` of two encoded masks; None is an empty one."""
+    filled = [one for one in (mask, other) if one and area(one)]
+    if len(filled) < 2:
+        return float(not filled)
+    return float(coco_mask.iou([mask], [other], [0])[0, 0])
+
+
+def _as_text(code: Rle) -> Rle:
+    return {"size": code["size"], "counts": code["counts"].decode()}

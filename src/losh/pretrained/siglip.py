@@ -1,0 +1,83 @@
+"""SigLIP: how well a text describes a region of a picture."""
+
+import re
+import sys
+from functools import lru_cache
+
+import cv2
+import numpy as np
+import torch
+import transformers
+from torch import Tensor
+
+from losh.media.masks import Rle, box_of, decode
+from losh.pretrained.weights import find_weights
+
+
+class Matcher:
+    """SigLIP: how well a text describes a region."""
+
+    def __init__(self, name: str, device: torch.device) -> None:
+        weights = find_weights(name)
+        self.processor = weights.load(transformers.AutoProcessor)
+        self.model = weights.network(transformers.SiglipModel, device)
+        self.text = lru_cache(maxsize=1024)(self._text)
+
+    @torch.inference_mode()
+    def _text(self, text: str) -> Tensor:
+        tokenizer = self.processor.tokenizer
+        length = self.model.config.text_config.max_position_embeddings
+        if len(tokenizer(text.lower(), verbose=False)["input_ids"]) > length:
+            print(
+                f'note: only the first {length} tokens of "{text[:40]}..." are read',
+                file=sys.stderr,
+            )
+        # As in training: lower case, padded to the full length, without an attention mask.
+        tokens = tokenizer(text.lower(), padding="max_length", truncation=True, max_length=length)
+        ids = torch.tensor([tokens["input_ids"]], device=self.model.device)
+        return self.model.get_text_features(ids).pooler_output[0].float()
+
+    @torch.inference_mode()
+    def region(self, image: np.ndarray, mask: Rle) -> Tensor:
+        """Return the embedding [C] of what a mask covers in a picture."""
+        crop = spotlight(image, mask, self.model.config.vision_config.image_size)
+        pixels = self.processor.image_processor(crop, return_tensors="pt")["pixel_values"]
+        return self.model.get_image_features(pixels.to(self.model.device)).pooler_output[0].float()
+
+    @torch.inference_mode()
+    def logit(self, region: Tensor, text: str) -> float:
+        """Return SigLIP's log odds that a text is the caption of an embedded region."""
+        cosine = torch.cosine_similarity(region, self.text(text), 0)
+        return float(cosine * self.model.logit_scale.exp() + self.model.logit_bias)
+
+
+def as_caption(text: str) -> str:
+    """Return an expression with "a" or "an" in front, whichever article it had.
+
+    SigLIP learned from captions: it gives "the woman" 7 to 11 log odds less than "a woman".
+    """
+    bare = re.sub(r"^((an?|the|this|that|these|those)\s+)+", "", text.strip().lower())
+    return f"{'an' if bare.startswith(tuple('aeiou')) else 'a'} {bare}"
+
+
+def spotlight(image: np.ndarray, mask: Rle, side: int) -> np.ndarray:
+    """Return a square around a mask, blurred and faded outside it: uint8 [side, side, 3].
+
+    The blur keeps the scene and hides the neighbours (Fine-Grained Visual Prompting, 2023).
+    """
+    left, top, right, bottom = box_of(mask)
+    extent = round(1.15 * max(right - left, bottom - top)) + 2
+    shift = np.array([[1, 0, (extent - left - right) // 2], [0, 1, (extent - top - bottom) // 2]])
+    method = cv2.INTER_AREA if extent > side else cv2.INTER_CUBIC
+
+    def cut(picture: np.ndarray, border: int) -> np.ndarray:
+        square = cv2.warpAffine(picture, shift, (extent, extent), borderValue=(border,) * 3)
+        return cv2.resize(square, (side, side), interpolation=method)
+
+    crop, inside = cut(image, 128), cut(decode(mask).astype(np.float32), 0)
+    inside = np.clip(2 * cv2.GaussianBlur(inside, (0, 0), side / 100), 0, 1)[..., None]
+    outside = cv2.GaussianBlur(crop, (0, 0), side / 40) / 2 + 64
+    return (inside * crop + (1 - inside) * outside).astype(np.uint8)
+
+
+load_matcher = lru_cache(maxsize=1)(Matcher)

@@ -1,0 +1,68 @@
+"""How the section zero_shot reaches a model outside the workflow."""
+
+from pathlib import Path
+
+import pytest
+from fixtures.dataset_fixtures import one_line_error
+from fixtures.tiny_training import ROOT
+
+import losh
+from losh.params import ZeroShotParams
+
+SECTION = "zero_shot:\n  sam2_step: 1\n"
+
+
+@pytest.fixture(autouse=True)
+def elsewhere(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def loaded(content, **settings):
+    Path("params.yaml").write_bytes(content if isinstance(content, bytes) else content.encode())
+    return losh.load(settings=losh.Settings(**settings)).tracker.params
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        SECTION,
+        f"# mine\n{SECTION}",
+        f"\ufeff{SECTION}".replace("\n", "\r\n"),
+        '{"zero_shot": {"sam2_step": 1}}',
+        f"train: {{of: another tool}}\n{SECTION}",
+        (ROOT / "params.yaml").read_text().replace("sam2_step: 4", "sam2_step: 1"),
+    ],
+    ids=["alone", "comment", "windows", "json", "others", "whole"],
+)
+def test_the_section_is_read(content):
+    assert loaded(content).sam2_step == 1
+
+
+@pytest.mark.parametrize("content", ["", "zero_shot:\n", "# zero_shot\n", "a: [", b"\xff"])
+def test_without_it_the_defaults_hold(content):
+    assert loaded(content) == ZeroShotParams()
+
+
+def test_settings_override_single_keys():
+    params = loaded(f"{SECTION}  key_frames: 2\n", zero_shot={"key_frames": 3})
+    assert params == ZeroShotParams(sam2_step=1, key_frames=3)
+    with one_line_error("zero_shot.key_frames"):
+        losh.Settings(zero_shot={"key_frames": 0})
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        ("zero_shot:\n  sam2_stp: 1\n", "params.yaml: zero_shot.sam2_stp"),
+        ("zero_shot: 3\n", "params.yaml: zero_shot"),
+        ("zero_shot: [", "not valid YAML"),
+        (SECTION.encode("utf-16"), "UTF-8"),
+    ],
+)
+def test_a_wrong_section_is_one_line(content, cause):
+    with one_line_error(cause):
+        loaded(content)
+
+
+def test_without_a_trained_model_the_library_takes_losh_sam2():
+    assert losh.load().trained_on.startswith("losh_sam2")
