@@ -1,16 +1,21 @@
 """Video files as capture cards and old tools write them, through both readers."""
 
 import gc
+import io
 from fractions import Fraction
 
 import av
+import cv2
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from PIL import Image
+from PIL import ExifTags, Image, ImageOps
+from predict.made_clips import picture, turn
 
+from losh.datasets.folder import read_frames
+from losh.download.folder_media import inspect
 from losh.errors import UserError
-from losh.media.decoding import decode_video
+from losh.media.decoding import decode_video, read_image
 from losh.predict.clips import open_clip
 from losh.runtime import limits
 
@@ -132,3 +137,71 @@ def test_both_readers_refuse_too_many_pixels(tmp_path, monkeypatch):
     for read in (open_clip, lambda path: next(decode_video(path))):
         with one_line_error("a.avi", "64 x 48", "limit"):
             read(path)
+
+
+def with_exif(orientation):
+    """Return a picture without symmetry, its EXIF, and the picture as viewers show it."""
+    pixels = np.zeros((32, 48, 3), np.uint8)
+    pixels[:16, :16] = 255
+    image = Image.fromarray(pixels)
+    image.getexif()[ExifTags.Base.Orientation] = orientation
+    return Image.fromarray(pixels), image.getexif(), np.array(ImageOps.exif_transpose(image))
+
+
+def is_alike(image, shown):
+    return image.shape == shown.shape and np.abs(image.astype(int) - shown).mean() < 5
+
+
+@pytest.mark.parametrize("suffix", [".jpg", ".png", ".webp", ".tif"])
+@pytest.mark.parametrize("orientation", range(1, 9))
+def test_a_photo_is_upright_alone_and_in_a_folder(tmp_path, suffix, orientation):
+    image, exif, shown = with_exif(orientation)
+    image.save(tmp_path / f"photo{suffix}", exif=exif)
+    for clip in (open_clip(tmp_path / f"photo{suffix}"), open_clip(tmp_path)):
+        (frame,) = clip.frames()
+        assert is_alike(frame.image, shown) and clip.size == shown.shape[:2]
+
+
+def test_motion_jpeg_with_exif_is_upright_in_prediction_and_in_datasets(tmp_path):
+    image, exif, shown = with_exif(6)
+    image.save(jpeg := io.BytesIO(), "JPEG", exif=exif)
+    with av.open(str(path := tmp_path / "camera.avi"), "w") as container:
+        stream = container.add_stream("mjpeg", rate=25, width=48, height=32, pix_fmt="yuvj420p")
+        for t in range(12):
+            packet = av.Packet(jpeg.getvalue())
+            packet.stream, packet.pts, packet.dts, packet.is_keyframe = stream, t, t, True
+            container.mux(packet)
+    images = [*decode_video(path, as_shown=True), *(f.image for f in open_clip(path).frames(9))]
+    assert len(images) == 15 and all(is_alike(image, shown) for image in images)
+
+
+@pytest.mark.parametrize("degrees", [0, 90])
+def test_masks_fit_a_dataset_whose_pixels_are_not_square(tmp_path, degrees):
+    with av.open(str(path := tmp_path / "a.mp4"), "w") as container:
+        stream = container.add_stream("libx264", rate=25, width=72, height=48)
+        stream.codec_context.sample_aspect_ratio = Fraction(4, 3)
+        frame = av.VideoFrame.from_ndarray(picture(48, 72, 0), format="rgb24")
+        container.mux([*stream.encode(frame), *stream.encode(None)])
+    (predicted,) = open_clip(turn(path, degrees)).frames()
+    ((trained, _),) = read_frames(path, [])
+    assert np.array_equal(trained, predicted.image)
+    assert next(decode_video(path)).shape == (48, 72, 3)  # published datasets are read as stored
+    (tmp_path / "masks/a").mkdir(parents=True)
+    for width in (96, 72, 80):  # as predicted, as stored, neither
+        size = (48, width) if degrees else (width, 48)
+        Image.new("L", size, 1).save(tmp_path / "masks/a/0.png")
+        inspected, faults = inspect(tmp_path, ("a", "a.mp4"))
+        assert bool(faults) == (width == 80)
+        assert faults or ((inspected.width, inspected.height), inspected.objects) == (size, ["1"])
+
+
+@pytest.mark.parametrize("suffix", [".png", ".tif", ".bmp"])
+def test_an_image_that_ends_early_is_our_line_alone(tmp_path, capfd, suffix):
+    noise = np.random.default_rng(0).integers(0, 255, (64, 64, 3), "u1")
+    Image.fromarray(noise).save(path := tmp_path / f"a{suffix}")
+    path.write_bytes(path.read_bytes()[:5000])
+    log = getattr(cv2.utils, "logging", cv2)
+    level = log.getLogLevel()
+    with one_line_error(path.name):
+        read_image(path)
+    assert not capfd.readouterr().err and log.getLogLevel() == level

@@ -2,7 +2,8 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 
@@ -12,7 +13,14 @@ import numpy as np
 from losh.datasets.folder import BINARY, INDEXED, MASKS, ONLY_OBJECT, RUNS, read_frames, read_runs
 from losh.datasets.formats import mask_of_code
 from losh.errors import UserError
-from losh.media.decoding import VOID, decode_image, in_frame_order, natural, read_indices
+from losh.media.decoding import (
+    VOID,
+    decode_image,
+    decode_video,
+    in_frame_order,
+    natural,
+    read_indices,
+)
 
 IMAGES = (".jpg", ".jpeg", ".png")
 SHOWN = 5
@@ -82,17 +90,28 @@ def inspect(root: Path, video: tuple[str, str]) -> tuple[Inspected, list[Fault]]
     frames = [path.name for path in in_frame_order(images)]
     inspected = Inspected(media, frames)
     faults = list(_measure(root, inspected))
-    folder, runs = f"{MASKS}/{name}", f"{MASKS}/{name}.json"
-    if not faults:
-        if (root / folder).is_dir() and (root / runs).is_file():
-            faults = [Fault(folder, 0, f"and {name}.json both exist; keep one")]
-        elif (root / runs).is_file():
-            faults = list(_inspect_runs(root, runs, inspected))
-        else:
-            faults = list(_inspect_pngs(root, folder, inspected))
+    if faults:
+        return inspected, faults
+    measured = deepcopy(inspected)
+    faults = _inspect_masks(root, name, inspected)
+    if faults and not frames:
+        # Where pixels are not square, annotation tools draw on the frames as they are stored.
+        height, width = next(decode_video(root / media, as_shown=True, square=False)).shape[:2]
+        stored = replace(measured, height=height, width=width)
+        if stored != measured and len(others := _inspect_masks(root, name, stored)) < len(faults):
+            inspected, faults = stored, others
     if len(faults) > SHOWN:
-        faults[SHOWN:] = [Fault(folder, 0, f"has {len(faults) - SHOWN} more faults")]
+        faults[SHOWN:] = [Fault(f"{MASKS}/{name}", 0, f"has {len(faults) - SHOWN} more faults")]
     return inspected, faults
+
+
+def _inspect_masks(root: Path, name: str, inspected: Inspected) -> list[Fault]:
+    folder, runs = f"{MASKS}/{name}", f"{MASKS}/{name}.json"
+    if not (root / runs).is_file():
+        return list(_inspect_pngs(root, folder, inspected))
+    if (root / folder).is_dir():
+        return [Fault(folder, 0, f"and {name}.json both exist; keep one")]
+    return list(_inspect_runs(root, runs, inspected))
 
 
 def _fault(error: UserError, root: Path, file: str) -> Fault:

@@ -6,8 +6,9 @@ All functions raise a UserError that names the file if it is missing or damaged.
 import os
 import re
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from decimal import Decimal
+from fractions import Fraction
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from typing import Any
 import av
 import cv2
 import numpy as np
+from av.sidedata.sidedata import Type as SideDataType
 from av.stream import Disposition
 from PIL import Image
 from pycocotools import mask as coco_mask
@@ -36,6 +38,10 @@ INTERLACED_NOTE = (
 TRANSPARENT_NOTE = (
     "has transparency, which is ignored: hidden colours are read. Put it on a background first"
 )
+DEFAULT_RATE = Fraction(25)
+"""For a video that has no frame rate (a bare H.264 stream)."""
+SIDE_DATA_TYPES = 64
+"""More than FFmpeg has: version 8 has 32."""
 CUT_SHORT = 0.9
 """A video that has less than this part of the frames in its header is incomplete (ours)."""
 NOT_CODED = 8
@@ -141,33 +147,102 @@ def _riff_is_whole(path: Path) -> bool:
     return True
 
 
-def decode_video(path: Path, as_shown: bool = False) -> Iterator[np.ndarray]:
+class VideoDecoder:
+    """Decode a file's video, for datasets and for prediction. Methods raise PyAV's errors.
+
+    Attributes:
+        rate: frames per second, the mean where there is no fixed rate.
+        time_base: seconds of one unit of a frame's `pts`.
+        start: seconds of the file's clock at which it begins to play; `start_pts` in `time_base`.
+        promised: the frames that the header counts, with those that an edit list hides; or 0.
+    """
+
+    def __init__(self, path: Path, advice: str = FETCH_AGAIN) -> None:
+        """Read the header.
+
+        Raises:
+            UserError: the file holds no video (with `advice`), or its frames are too large.
+        """
+        self.name, self.advice = path, advice
+        self.path = path.absolute()  # of a relative 10:20.mp4 ffmpeg takes "10:" for a protocol
+        with self.open() as stream:
+            check_pixels(path, stream.height, stream.width)
+            self.codec = stream.codec_context.codec.canonical_name
+            self.container = stream.container.format.name
+            self.rate = Fraction(stream.average_rate or stream.guessed_rate or DEFAULT_RATE)
+            self.time_base = Fraction(stream.time_base or 1 / self.rate)
+            self.start = Fraction(stream.container.start_time or 0, av.time_base)
+            self.start_pts = round(self.start / self.time_base)
+            self.promised = promised_frames(self.path, stream)
+            self.aspect = stream.sample_aspect_ratio
+        self.matrix: np.ndarray | None = None
+        self._has_matrix = False
+
+    @contextmanager
+    def open(self) -> Iterator[Any]:
+        """Open the file; yield the stream that players show."""
+        with av.open(str(self.path), metadata_errors="ignore") as container:
+            stream = shown_stream(container)
+            if stream is None:
+                raise UserError(f"{self.name} holds no video stream", self.advice)
+            stream.thread_type = "AUTO"
+            yield stream
+
+    def decode(self, packets: Iterator[av.Packet]) -> Iterator[av.VideoFrame | Exception]:
+        """Yield the packets' frames in order, and the error of each that does not decode."""
+        while True:
+            try:
+                if (packet := next(packets, None)) is None:
+                    return
+                frames: Any = packet.decode()
+            except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
+                raise
+            except av.error.FFmpegError as error:
+                yield error
+                continue
+            if frames and not self._has_matrix:
+                self.matrix, self._has_matrix = display_matrix(frames[0]), True
+            yield from frames
+
+    def as_shown(self, frame: av.VideoFrame, square: bool = True) -> np.ndarray:
+        """Return a frame as players show it: uint8 [H, W, 3] RGB, upright, with `square` pixels."""
+        is_stretched = square and self.aspect and self.aspect > 0
+        width = max(1, round(frame.width * self.aspect)) if is_stretched else frame.width
+        image = frame.to_ndarray(format="rgb24", width=width)
+        return np.ascontiguousarray(upright(image, self.matrix))
+
+
+def decode_video(path: Path, as_shown: bool = False, square: bool = True) -> Iterator[np.ndarray]:
     """Yield the frames of a video file in order, uint8 [H, W, 3] RGB.
 
-    They are not rotated (published), unless `as_shown`: then as a player shows them. Frames
-    that the decoder replaced and marked as corrupt, and a video that ends early, are errors.
+    They are as stored (published), unless `as_shown`: then upright and with `square` pixels, as in
+    prediction. Frames that the decoder marked as corrupt, and a video that ends early, are errors.
     """
     if not path.is_file():
         raise UserError(f"{path} is missing", RESTORE)
     count = promised = 0
+
+    def counted(packets: Iterator[av.Packet]) -> Iterator[av.Packet]:
+        nonlocal promised
+        for packet in packets:
+            promised -= packet.is_discard  # an edit list hides it
+            yield packet
+
     try:
-        with av.open(str(path), metadata_errors="ignore") as container:
-            stream = shown_stream(container)
-            if stream is None:
-                raise damaged(f"{path} holds no video stream")
-            check_pixels(path, stream.height, stream.width)
-            stream.thread_type = "AUTO"
-            promised = promised_frames(path, stream)
-            for packet in container.demux(stream):
-                promised -= packet.is_discard  # an edit list hides it
-                for frame in packet.decode():
-                    if frame.is_corrupt:
-                        raise damaged(f"{path} is damaged: frame {count + 1} does not decode")
-                    if count == 0:
-                        matrix = display_matrix(frame) if as_shown else None
-                    count += 1
-                    yield np.ascontiguousarray(upright(frame.to_ndarray(format="rgb24"), matrix))
-    except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
+        decoder = VideoDecoder(path)
+        promised = decoder.promised
+        with decoder.open() as stream:
+            for frame in decoder.decode(counted(stream.container.demux(stream))):
+                if isinstance(frame, Exception):
+                    raise frame
+                if frame.is_corrupt:
+                    raise damaged(f"{path} is damaged: frame {count + 1} does not decode")
+                count += 1
+                if as_shown:
+                    yield decoder.as_shown(frame, square)
+                else:
+                    yield np.ascontiguousarray(frame.to_ndarray(format="rgb24"))
+    except MemoryError:
         raise
     except (av.error.FFmpegError, OSError, ValueError) as error:
         raise damaged(f"{path} does not decode ({reason(error)}) after {count} frames") from None
@@ -233,7 +308,13 @@ def decode_image(data: bytes, name: str, advice: str = FETCH_AGAIN) -> np.ndarra
     `name` and `advice` are for errors.
     """
     flags = cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH
-    image = cv2.imdecode(np.frombuffer(data, np.uint8), flags) if data else None
+    # OpenCV would log its own lines about a damaged file before our one.
+    log: Any = getattr(cv2.utils, "logging", cv2)  # before OpenCV 4.13, cv2 itself
+    level = log.setLogLevel(0)
+    try:
+        image = cv2.imdecode(np.frombuffer(data, np.uint8), flags) if data else None
+    finally:
+        log.setLogLevel(level)
     if image is None:
         raise UserError(f"{name} does not decode as an image", advice)
     return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
@@ -287,8 +368,27 @@ def display_matrix(frame: av.VideoFrame) -> np.ndarray | None:
     Ask only a video's first frame: PyAV's side data and their frame refer to each other, so the
     frame stays in memory until the garbage collector runs.
     """
-    data: Any = frame.side_data.get("DISPLAYMATRIX")
+    try:
+        data: Any = frame.side_data.get("DISPLAYMATRIX")
+    except ValueError:
+        data = _without_unknown_side_data(frame).side_data.get("DISPLAYMATRIX")
     return None if data is None else np.frombuffer(bytes(data), np.int32)
+
+
+def _without_unknown_side_data(frame: av.VideoFrame) -> Any:
+    """Return a frame without the side data that PyAV has no name for, such as EXIF.
+
+    PyAV lists none if it meets one. FFmpeg also gives EXIF's orientation as a display matrix.
+    """
+    graph = av.filter.Graph()
+    unknown = set(range(SIDE_DATA_TYPES)) - {kind.value for kind in SideDataType}
+    source = graph.add_buffer(
+        width=frame.width, height=frame.height, format=frame.format, time_base=Fraction(1)
+    )
+    filters = (graph.add("sidedata", f"mode=delete:type={kind}") for kind in unknown)
+    graph.link_nodes(source, *filters, graph.add("buffersink")).configure()
+    graph.push(frame)
+    return graph.pull()
 
 
 def upright(image: np.ndarray, matrix: np.ndarray | None) -> np.ndarray:

@@ -5,42 +5,42 @@ A clip can be read more than once, frame by frame.
 
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from fractions import Fraction
-from itertools import islice
+from itertools import accumulate, islice
 from pathlib import Path
 
 import av
 import numpy as np
 from PIL import ExifTags, Image, ImageOps, ImageSequence
+from PIL.TiffImagePlugin import IMAGELENGTH, IMAGEWIDTH, TiffImageFile
 
 from losh.errors import UserError, reason
 from losh.media.decoding import (
     CUT_SHORT,
     TRANSPARENT_NOTE,
-    display_matrix,
+    VideoDecoder,
     in_frame_order,
     is_transparent,
     natural,
     one_size_advice,
-    promised_frames,
     read_image,
-    shown_stream,
-    upright,
     video_notes,
     video_streams,
 )
-from losh.runtime.limits import check_pixels
+from losh.media.decoding import DEFAULT_RATE as DEFAULT_RATE
+from losh.media.videos import frames_from
+from losh.predict.ranges import Bound, Range
+from losh.predict.seeking import FrameIndex
 
 FOLDER_RATE = 10.0
 """Frames per second of a folder of images for which no rate is given."""
 IMAGES = {".jpg", ".jpeg", ".png", ".webp", ".bmp", ".tif", ".tiff"}
-DEFAULT_RATE = Fraction(25)
-"""For a video that has no frame rate (a bare H.264 stream)."""
 PLAYABLE = "Give a video file that ffmpeg plays, or a folder of images"
 FIX = "Replace or remove it"
+WHOLE = Range()
 SLACK = 2
 """Pixels by which a frame's sides may differ from the first frame's (our choice): some tools round
 an odd side for some frames and not for others.
@@ -89,6 +89,7 @@ class Clip(ABC):
     Attributes:
         name: for messages.
         count: the number of frames.
+        first: the number that its first frame has in the whole clip; above 0 in a part.
         size: (H, W) of the first frame.
         rate: frames per second, the mean where the clip has no fixed rate.
         time_base: seconds of one unit of `Frame.pts`.
@@ -102,13 +103,18 @@ class Clip(ABC):
     size: tuple[int, int]
     rate: Fraction
     time_base: Fraction
+    first = 0
     sound: Path | None = None
     start = Fraction(0)
     notes: Sequence[str] = ()
 
     @abstractmethod
-    def frames(self) -> Iterator[Frame]:
-        """Yield the frames in order; each call begins with the first one."""
+    def frames(self, start: int = 0) -> Iterator[Frame]:
+        """Yield the frames in order, but for the first `start`; each call begins anew."""
+
+    def times(self) -> Iterable[int]:
+        """Return each frame's `pts`."""
+        return (frame.pts for frame in self.frames())
 
 
 class ArrayClip(Clip):
@@ -136,10 +142,14 @@ class ArrayClip(Clip):
         self.rate = rate_of(rate)
         self.time_base = 1 / self.rate
 
-    def frames(self) -> Iterator[Frame]:
+    def frames(self, start: int = 0) -> Iterator[Frame]:
         """See Clip."""
-        for t, image in enumerate(self.array):
+        for t, image in enumerate(self.array[start:], start):
             yield Frame(np.ascontiguousarray(image), t, 1)
+
+    def times(self) -> Iterable[int]:
+        """See Clip."""
+        return range(self.count)
 
 
 class ImageFolder(Clip):
@@ -179,13 +189,17 @@ class ImageFolder(Clip):
                     "Frames of one clip have one size: resize them, or use one folder per clip",
                 )
 
-    def frames(self) -> Iterator[Frame]:
+    def frames(self, start: int = 0) -> Iterator[Frame]:
         """See Clip."""
-        for t, file in enumerate(self.files):
+        for t, file in enumerate(self.files[start:], start):
             try:
                 yield Frame(read_image(file), t, 1, file.stem if self.has_names else "")
             except UserError as error:  # whose advice is for published files
                 raise UserError(error.what, FIX) from None
+
+    def times(self) -> Iterable[int]:
+        """See Clip."""
+        return range(self.count)
 
 
 class AnimatedWebP(Clip):
@@ -201,19 +215,26 @@ class AnimatedWebP(Clip):
         """
         self.path, self.name, self.size = path, str(path), _shown_size(path)
         durations = [frame.duration for frame in self.frames()]
+        self._times = [0, *accumulate(durations[:-1])]
         self.count, self.rate = len(durations), len(durations) / (sum(durations) * self.time_base)
         with _opened(path) as image:
             self.notes = [f"{path} {TRANSPARENT_NOTE}"] if is_transparent(image) else []
 
-    def frames(self) -> Iterator[Frame]:
-        """See Clip."""
+    def frames(self, start: int = 0) -> Iterator[Frame]:
+        """See Clip. Each picture is drawn over the one before, so earlier ones are decoded too."""
         pts = 0
         with _opened(self.path) as file:
-            for image in ImageSequence.Iterator(file):
-                picture = np.array(ImageOps.exif_transpose(image).convert("RGB"))
+            for t, image in enumerate(ImageSequence.Iterator(file)):
+                image.load()  # which reads its duration
                 duration = image.info.get("duration") or 100  # as browsers show one without any
-                yield Frame(picture, pts, duration)
+                if t >= start:
+                    picture = np.array(ImageOps.exif_transpose(image).convert("RGB"))
+                    yield Frame(picture, pts, duration)
                 pts += duration
+
+    def times(self) -> Iterable[int]:
+        """See Clip."""
+        return self._times
 
 
 def _is_animated_webp(path: Path) -> bool:
@@ -229,8 +250,11 @@ def _is_animated_webp(path: Path) -> bool:
 def _shown_size(file: Path) -> tuple[int, int]:
     """Return an image's (height, width) as shown."""
     with _opened(file) as image:
-        turned = image.getexif().get(ExifTags.Base.Orientation, 1) >= 5  # by a quarter
-        return (image.width, image.height) if turned else (image.height, image.width)
+        turned = image.getexif().get(ExifTags.Base.Orientation) in (5, 6, 7, 8)  # by a quarter
+        width, height = image.size
+        if isinstance(image, TiffImageFile):  # whose size Pillow may have turned already
+            width, height = image.tag_v2[IMAGEWIDTH], image.tag_v2[IMAGELENGTH]
+        return (width, height) if turned else (height, width)
 
 
 def _image_notes(file: Path) -> list[str]:
@@ -261,8 +285,8 @@ def _opened(file: Path) -> Iterator[Image.Image]:
 class VideoFile(Clip):
     """The video of a file as players show it: upright, with square pixels, each frame's time."""
 
-    def __init__(self, path: Path, longest: float = math.inf) -> None:
-        """Decode the file once: headers do not always tell how many frames it has.
+    def __init__(self, path: Path, longest: float = math.inf, part: Range = WHOLE) -> None:
+        """Decode the file, or a part of it, once: headers do not always count its frames.
 
         Frames that do not decode at all are left out; `notes` tells of damage.
 
@@ -270,101 +294,120 @@ class VideoFile(Clip):
             longest: seconds that the clip may have.
 
         Raises:
-            UserError: no frame decodes, the picture's size changes, or the clip is too long.
+            UserError: no frame decodes, the picture's size changes, the clip is too long, or the
+                part has no frame.
         """
         self.name, self.count, self.notes = str(path), 0, []
-        self.path = path.absolute()  # of a relative 10:20.mp4 ffmpeg takes "10:" for a protocol
-        stored, self.promised = None, 0
-        self.damage: set[int] = set()
-        """Frames at which something did not decode."""
         try:
-            with av.open(str(self.path), metadata_errors="ignore") as container:
-                stream = shown_stream(container)
-                if stream is None:
-                    raise UserError(f"{path} holds no video", PLAYABLE)
-                check_pixels(path, stream.height, stream.width)
-                self.rate = Fraction(stream.average_rate or stream.guessed_rate or DEFAULT_RATE)
-                self.time_base = Fraction(stream.time_base or 1 / self.rate)
-                self.start = Fraction(container.start_time or 0, av.time_base)
-                self.sound = self.path if sound_track(container) else None
-                if (videos := len(video_streams(container))) > 1:
+            decoder = VideoDecoder(path, PLAYABLE)
+            self.path, self.start = decoder.path, decoder.start
+            self.rate, self.time_base = decoder.rate, decoder.time_base
+            with decoder.open() as stream:
+                self.sound = self.path if sound_track(stream.container) else None
+                if (videos := len(video_streams(stream.container))) > 1:
                     self.notes.append(
                         f"{path} holds {videos} videos: the one that players show is read, of "
                         f"{stream.width} x {stream.height}"
                     )
             self.notes += [f"{path} {note}" for note in video_notes(self.path)]
-            for frame, last, stream in self._decoded():
-                if stored is None:
-                    stored, self.matrix = (frame.height, frame.width), display_matrix(frame)
-                    picture = _as_shown(frame, stream, self.matrix)
-                    self.size = (picture.shape[0], picture.shape[1])
-                if (frame.height, frame.width) != stored:
-                    raise UserError(
-                        f"{path} changes its size at frame {self.count + 1}",
-                        one_size_advice(*self.size),
-                    )
-                if float(last * self.time_base) >= longest:
-                    raise UserError(f"{path} is longer than {longest:g} s", "Trim it first")
-                self.count += 1
+            self._index = FrameIndex(decoder, part)
+            has_ended = self._scan(part, longest)
         except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
             raise
         except (av.error.FFmpegError, OSError, ValueError) as error:
             raise UserError(f"{path} is not a video ({reason(error)})", PLAYABLE) from None
+        self.matrix, self.promised = decoder.matrix, decoder.promised - self._index.hidden
+        end = self.first + self.count
+        self.damage = {t for t in self._index.damage if t < end or has_ended}
+        """Frames at which something did not decode."""
+        if self.damage or (has_ended and end < CUT_SHORT * self.promised):
+            frames = f": {end} of {max(self.promised, end)} frames decode" if has_ended else ""
+            at = spans(sorted(self.damage) or [end])
+            self.notes = [*self.notes, f"{path} is damaged at frame {at}{frames}"]
+
+    def _scan(self, part: Range, longest: float) -> bool:
+        """Count and measure the part's frames; return whether the file ends with it."""
+        stored, last = None, None
+        for number, seconds, frame in self._index.scan():
+            last = number, seconds
+            if not part.has_begun(number, seconds):
+                continue
+            if part.is_over(number, seconds):
+                if not self.count:
+                    raise part.without_frames(self.name)
+                return False
+            if stored is None:
+                picture = self._index.decoder.as_shown(frame)
+                stored, self.first = (frame.height, frame.width), number
+                self.size = (picture.shape[0], picture.shape[1])
+            if (frame.height, frame.width) != stored:
+                raise UserError(
+                    f"{self.name} changes its size at frame {number + 1}",
+                    one_size_advice(*self.size),
+                )
+            if seconds >= longest:
+                raise UserError(f"{self.name} is longer than {longest:g} s", "Trim it first")
+            self.count += 1
+        if last is None:
+            raise UserError(f"{self.name} holds no frame that decodes", PLAYABLE)
         if not self.count:
-            raise UserError(f"{path} holds no frame that decodes", PLAYABLE)
-        if self.damage or self.count < CUT_SHORT * self.promised:
-            at = spans(sorted(self.damage) or [self.count])
-            frames = f"{self.count} of {max(self.promised, self.count)} frames decode"
-            self.notes.append(f"{path} is damaged at frame {at}: {frames}")
+            raise part.past_the_end(self.name, *last)
+        return True
 
-    def frames(self) -> Iterator[Frame]:
+    def frames(self, start: int = 0) -> Iterator[Frame]:
+        """See Clip. Decoding begins at the key frame before `start`."""
+        index = self._index
+        frames = index.frames(self.first + start, self.first + self.count)
+        for t, frame in enumerate(frames, self.first + start - index.first):
+            yield Frame(index.decoder.as_shown(frame), index.times[t], index.durations[t])
+
+    def times(self) -> Iterable[int]:
         """See Clip."""
-        for frame, pts, stream in islice(self._decoded(), self.count):
-            yield Frame(_as_shown(frame, stream, self.matrix), pts, int(frame.duration or 0))
-
-    def _decoded(self) -> Iterator[tuple[av.VideoFrame, int, av.VideoStream]]:
-        """Yield each frame that decodes with its time from the clip's start; times grow."""
-        last, count = -1, 0
-        self.damage = set()
-        with av.open(str(self.path), metadata_errors="ignore") as container:
-            stream = shown_stream(container)
-            assert stream is not None
-            stream.thread_type = "AUTO"
-            self.promised = promised_frames(self.path, stream)
-            packets = container.demux(stream)
-            while True:
-                try:
-                    packet = next(packets, None)
-                    if packet is None:
-                        return
-                    self.promised -= packet.is_discard  # an edit list hides it
-                    frames = packet.decode()
-                except MemoryError:
-                    raise
-                except av.error.FFmpegError:
-                    self.damage.add(count)
-                    continue
-                for frame in frames:
-                    if frame.is_corrupt:  # players show it too, as far as it decodes
-                        self.damage.add(count)
-                    if frame.pts is None:
-                        pts = round(count / self.rate / self.time_base)
-                    else:
-                        pts = frame.pts - round(self.start / self.time_base)
-                    last, count = max(last + 1, pts), count + 1
-                    yield frame, last, stream
+        return self._index.times[self.first - self._index.first :][: self.count]
 
 
-def _as_shown(
-    frame: av.VideoFrame, stream: av.VideoStream, matrix: np.ndarray | None
-) -> np.ndarray:
-    """Return a frame as players show it: uint8 [H, W, 3] RGB, upright, with square pixels."""
-    aspect = stream.sample_aspect_ratio
-    if aspect and aspect > 0 and aspect != 1:
-        image = frame.to_ndarray(format="rgb24", width=max(1, round(frame.width * aspect)))
-    else:
-        image = frame.to_ndarray(format="rgb24")
-    return np.ascontiguousarray(upright(image, matrix))
+class ClipPart(Clip):
+    """A range of another clip's frames, with their times and names."""
+
+    def __init__(self, clip: Clip, part: Range) -> None:
+        """Find the range's frames.
+
+        Raises:
+            UserError: there is none.
+        """
+        times = list(clip.times())
+        moments = [(t, pts * clip.time_base) for t, pts in enumerate(times, clip.first)]
+        begun = [moment for moment in moments if part.has_begun(*moment)]
+        if not begun:
+            raise part.past_the_end(clip.name, *moments[-1])
+        self.first, self.count = begun[0][0], sum(not part.is_over(*moment) for moment in begun)
+        if not self.count:
+            raise part.without_frames(clip.name)
+        self.whole, self._times = clip, times[self.first - clip.first :][: self.count]
+        self.name, self.size, self.notes = clip.name, clip.size, clip.notes
+        self.rate, self.time_base = clip.rate, clip.time_base
+        self.sound, self.start = clip.sound, clip.start
+
+    def frames(self, start: int = 0) -> Iterator[Frame]:
+        """See Clip."""
+        frames = frames_from(self.whole, self.first - self.whole.first + start)
+        return islice(frames, max(0, self.count - start))
+
+    def times(self) -> Iterable[int]:
+        """See Clip."""
+        return self._times
+
+
+def cut(clip: Clip, start: Bound = None, end: Bound = None) -> Clip:
+    """Return the part of a clip from `start` up to, but without, `end`.
+
+    Both count from the whole clip's beginning. An end beyond the clip is the clip's end.
+
+    Raises:
+        UserError: one is neither a frame's number nor a time, or the part has no frame.
+    """
+    part = Range.parse(start, end)
+    return clip if part == WHOLE else ClipPart(clip, part)
 
 
 def spans(numbers: list[int]) -> str:
@@ -387,22 +430,27 @@ def rate_of(rate: float) -> Fraction:
     return Fraction(rate).limit_denominator(1001)
 
 
-def open_clip(path: Path, rate: float | None = None) -> Clip:
+def open_clip(
+    path: Path, rate: float | None = None, start: Bound = None, end: Bound = None
+) -> Clip:
     """Open a video file, or a folder of images in natural order.
 
     Args:
         rate: frames per second of a folder; None: FOLDER_RATE. A video has its own.
+        start: see `cut`; of a video file only that part is decoded.
 
     Raises:
-        UserError: the path does not exist or does not open, or a video is given a rate.
+        UserError: the path does not exist or does not open, a video is given a rate, or the
+            part has no frame.
     """
     folder_rate = rate_of(FOLDER_RATE if rate is None else rate)
+    part = Range.parse(start, end)
     if str(path).startswith(("http:", "https:")):
         raise UserError("the clip is a web address", "Download it, and name the file")
     if not path.exists():
         raise UserError(f"{path} does not exist", "Give a video file, or a folder of images")
     if path.is_dir():
-        return ImageFolder(path, folder_rate)
+        return cut(ImageFolder(path, folder_rate), start, end)
     if not path.is_file():
         raise UserError(
             f"{path} is not a regular file, and a clip is read twice", "Save it to a file first"
@@ -412,4 +460,6 @@ def open_clip(path: Path, rate: float | None = None) -> Clip:
             f"--rate is for a folder of images, and {path} is a file with a frame rate of its own",
             "Leave --rate out",
         )
-    return AnimatedWebP(path) if _is_animated_webp(path) else VideoFile(path)
+    if _is_animated_webp(path):
+        return cut(AnimatedWebP(path), start, end)
+    return VideoFile(path, part=part)
