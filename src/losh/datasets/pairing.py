@@ -10,6 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from losh.short_text.colours import BASIC_COLOURS
+
 SAME, OTHER = "same_action", "other_action"
 """The kinds of pairs."""
 
@@ -24,7 +26,7 @@ OPPOSITES = (
 )
 """Nobody is called by a word of both sides. A boy may be called a man, and a baby a girl."""
 PEOPLE = _words("man boy guy woman girl lady baby toddler kid child person player goalkeeper")
-COLOURS = _words("black white gray red orange yellow green blue purple pink brown")
+COLOURS = BASIC_COLOURS
 TOPS = _words("shirt tshirt top jersey jacket suit dress vest sweater coat clothes")
 OTHER_CLOTHES = _words("shorts pants skirt hat cap helmet hair")
 FILLERS = _words("a an the is are in on to of at by with and from into his her something doing")

@@ -25,6 +25,7 @@ from losh.short_text.subject import (
 from losh.short_text.tags import corrected
 from losh.short_text.words import (
     BATCH,
+    READ,
     VERB_TAGS,
     Word,
     any_of,
@@ -35,8 +36,6 @@ from losh.short_text.words import (
 )
 
 Mode = Literal["subject", "subject_with_position"]
-READ = 200
-"""Words in which the subject is sought: the rule's time grows with the square of their number."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +58,7 @@ def shorten(
 
     Args:
         sentences: a blank one stays as it is (step "whole").
-        mode: "subject" (appearance alone, the published idea) or "subject_with_position" (what the
+        mode: "subject" (appearance alone, as in the paper) or "subject_with_position" (what the
             authors' pairs do).
         overrides: `folded` long text -> short text, used instead of the rule (step "override").
 

@@ -8,10 +8,15 @@ from dataclasses import dataclass
 
 from losh.runtime.parallel import WorkerRequirements, map_items
 from losh.runtime.tagger import load_tagger
+from losh.short_text.colours import COLOURS as COLOURS
 
 
-def _words(text: str) -> frozenset[str]:
+def word_set(text: str) -> frozenset[str]:
+    """Return the words of a text that white space separates."""
     return frozenset(text.split())
+
+
+_words = word_set
 
 
 AUXILIARIES = _words("is are was were am be been being has have had do does did will would could")
@@ -57,11 +62,6 @@ MOVES = _words(
 
 # Verbs of clothing: what follows them describes the subject and is kept.
 WEARING = _words("wearing wears wear dressed clad clothed")
-COLOURS = _words(
-    "black white gray grey red green blue yellow orange pink purple violet brown beige golden gold "
-    "silver blond blonde dark light bright navy maroon burgundy turquoise tan colorful colored "
-    "striped stripped plaid checkered spotted dotted camouflage grayish brownish whitish reddish"
-)
 GARMENTS = _words(
     "shirt tshirt t-shirt top coat jacket suit dress skirt pant jean short trouser hat cap helmet "
     "uniform jersey vest sweater hoodie costume kimono clothes cloth clothing outfit robe gown "
@@ -113,7 +113,7 @@ ROLES = _words(
 # Things that move, so that a verb after them is expected.
 MOVERS = _words(
     "car truck bus van train tram boat ship plane airplane aeroplane bike bicycle motorbike "
-    "motorcycle vehicle drone kite ball"
+    "motorcycle vehicle drone kite ball robot helicopter tractor scooter kayak canoe yacht ferry"
 )
 # Verbs that are nouns too: "a tire swing", "a microphone stand".
 THINGS = _words(
@@ -137,11 +137,13 @@ ACTIONS = _words(
     "dock exit cross cook paint read punch serve score bat pitch squat nap pant groom cough"
 )
 # Adverbs in -ly of degree or place, and other words in -ly. The rest say how something is done.
-NO_MANNER = _words(
+DEGREES = _words(
     "directly partially partly mostly only slightly barely fully completely immediately exactly "
-    "nearly really clearly entirely totally fly butterfly dragonfly firefly family belly jelly "
-    "lily holly bully rally dolly assembly supply curly ugly elderly woolly wooly lonely "
-    "lovely friendly silly"
+    "nearly really clearly entirely totally"
+)
+NO_MANNER = DEGREES | _words(
+    "fly butterfly dragonfly firefly family belly jelly lily holly bully rally dolly assembly "
+    "supply curly ugly elderly woolly wooly lonely lovely friendly silly"
 )
 # Without an object, a question asks for it: "what is the man holding?"
 TRANSITIVE = _words(
@@ -201,6 +203,8 @@ NO_APOSTROPHE = {"cannot": "can't"} | {
 }
 APOSTROPHES = str.maketrans("’‘ʼ´`", "'''''")
 
+READ = 200
+"""Words in which the subject is sought: the rule's time grows with the square of their number."""
 BATCH = 1000
 MIN_BATCHES = 50
 """Batches that justify another process, which loads the model for seconds."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from losh.zero_shot.wording import class_of, heading_of, is_still, places_of, subject_of
+from losh.short_text.wording import class_of, heading_of, is_still, places_of, subject_of
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,120 @@
+"""What an expression says outright: its subject, where that is, how it moves, what it denies.
+
+This is what the rest of the package asks of a sentence. Nothing here loads spaCy.
+"""
+
+import re
+from collections.abc import Collection
+from itertools import zip_longest
+
+from losh.short_text import words as lists
+from losh.short_text.colours import BASIC_COLOURS as BASIC_COLOURS
+from losh.short_text.colours import COMMON_COLOURS as COMMON_COLOURS
+from losh.short_text.negation import affirmed as affirmed
+from losh.short_text.negation import is_negated as is_negated
+from losh.short_text.things import WORN_OR_CARRIED as WORN_OR_CARRIED
+from losh.short_text.things import inverse_of as inverse_of
+from losh.short_text.things import things_of as things_of
+
+PEOPLE = re.compile(
+    r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
+    r"(person|human|adult|boy|girl|guy|kid|toddler|teenager|mother|father|player|athlete)s?"
+)
+"""Nouns for the class that detectors call person. Others go to the open-vocabulary detector."""
+HEADS = {"man", "woman", "person", "boy", "girl", "guy"}
+"""They end a subject whatever verb follows; "baby" and "human" may stand before another noun."""
+PLACES = {
+    "left": r"left(most)?",
+    "right": r"right(most)?",
+    "top": r"topmost|(the|on) top(?! of)|upper",
+    "bottom": r"bottom(most)?|lower|lowest",
+    "middle": r"middle|cent(er|re|ral)",
+    "near": r"front(?! of)|foreground|closest|nearest|(bigg|larg)(er|est)",
+    "far": r"the back(?! of)|background|distance|f[au]rthest|small(er|est)",
+}
+NO_PLACE = re.compile(
+    r"\b((his|her|its|their) (left|right)|(left|right) (hand(?! side)|arm|leg|foot)|middle aged|"
+    r"right (behind|next|in|after|before))\b"
+)
+GOING = (
+    r"(go|mov|walk|run|driv|rid|fl[yi]|swim|roll|jump|head|turn|slid|crawl|travel)"
+    r"(e?s|[nml]?ing)"
+)
+HEADING = re.compile(
+    rf"\b(?:from (?:the )?(?P<origin>left|right) to (?:the )?(?:left|right)|"
+    rf"(?:{GOING} (?:to )?|towards? )(?:the )?(?P<goal>left|right)(?:wards?)?(?! of| to)|"
+    rf"{GOING} (?:from (?:the )?)?(?P<start>left|right)(?: to (?:the )?(?:left|right))?)\b"
+)
+PASSIVE = re.compile(r"\w{3,}ed|tied|used|held|worn|ridden|driven|thrown")
+STILL = re.compile(
+    r"\b(parked|stationary|motionless|still|not moving|seated|lying|sleeping|waiting|watching|"
+    r"(stand(s|ing)|sit(s|ting))(?! up| down))\b"
+)
+RECOLOURED_WORDS = 16
+"""Well within the text encoder's length."""
+
+
+def _words(text: str) -> list[str]:
+    return re.findall(r"[\w']+", text.lower())
+
+
+def subject_of(expression: str) -> str:
+    """Return the words up to the head noun: "tall man" of "the tall man with a dog"."""
+    ends = lists.PREPOSITIONS | lists.RELATIVES | lists.AUXILIARIES | lists.WEARING | lists.MOVES
+    skipped = lists.DETERMINERS | lists.PLACES | lists.ORDINALS | {"there"}
+    words = _words(expression)
+    subject: list[str] = []
+    for word, following in zip_longest(words, words[1:]):
+        has_noun = bool(subject) and subject[-1] not in lists.COLOURS
+        is_verb = word.endswith("ing") and word not in lists.ING_NOUNS | lists.COMPOUNDS
+        is_verb |= bool(PASSIVE.fullmatch(word)) and following in lists.PREPOSITIONS
+        if (subject and word in ends | lists.DETERMINERS) or (has_noun and is_verb):
+            break
+        if word not in skipped | ends:
+            subject.append(word)
+        if word in HEADS:
+            break
+    return " ".join(subject or words) or expression
+
+
+def class_of(subject: str, classes: Collection[str]) -> str | None:
+    """Return the detector's class that a subject names, or None."""
+    if "person" in classes and PEOPLE.fullmatch(subject.rpartition(" ")[2]):
+        return "person"
+    named = [name for name in classes if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
+    return max(named, key=len, default=None)
+
+
+def recoloured(expression: str) -> list[str]:
+    """Return an expression, then the same with each common colour in place of its last colour.
+
+    Empty if it names no basic colour.
+    """
+    words = ["gray" if word == "grey" else word for word in _words(expression)[:RECOLOURED_WORDS]]
+    named = [i for i, word in enumerate(words) if word in BASIC_COLOURS]
+    if not named:
+        return []
+    i = named[-1]
+    colours = dict.fromkeys([words[i], *COMMON_COLOURS])
+    return [" ".join([*words[:i], colour, *words[i + 1 :]]) for colour in colours]
+
+
+def places_of(expression: str) -> list[str]:
+    """Return the keys of `PLACES` that an expression names."""
+    text = HEADING.sub("", NO_PLACE.sub("", " ".join(_words(expression))))
+    return [place for place, pattern in PLACES.items() if re.search(rf"\b({pattern})\b", text)]
+
+
+def heading_of(expression: str) -> int:
+    """Return 1 if the subject is said to move to the right, -1 to the left, else 0."""
+    said = HEADING.search(" ".join(_words(expression)))
+    if said is None:
+        return 0
+    return 1 if said["goal"] == "right" or "left" in (said["origin"], said["start"]) else -1
+
+
+def is_still(expression: str) -> bool:
+    """Whether an expression speaks of rest and of no movement before that."""
+    text = " ".join(_words(expression))
+    said = STILL.search(text)
+    return said is not None and not re.search(rf"\b{GOING}\b", text[: said.start()])
