@@ -58,7 +58,7 @@ def shorten(
 
     Args:
         sentences: a blank one stays as it is (step "whole").
-        mode: "subject" (appearance alone, as in the paper) or "subject_with_position" (what the
+        mode: "subject" (appearance alone) or "subject_with_position" (what the
             authors' pairs do).
         overrides: `folded` long text -> short text, used instead of the rule (step "override").
 
