@@ -1,4 +1,4 @@
-"""Run the frozen image encoders on one frame; the cache and live prediction share this code."""
+"""Run the frozen image encoders on frames; the cache and live prediction share this code."""
 
 from functools import cached_property
 from typing import Any
@@ -9,16 +9,18 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from losh.frozen.recipe import ALIGNED_STRIDE, STRIDE, VisionRecipe
-from losh.model.structures import IMAGENET, tensor_like
+from losh.model.structures import IMAGENET, copy_to, tensor_like
 
 POOLING = 0.2
 """Standard deviation of the window that an aligned embedding describes, as a part of the frame's
 short side (ours). A single patch tells appearance, but hardly the action."""
+BATCH_PIXELS = 16 * 320 * 576
+"""Of the frames that go through an encoder at once."""
 
 
 def normalised(image: np.ndarray, device: torch.device) -> Tensor:
-    """Turn uint8 [H, W, 3] RGB into the network's input, float [3, H, W]."""
-    pixels = torch.tensor(image, device=device).permute(2, 0, 1).float() / 255
+    """Turn uint8 [..., H, W, 3] RGB into the network's input, float [..., 3, H, W]."""
+    pixels = copy_to(torch.tensor(image), device).movedim(-1, -3).float() / 255
     mean, std = _statistics(pixels)
     return (pixels - mean) / std
 
@@ -31,10 +33,13 @@ class FrameEncoders:
     """The networks of a recipe, loaded when the first frame needs them.
 
     Not a module, so that their weights are in no state dict and no optimiser.
+
+    Args:
+        dtype: what the networks compute in, whatever the caller's autocast is.
     """
 
-    def __init__(self, recipe: VisionRecipe) -> None:
-        self.recipe = recipe
+    def __init__(self, recipe: VisionRecipe, dtype: torch.dtype = torch.float32) -> None:
+        self.recipe, self.dtype = recipe, dtype
 
     @cached_property
     def towers(self) -> list[Any]:
@@ -43,45 +48,58 @@ class FrameEncoders:
 
     @torch.no_grad()
     def encode(self, frame: Tensor, with_aligned: bool = True) -> list[Tensor]:
-        """Encode a normalised frame [3, H, W], padded here to multiples of 32, in full precision.
+        """Encode normalised frames [..., 3, H, W], padded here to multiples of 32.
 
         Returns:
-            float16: patch features [H/16, W/16, C], and where recipe and caller want them, unit
-            vectors in the space of SigLIP's sentences [H/32, W/32, D].
+            float16: patch features [..., H/16, W/16, C], and where recipe and caller want them,
+            unit vectors in the space of SigLIP's sentences [..., H/32, W/32, D].
         """
-        height, width = frame.shape[1:]
-        padding = 0, -width % ALIGNED_STRIDE, 0, -height % ALIGNED_STRIDE
-        frame = F.pad(frame.float(), padding).contiguous()
+        *leading, channels, height, width = frame.shape
+        # In float32 a CPU takes one frame at a time: a batch would decide a frame's last bits.
+        alone = frame.is_cpu and self.dtype == torch.float32
+        count = 1 if alone else max(1, BATCH_PIXELS // (height * width))
+        batches = frame.reshape(-1, channels, height, width).split(count)
         with torch.autocast(frame.device.type, enabled=False):
-            parts = [self._patches(0, frame, [side // STRIDE for side in frame.shape[1:]])]
-            if with_aligned and len(self.towers) > 1:
-                parts.append(self._aligned(frame))
+            encoded = [self._encode_batch(frames, with_aligned) for frames in batches]
+            parts = [torch.cat(part) for part in zip(*encoded, strict=True)]
+        return [part.reshape(*leading, *part.shape[1:]) for part in parts]
+
+    def _encode_batch(self, frames: Tensor, with_aligned: bool) -> list[Tensor]:
+        height, width = frames.shape[2:]
+        padding = 0, -width % ALIGNED_STRIDE, 0, -height % ALIGNED_STRIDE
+        frames = F.pad(frames.float(), padding).contiguous()
+        parts = [self._patches(0, frames, [side // STRIDE for side in frames.shape[2:]])]
+        if with_aligned and len(self.towers) > 1:
+            parts.append(self._aligned(frames))
         return [part.half() for part in parts]
 
-    def _patches(self, index: int, frame: Tensor, grid: list[int]) -> Tensor:
-        """Run a tower on the frame, resized to `grid` patches: [rows, columns, C]."""
-        tower, options = self.towers[index].to(frame.device), {}
+    def _patches(self, index: int, frames: Tensor, grid: list[int]) -> Tensor:
+        """Run a tower on N frames, resized to `grid` patches: float32 [N, rows, columns, C]."""
+        tower, options = self.towers[index].to(frames.device), {}
         if self.recipe.weights[index].kind == "siglip":
-            mean, std = _statistics(frame)
-            frame, options = (frame * std + mean) * 2 - 1, {"interpolate_pos_encoding": True}
+            mean, std = _statistics(frames)
+            frames, options = (frames * std + mean) * 2 - 1, {"interpolate_pos_encoding": True}
         size = [cells * tower.config.patch_size for cells in grid]
-        pixels = F.interpolate(frame[None], size, mode="bilinear", antialias=True)
-        tokens = tower(pixels, **options).last_hidden_state[0]
-        return tokens[-grid[0] * grid[1] :].unflatten(0, grid)  # DINOv2's class token comes first
+        pixels = F.interpolate(frames, size, mode="bilinear", antialias=True)
+        mixed = self.dtype != torch.float32
+        with torch.autocast(frames.device.type, self.dtype, enabled=mixed):
+            tokens = tower(pixels, **options).last_hidden_state.float()
+        return tokens[:, -grid[0] * grid[1] :].unflatten(1, grid)  # DINOv2's class token is first
 
-    def _aligned(self, frame: Tensor) -> Tensor:
+    def _aligned(self, frames: Tensor) -> Tensor:
         """Run SigLIP's own attention pooling once per cell, biased towards the patches near it."""
-        tower, sides = self.towers[1], frame.shape[1:]
+        tower, sides = self.towers[1], frames.shape[2:]
         extent = [side / min(sides) for side in sides]
         patches = self.recipe.aligned_side / tower.config.patch_size
         grid = [round(patches * length) for length in extent]
         cells = [side // ALIGNED_STRIDE for side in sides]
-        tokens = self._patches(1, frame, grid).flatten(0, 1)[None]
-        distances = torch.cdist(_centres(cells, extent), _centres(grid, extent)).to(frame.device)
+        tokens = self._patches(1, frames, grid).flatten(1, 2)
+        distances = torch.cdist(_centres(cells, extent), _centres(grid, extent))
+        distances = copy_to(distances, frames.device)
         head = getattr(tower, "vision_model", tower).head
-        probes = head.probe.expand(1, len(distances), -1)
+        probes = head.probe.expand(len(frames), len(distances), -1)
         x = head.attention(probes, tokens, tokens, attn_mask=-((distances / POOLING) ** 2) / 2)[0]
-        return F.normalize((x + head.mlp(head.layernorm(x)))[0]).unflatten(0, cells)
+        return F.normalize(x + head.mlp(head.layernorm(x)), dim=2).unflatten(1, cells)
 
 
 def _centres(grid: list[int], extent: list[float]) -> Tensor:
