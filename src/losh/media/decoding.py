@@ -19,9 +19,9 @@ import numpy as np
 from av.sidedata.sidedata import Type as SideDataType
 from av.stream import Disposition
 from PIL import Image
-from pycocotools import mask as coco_mask
 
 from losh.errors import UserError, reason
+from losh.media.masks import encode_mask as encode_mask
 from losh.runtime.limits import check_pixels
 
 FETCH_AGAIN = "Fetch the published file again"
@@ -54,12 +54,6 @@ VOID = 255
 """DAVIS's index of pixels that are not scored; never an object."""
 NOTHING = "none"
 """The instance of a sentence without objects (MeViS): an empty mask in every frame."""
-
-
-def encode_mask(mask: np.ndarray) -> dict[str, Any]:
-    """Encode a mask, bool [H, W], as COCO's run lengths: {"size": [H, W], "counts": str}."""
-    code = coco_mask.encode(np.asfortranarray(mask, np.uint8))
-    return {"size": code["size"], "counts": code["counts"].decode()}
 
 
 def damaged(what: str) -> UserError:

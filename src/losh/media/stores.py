@@ -8,10 +8,10 @@ from typing import Any, ClassVar
 import cv2
 import h5py
 import numpy as np
-from pycocotools import mask as coco_mask
 
 from losh.errors import UserError
 from losh.media.decoding import VOID, decode_image
+from losh.media.masks import decode
 from losh.runtime.files import OpenFiles, quoted, read_json
 
 # OpenCV's threads do not survive the fork of a loader's worker, which would wait for them for
@@ -84,7 +84,7 @@ class FrameStore(_Store):
     def _masks(self, video: str, t: int, void: bool) -> dict[str, np.ndarray]:
         entry = json.loads(self._read(video, f"masks/{t:06d}.json"))
         return {
-            name: coco_mask.decode({"size": entry["size"], "counts": code}).astype(bool)
+            name: decode({"size": entry["size"], "counts": code})
             for name, code in entry["instances"].items()
             if (name == str(VOID)) == void
         }

@@ -3,7 +3,6 @@
 import inspect
 from collections.abc import Iterator
 from dataclasses import dataclass
-from importlib import import_module
 from itertools import islice
 from typing import Any, Protocol, TypeVar
 
@@ -86,10 +85,3 @@ class StoredVideo:
     def frames(self, start: int = 0) -> Iterator[StoredFrame]:
         """Yield the frames in order, from the one at `start` in `indices`."""
         return (StoredFrame(self.store.frame(self.name, t)) for t in self.indices[start:])
-
-
-def __getattr__(name: str) -> Any:
-    """Keep the import path of earlier releases working."""
-    if name not in ("TrackedObject", "Tracker"):
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module("losh.inference.interface"), name)
