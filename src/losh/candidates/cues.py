@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from losh.candidates.regions import Region
-from losh.zero_shot.wording import heading_of, is_still, places_of
+from losh.short_text.wording import heading_of, is_still, places_of
 
 Objects = Sequence[Sequence[Region]]
 """The regions of each object."""

@@ -17,7 +17,7 @@ from losh.params import ZeroShotParams
 from losh.pretrained.detectors import SAME, Detection, load_class_detector, load_phrase_detector
 from losh.pretrained.sam2 import Encoded, load_sam2
 from losh.runtime.progress import Progress
-from losh.zero_shot.wording import class_of
+from losh.short_text.wording import class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""

@@ -15,7 +15,7 @@ from losh.candidates.key_frames import KeyFrames
 from losh.candidates.regions import embed
 from losh.params.zero_shot import NEVER_ABSENT, ZeroShotParams
 from losh.pretrained.siglip import as_caption, load_matcher
-from losh.zero_shot.wording import recoloured
+from losh.short_text.wording import recoloured
 
 ChoiceRule = Literal["long_short", "best", "union", "long", "short", "no_text"]
 """The values of evaluate.candidates."""

@@ -10,9 +10,9 @@ from losh.candidates.proposals import Proposer
 from losh.candidates.rules import CHOSEN, CUES, ChoiceRule, Rules, choose
 from losh.media.videos import Video
 from losh.pretrained.weights import find_weights
+from losh.short_text.wording import subject_of
 from losh.zero_shot.model import CandidateModel
 from losh.zero_shot.weights import missing_weights
-from losh.zero_shot.wording import subject_of
 
 
 @dataclass(frozen=True)
