@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.made_exports import imported, put, square, stills
+from fixtures.made_exports import coco, imported, put, square, stills
 from PIL import Image
 
 SIZE = "<original_size><width>64</width><height>48</height></original_size>"
@@ -110,3 +110,23 @@ def test_colour_masks_keep_their_instances(tmp_path):
     found = imported("cvat", tmp_path)
     assert found.areas == {"v": {"0": {"pet:dog_1": 2, "pet:dog_2": 1}}}
     assert "labelmap.txt lacks (1)" in found.notes and not found.greys
+
+
+@pytest.mark.parametrize("tool", ["coco", "cvat"])
+def test_a_project_that_marks_no_end_of_a_video_is_parted_by_size_and_warned_of(tmp_path, tool):
+    names, widths = [f"frame_{t:06d}.png" for t in range(5)], [64, 64, 80, 80, 80]
+    if tool == "coco":
+        put(tmp_path / "annotations/instances_default.json", coco(names, width=widths))
+    else:
+        put(tmp_path / "labelmap.txt", "dog:9,0,0::\n")
+        (tmp_path / "SegmentationClass").mkdir()
+        for name, width in zip(names, widths, strict=True):
+            Image.new("RGB", (width, 48), (9, 0, 0)).save(tmp_path / "SegmentationClass" / name)
+    found = imported(tool, tmp_path)
+    assert [len(frames) for frames in found.areas.values()] == [2, 3]
+    assert "told apart by the sizes" in found.notes and "several videos may now be" in found.notes
+
+
+def test_images_that_a_project_renamed_are_warned_of(tmp_path):
+    put(tmp_path / "a.json", coco(["01.png", "02.png", "01_1.png", "02_1.png"]))
+    assert "a second 01" in imported("coco", tmp_path).notes

@@ -7,7 +7,7 @@ from pathlib import Path
 from PIL import Image
 
 from losh.datasets.folder import MASKS, VIDEOS
-from losh.download.check_folder import TABLE
+from losh.download.check_folder import MADE_BY, TABLE
 from losh.download.folder_media import IMAGES
 from losh.errors import UserError, first_line, reason
 from losh.exports.coco import read_coco
@@ -93,11 +93,11 @@ def _write(folder: Path, videos: dict[str, Video], objects: dict[str, list[Objec
         masks: dict[str, dict[str, Code]] = {
             key: {} for key, frame in video.frames.items() if frame.complete
         }
+        made_by = next(iter(video.frames.values())).made_by
         for one in objects[name]:
             has_letter = any(character.isalpha() for character in one.label)
-            rows.append(
-                (name, one.label if has_letter else f"object {one.label}", one.name, video.split)
-            )
+            text = one.label if has_letter else f"object {one.label}"
+            rows.append((name, text, one.name, video.split, made_by))
             for key, code in one.masks.items():
                 masks.setdefault(key, {})[one.name] = code
         write_json(folder / MASKS / f"{name}.json", masks)
@@ -110,4 +110,5 @@ def _write(folder: Path, videos: dict[str, Video], objects: dict[str, list[Objec
             else:
                 target.mkdir(exist_ok=True)
                 Image.fromarray(read_image(file)).save(target / f"{key}.png")
-    write_table(folder / TABLE, rows, ("video", "expression", "object", "split"))
+    header = ["video", "expression", "object", "split"] + [MADE_BY] * any(row[4] for row in rows)
+    write_table(folder / TABLE, [row[: len(header)] for row in rows], header)

@@ -21,7 +21,9 @@ from losh.tables import read_typed_table, tidy
 
 TABLE = "expressions.csv"
 REQUIRED = ("video", "expression", "split")
-OPTIONAL = ("object", "short")
+MADE_BY = "made_by"
+"""The column that names the model of masks which no person drew or checked."""
+OPTIONAL = ("object", "short", MADE_BY)
 SPLITS = ("train", "valid", "test")
 SPLIT_NAMES = {split: split for split in SPLITS} | {
     "training": "train",
@@ -44,6 +46,7 @@ class Row:
     object: str = ""
     """One, several or NOTHING; empty: the video's only object."""
     short: str = ""
+    made_by: str = ""
 
 
 @dataclass
@@ -119,7 +122,7 @@ def check_folder(root: Path) -> Checked:
             broken |= {video} if faults else set()
     _find_objects([(row, video) for row, video in named if video not in broken], checked)
     if not checked.faults:
-        checked.notes += _notes(root, media, checked)
+        checked.notes += [*_notes(root, media, checked), *_model_made(rows)]
     checked.faults.sort(key=lambda fault: (fault.file != TABLE, fault))
     return checked
 
@@ -262,6 +265,16 @@ def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterato
         name, video = next(iter(sparse.items()))
         what = f"covers {len(video.masks)} of {video.num_frames} frames of {name!r}"
         yield Fault(MASKS, 0, f"{what}; J and F need all frames of all videos (docs/own_data.md)")
+
+
+def _model_made(rows: list[Row]) -> Iterator[Fault]:
+    """Yield a note on the sentences whose masks a model made."""
+    if made := [row for row in rows if row.made_by]:
+        models = ", ".join(sorted({row.made_by for row in made}))
+        what = f"has {_number(len(made), 'sentence')} with model-made masks ({models})"
+        if scored := sum(row.split != "train" for row in made):
+            what += f"; {scored} of them are scored, which measures only agreement with that model"
+        yield Fault(TABLE, 0, what)
 
 
 def _counts(videos: dict[str, Inspected], expressions: list[Expression]) -> str:

@@ -1,13 +1,15 @@
 """Read COCO's instances, with the fields that tools add for video, and YouTube-VIS."""
 
 from collections import defaultdict
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from losh.datasets.formats import mask_of_code
 from losh.errors import UserError
 from losh.exports.export import Code, Export, Frame, Shape, draw_polygons, track_of
-from losh.media.decoding import encode_mask
+from losh.exports.files import MOVIES, NUMBERED, stem_of
+from losh.media.masks import encode_mask
 
 NUMBER_KEYS = ("frame_id", "frame_index", "frame_idx", "frame_number", "frame")
 OTHER_TASKS = ("person_keypoints", "captions", "stuff", "panoptic", "image_info", "labels")
@@ -17,7 +19,7 @@ OTHER_TASKS = ("person_keypoints", "captions", "stuff", "panoptic", "image_info"
 def read_coco(source: Path) -> Export:
     """Read one JSON, or all of a folder; its fields say which of the two formats it has."""
     export = Export(source)
-    documents = export.documents(_fits, "`annotations`, and `images` or `videos`")
+    documents = export.documents(partial(_fits, source), "`annotations`, and `images` or `videos`")
     if any(file.name.startswith("instances") for file in documents):
         for file in list(documents):
             if file.name.startswith(OTHER_TASKS):
@@ -32,7 +34,9 @@ def read_coco(source: Path) -> Export:
     return export
 
 
-def _fits(data: Any) -> bool:
+def _fits(source: Path, data: Any) -> bool:
+    if isinstance(data, dict) and {"expressions", "frames"} <= {*data} and not source.is_dir():
+        raise UserError(f"{source} has no instances", "Write them with `losh predict --coco`")
     return isinstance(data, dict) and "annotations" in data and bool({"images", "videos"} & {*data})
 
 
@@ -41,7 +45,8 @@ def _read_images(export: Export, data: dict[str, Any], labels: dict[str, str], s
         str(row["id"]): str(row.get("file_name") or row.get("name") or "")
         for row in data.get("videos") or ()
     }
-    rows = _by(data["annotations"], "image_id")
+    rows, info = _by(data["annotations"], "image_id"), data.get("info")
+    made_by = str(info.get("made_by") or "") if isinstance(info, dict) else ""
     if len({str(image["id"]) for image in data["images"]}) < len(data["images"]):
         raise UserError(f"{export.source} has two images with one id", "Give each its own id")
     for image in data["images"]:
@@ -54,7 +59,13 @@ def _read_images(export: Export, data: dict[str, Any], labels: dict[str, str], s
                 (int(image[k]) for k in NUMBER_KEYS if str(image.get(k)).isdecimal()), None
             ),
             subset=subset,
+            complete=bool(made_by),  # a model has seen every frame
+            size=(image.get("height"), image.get("width")),
+            made_by=made_by,
         )
+        numbered = NUMBERED.fullmatch(stem_of(frame.path))
+        if numbered and (made_by or frame.origin.suffix.lower() in MOVIES):
+            frame.in_video_file = int(numbered[1]) == frame.number
         export.frames.append(frame)
         for row in rows.pop(str(image["id"]), ()):
             if not row.get("segmentation"):

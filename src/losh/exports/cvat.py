@@ -24,7 +24,8 @@ from losh.exports.export import (
     turned,
 )
 from losh.exports.files import STILLS
-from losh.media.decoding import encode_mask, image_size, natural
+from losh.media.decoding import image_size, natural
+from losh.media.masks import encode_mask
 
 AREAS = ("polygon", "mask", "ellipse")
 LABEL_MAP = "labelmap.txt"
@@ -242,6 +243,7 @@ def _read_colours(export: Export, label_map: Path) -> None:
         export.frames.append(frame)
         export.mask_files.add(path)
         classes, is_grey = _colours_of(export, path)
+        frame.size = (classes.shape[0], classes.shape[1])
         beside = root / "SegmentationObject" / name
         instances = _colours_of(export, beside)[0] if beside.is_file() else classes
         for value in np.unique(classes).tolist():

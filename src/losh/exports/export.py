@@ -15,6 +15,7 @@ from pycocotools import mask as coco_mask
 
 from losh.datasets.formats import size_fault
 from losh.errors import UserError
+from losh.media.masks import area, union
 
 Code = dict[str, Any]
 """Run-length code {"size": [H, W], "counts": str}."""
@@ -64,6 +65,10 @@ class Frame:
     """Whether `number` is known to count a video file's frames from 0."""
     subset: str = ""
     """The part of the export that lists it, such as `Train` or `valid/_annotations.coco`."""
+    size: Size | None = None
+    """Where the export has it even for a frame without shapes."""
+    made_by: str = ""
+    """The model that made its shapes, where `losh predict` wrote the export."""
 
     @property
     def path(self) -> PurePosixPath:
@@ -120,7 +125,7 @@ class Export:
 
     def add(self, frame: Frame, kind: str, shape: Shape) -> None:
         """Put a shape on top of a frame's others, or count it if it has no pixel."""
-        if coco_mask.area(shape.code):
+        if area(shape.code):
             frame.shapes.append(shape)
         else:
             self.left_out[f"{kind} without area"] += 1
@@ -169,12 +174,6 @@ def track_of(values: Mapping[str, Any]) -> str:
     named = {key.lower().replace(" ", "_"): value for key, value in values.items()}
     ids = (re.sub(r"\.0$", "", str(named[key])) for key in TRACK_KEYS if named.get(key) is not None)
     return next((one for one in ids if one not in ("", "-1")), "")
-
-
-def union(codes: list[Code]) -> Code:
-    """Join masks of one size."""
-    code = coco_mask.merge(codes)
-    return {"size": code["size"], "counts": code["counts"].decode()}
 
 
 def draw_polygons(polygons: list[Any], size: Size) -> Code:

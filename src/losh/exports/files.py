@@ -12,6 +12,8 @@ STILLS = (".jpg", ".jpeg", ".png", ".webp", ".bmp", ".tif", ".tiff")
 MOVIES = (".mp4", ".mov", ".avi", ".mkv", ".webm", ".m4v", ".mpg", ".mpeg", ".wmv", ".mts", ".ts")
 UPLOAD = re.compile(r"^([0-9a-f]{8}(-|__))+")
 """What Label Studio puts before a file's name."""
+NUMBERED = re.compile(r"frame_(\d{6,})")
+"""CVAT's name of a video file's frame, in all its formats."""
 GENERIC = re.compile(
     r"/|\.\.|(jpeg)?images?|imgs?|frames?|videos|data|default"
     r"|(train(ing)?|val(id|idation)?|test(ing)?)(20\d\d)?",

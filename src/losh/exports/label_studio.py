@@ -11,7 +11,7 @@ from PIL import Image
 
 from losh.exports.export import Code, Export, Frame, Shape, draw_ellipse, draw_polygons
 from losh.exports.files import STILLS
-from losh.media.decoding import encode_mask
+from losh.media.masks import encode_mask
 
 AREAS = {"rle": "brush", "imageDataURL": "bitmask", "points": "polygon", "radiusX": "ellipse"}
 """A field of a region -> its kind."""

@@ -4,12 +4,12 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 
 import numpy as np
-from pycocotools import mask as coco_mask
 from scipy.optimize import linear_sum_assignment
 
 from losh.datasets.formats import mask_of_code
-from losh.exports.export import Code, Export, Frame, Shape, is_background, union
-from losh.media.decoding import NOTHING, VOID, encode_mask
+from losh.exports.export import Code, Export, Frame, Shape, is_background
+from losh.media.decoding import NOTHING, VOID
+from losh.media.masks import box_of, encode_mask, union
 from losh.tables import tidy
 
 
@@ -104,5 +104,4 @@ def _match(objects: list[Object], label: str, frame: str, codes: list[Code]) -> 
 
 def _corners(codes: list[Code]) -> np.ndarray:
     """Return the masks' boxes as left, top, right, bottom in px, [n, 4]."""
-    boxes = coco_mask.toBbox(codes)
-    return np.hstack([boxes[:, :2], boxes[:, :2] + boxes[:, 2:]])
+    return np.array([*map(box_of, codes)])

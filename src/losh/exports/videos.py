@@ -1,14 +1,16 @@
 """Sort an export's frames into videos: which belong together, their order, files and split."""
 
+import os
 import re
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
+from itertools import groupby
 from pathlib import Path, PurePosixPath
 
 from losh.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
 from losh.exports.export import Export, Frame
-from losh.exports.files import MOVIES, STILLS, UPLOAD, Files, stem_of, telling
+from losh.exports.files import MOVIES, NUMBERED, STILLS, UPLOAD, Files, stem_of, telling
 from losh.media.decoding import in_frame_order
 from losh.tables import tidy
 
@@ -19,8 +21,9 @@ COUNTER = re.compile(r"((?<!\d)(\d\d[-_:.]){2}\d\d([-_.]\d+)?|\d+(\.\d+)?)\D*$")
 FILLER = re.compile(r"([_.](mp4|mov|avi|mkv|webm))?([-_. ]+frame)?[-_. (#]*$", re.IGNORECASE)
 """Between a video's name and the counter."""
 UPLOAD_FOLDER = re.compile(r"(^|/)upload(/\d+)?$")
-NUMBERED = re.compile(r"frame_(\d{6,})")
-"""CVAT's name of a video file's frame, in all its formats."""
+COPY = re.compile(r"(.*\d)_[1-9]\d?")
+"""CVAT's name of an image whose own an earlier task of the project has."""
+ONE_BY_ONE = 'export the project as "CVAT for video 1.1", or its tasks one by one'
 
 
 @dataclass
@@ -37,6 +40,8 @@ class Video:
     file: Path | None = None
     stills: dict[str, Path] = field(default_factory=dict)
     """The files of `frames` that were found."""
+    counts_on: bool = False
+    """Whether its frames' numbers go on from another video's."""
 
 
 def sort_into_videos(export: Export) -> dict[str, Video]:
@@ -49,11 +54,13 @@ def sort_into_videos(export: Export) -> dict[str, Video]:
     stems = _original_stems(frames)
     groups = _groups(export, frames, stems)
     videos = [Video(_in_order(export, group, stems), names) for names, group in groups]
+    videos = [part for video in videos for part in _parted(export, video)]
     files = Files(export.root, export.mask_files)
     for video in videos:
         _find_media(export, video, files)
     _refuse_shared_files(export, videos)
     named = _named(videos)
+    export.notes += _may_be_joined(named, stems)
     if len({_split_of(frame) for frame in frames}) > 1:
         for name, video in named.items():
             splits = Counter(map(_split_of, video.frames.values()))
@@ -165,6 +172,39 @@ def _in_order(export: Export, frames: list[Frame], stems: dict[str, str]) -> dic
     return dict(zip(names, frames, strict=True))
 
 
+def _has_no_end(video: Video) -> bool:
+    """Whether CVAT numbered its frames: in a project it counts on from video to video."""
+    return len(video.frames) > 1 and all(
+        NUMBERED.fullmatch(stem_of(frame.path)) and not (frame.video_id or frame.in_video_file)
+        for frame in video.frames.values()
+    )
+
+
+def _parted(export: Export, video: Video) -> list[Video]:
+    """Part frames that CVAT numbered where their size changes: there another video begins."""
+    parts = [dict(run) for _, run in groupby(video.frames.items(), lambda item: item[1].size)]
+    if len(parts) == 1 or not _has_no_end(video):
+        return [video]
+    export.notes.append(f"{len(parts)} videos are told apart by the sizes of their frames")
+    return [Video(part, [*video.names], counts_on=n > 0) for n, part in enumerate(parts)]
+
+
+def _may_be_joined(videos: dict[str, Video], stems: dict[str, str]) -> list[str]:
+    """Return notes on what may be several videos of a CVAT project, which marks no video's end."""
+    notes = []
+    if endless := [name for name, video in videos.items() if _has_no_end(video)]:
+        notes.append(
+            f"{', '.join(endless)}: the export does not say where a video ends. If it is of a CVAT "
+            f"project, several videos may now be one; then {ONE_BY_ONE}"
+        )
+    known = {(PurePosixPath(file).parent, stem) for file, stem in stems.items()}
+    for file, stem in stems.items():
+        if (copy := COPY.fullmatch(stem)) and (PurePosixPath(file).parent, copy[1]) in known:
+            what = f"{file} looks like CVAT's name for a second {copy[1]}"
+            return [*notes, f"{what}, so videos may be mixed up; then {ONE_BY_ONE}"]
+    return notes
+
+
 def _find_media(export: Export, video: Video, files: Files) -> None:
     """Find a video's file if the export names it, else its frames, else the only video there is."""
     frames = list(video.frames.values())
@@ -174,10 +214,12 @@ def _find_media(export: Export, video: Video, files: Files) -> None:
     if not video.file:
         for name, frame in video.frames.items():
             path = _folder(frame) / frame.path.name
-            if file := files.find(path, f"{frame.subset}_{frame.video}", STILLS):
+            if file := _named_still(frame, files) or files.find(
+                path, f"{frame.subset}_{frame.video}", STILLS
+            ):
                 video.stills[name] = file
     numbers = [_number_in_file(frame) for frame in frames]
-    if video.stills or None in numbers:
+    if video.stills or None in numbers or video.counts_on:
         return
     is_named = first.origin.suffix.lower() in MOVIES
     if not video.file and not is_named and (file := files.only_video(first.subset)):
@@ -189,6 +231,13 @@ def _find_media(export: Export, video: Video, files: Files) -> None:
     if video.file or first.in_video_file:
         video.suffix = (video.file or first.origin).suffix if video.file or is_named else ".mp4"
         video.frames = dict(zip(map(str, numbers), frames, strict=True))
+
+
+def _named_still(frame: Frame, files: Files) -> Path | None:
+    """Return a frame's image where its video is the path of that image, or of its folder."""
+    place = files.root / PurePosixPath(frame.subset).parent / frame.origin
+    file = place if place.name == frame.path.name else place / frame.path.name
+    return file if frame.video and file.suffix.lower() in STILLS and os.path.isfile(file) else None
 
 
 def _number_in_file(frame: Frame) -> int | None:
