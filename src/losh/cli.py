@@ -3,6 +3,7 @@
 A command imports what it runs, so that `losh --help` and wrong options answer at once.
 """
 
+import io
 import os
 import signal
 import sys
@@ -14,6 +15,7 @@ import typer
 
 from losh.commands import repeat_options, require_repository
 from losh.commands.ablation.app import app as ablation
+from losh.commands.grouped_help import GroupedHelp, show_all
 from losh.errors import UserError, friendly, reason
 from losh.legacy.commands import app as earlier_commands
 from losh.predict import settings
@@ -32,9 +34,14 @@ app.add_typer(earlier_commands)
 DEFAULTS = Settings()
 SIGNALLED = 128  # plus the signal's number: the exit status of a process that it ended
 
+Outputs, Input, Correct, Network = (
+    partial(typer.Option, rich_help_panel=group)
+    for group in ("Outputs", "Input", "Corrections", "Model")
+)
+"""Options that `losh predict --help` only names, by group."""
 Out = typer.Option("--out", "-o")
-Rule = Annotated[settings.Rule, typer.Option(help="how the masks of both streams are joined")]
-Mode = Annotated[settings.Mode, typer.Option(help="what a short expression keeps")]
+Rule = Annotated[settings.Rule, Network(help="how the masks of both streams are joined")]
+Mode = Annotated[settings.Mode, Network(help="what a short expression keeps")]
 Model = Annotated[
     Path | None,
     typer.Option(
@@ -43,18 +50,18 @@ Model = Annotated[
     ),
 ]
 Refine = Annotated[
-    settings.Refine | None, typer.Option(help="let SAM 2 track the model's most confident masks")
+    settings.Refine | None, Network(help="let SAM 2 track the model's most confident masks")
 ]
-Threshold = Annotated[
-    float, typer.Option(help="probability above which a pixel belongs to the mask")
-]
-Chunk = Annotated[int | None, typer.Option(help="frames at once")]
+Threshold = Annotated[float, Network(help="probability above which a pixel belongs to the mask")]
+Chunk = Annotated[int | None, Network(help="frames at once")]
 
 
 @friendly
 def main(arguments: list[str] | None = None) -> None:
     """Run the command line; Ctrl-C and a closed pipe end it quietly."""
     previous = signal.signal(signal.SIGTERM, _terminated)
+    if isinstance(sys.stdout, io.TextIOWrapper):  # the locale may lack a letter of a name
+        sys.stdout.reconfigure(errors="backslashreplace")
     try:
         given = sys.argv[1:] if arguments is None else arguments
         status = app(repeat_options(given or ["--help"]), prog_name="losh", standalone_mode=False)
@@ -70,6 +77,11 @@ def main(arguments: list[str] | None = None) -> None:
     except OSError as error:  # a full disk, a folder where a file should be
         name = error.filename2 or error.filename or "a file"
         raise UserError(f"{name} cannot be read or written ({reason(error)})") from None
+    except UnicodeEncodeError as error:
+        raise UserError(
+            f"{error.object[:200]!a} cannot be written in {error.encoding}",
+            "Use a UTF-8 locale (or set PYTHONUTF8=1), and file names in UTF-8",
+        ) from None
     finally:
         signal.signal(signal.SIGTERM, previous)
     if status:
@@ -103,66 +115,104 @@ def options(
     """Take the options of `losh` itself."""
 
 
-@app.command()
+@app.command(cls=GroupedHelp)
 def predict(
-    clip: Annotated[Path, typer.Argument(help="a video file, or a folder of images")],
-    sentences: Annotated[
-        list[str], typer.Argument(help='such as "the man in white on the left"; one colour each')
-    ],
+    clip: Annotated[Path, typer.Argument()],
+    sentences: Annotated[list[str] | None, typer.Argument()] = None,
     out: Annotated[
-        Path | None, typer.Option("--out", "-o", help="video with the masks drawn, .mp4")
+        Path | None, typer.Option("--out", "-o", help="the clip with the masks drawn: .mp4")
     ] = None,
     masks: Annotated[Path | None, typer.Option(help="folder for 0/255 PNGs, one per frame")] = None,
-    rle: Annotated[Path | None, typer.Option(help="masks as COCO run lengths, .json")] = None,
-    scores: Annotated[Path | None, typer.Option(help="scores per frame, .json")] = None,
+    matte: Annotated[
+        Path | None, typer.Option(help="black-and-white video: .mp4, .mov, .webm")
+    ] = None,
+    cutout: Annotated[
+        Path | None, typer.Option(help="transparent video: .mov, .webm; a folder for PNGs")
+    ] = None,
+    invert: Annotated[bool, typer.Option("--invert", help="mask everything else")] = False,
+    start: Annotated[
+        str | None, typer.Option(metavar="WHEN", help="first frame (12) or time (1.5s, 1:02)")
+    ] = None,
+    end: Annotated[
+        str | None, typer.Option(metavar="WHEN", help="first frame or time that is left out")
+    ] = None,
+    model: Annotated[
+        Path | None, typer.Option(help="a file, hf://owner/name, losh_sam2, sam3, ...")
+    ] = None,
+    coco: Annotated[
+        Path | None, Outputs(help="COCO instances with boxes and tracks, .json")
+    ] = None,
+    yolo: Annotated[Path | None, Outputs(help="folder in YOLO's segmentation format")] = None,
+    dataset: Annotated[
+        Path | None, Outputs(help="add the clips and their masks to this folder of own data")
+    ] = None,
+    rle: Annotated[Path | None, Outputs(help="masks as COCO run lengths, .json")] = None,
+    scores: Annotated[Path | None, Outputs(help="scores per frame, .json")] = None,
     overwrite: Annotated[
-        bool, typer.Option("--overwrite", help="also replace files of other programs")
+        bool, Outputs("--overwrite", help="also replace files of other programs")
     ] = False,
-    model: Model = None,
-    short: Annotated[
-        list[str] | None,
-        typer.Option(help="short expression, once per sentence (default: made by the rule)"),
+    table: Annotated[
+        Path | None,
+        Input(
+            help="sentences for a folder of videos: a CSV with the columns video and expression. "
+            "In an output's path, {video} is each video's name"
+        ),
     ] = None,
     rate: Annotated[
-        float | None, typer.Option(help="frames per second of a folder of images (default: 10)")
+        float | None, Input(help="frames per second of a folder of images (default: 10)")
+    ] = None,
+    candidates: Annotated[
+        Path | None, Correct(help="picture of the numbered candidates, .png")
+    ] = None,
+    pick: Annotated[
+        list[str] | None,
+        Correct(metavar="N", help="track this candidate; once per sentence, or auto"),
+    ] = None,
+    box: Annotated[
+        list[str] | None,
+        Correct(
+            metavar="FRAME:LEFT,TOP,RIGHT,BOTTOM",
+            help="track the object in this box, in px; once per sentence, or auto",
+        ),
+    ] = None,
+    short: Annotated[
+        list[str] | None,
+        Network(help="short expression, once per sentence (default: made by the rule)"),
     ] = None,
     rule: Rule = DEFAULTS.rule,
     threshold: Threshold = DEFAULTS.threshold,
     chunk: Chunk = DEFAULTS.chunk,
     mode: Mode = DEFAULTS.mode,
     refine: Refine = None,
-    candidates: Annotated[
-        Path | None, typer.Option(help="picture of the numbered candidates, .png (losh_sam2)")
-    ] = None,
-    pick: Annotated[
-        list[str] | None,
-        typer.Option(metavar="N", help="track this candidate; once per sentence, or auto"),
-    ] = None,
-    box: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="FRAME:LEFT,TOP,RIGHT,BOTTOM",
-            help="track the object in this box, in px; once per sentence, or auto",
-        ),
-    ] = None,
+    help_all: Annotated[
+        bool,
+        typer.Option("--help-all", callback=show_all, is_eager=True, help="explain all options"),
+    ] = False,
 ) -> None:
-    """Mask what sentences refer to in your own video."""
+    """Mask what sentences refer to in your own video.
+
+    The clip is a video, a picture, or a folder of images or of videos. Example:
+    losh predict walk.mp4 "the man in white" --cutout man.mov
+    """
     chosen = Settings(rule, threshold, chunk, mode, refine)
+    from losh.commands.predict import run_predict
     from losh.predict.corrections import parse_corrections
     from losh.predict.outputs import OutputPaths
-    from losh.predict.predict import predict as run
-    from losh.runtime.machine import keep_freed_memory
+    from losh.predict.predict import Request
 
-    keep_freed_memory()
-    corrections = parse_corrections(len(sentences), pick or (), box or ())
-    files = OutputPaths(out, masks, rle, scores, overwrite, candidates)
-    say = partial(print, flush=True)
-    summary = run(clip, sentences, files, model, short, chosen, rate, say, corrections)
-    for note in summary.notes:
-        print(f"note: {note}", file=sys.stderr)
-    if covered := ", ".join(f"{100 * part:.1f} %" for part in summary.covered):
-        print(f"the masks cover {covered} of the pixels of {summary.frames} frames")
-    print(f"wrote {', '.join(map(str, files.requested().values()))}")
+    texts, shorts = _as_typed(sentences), _as_typed(short) or None
+    corrections = parse_corrections(len(texts), pick or (), box or ())
+    files = OutputPaths(
+        out, masks, rle, scores, overwrite, candidates, matte, cutout, coco, yolo, dataset
+    )
+    request = Request(clip, texts, files, shorts, rate, corrections, invert, start, end)
+    if not run_predict(request, table, model, chosen):
+        raise typer.Exit(1)
+
+
+def _as_typed(texts: list[str] | None) -> list[str]:
+    """Read as UTF-8 what the locale could not decode: tokenizers refuse Python's stand-ins."""
+    return [text.encode(errors="surrogateescape").decode(errors="replace") for text in texts or ()]
 
 
 @app.command()

@@ -4,31 +4,64 @@ import json
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import permutations
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import cv2
 import numpy as np
 
 from losh.errors import UserError, reason
-from losh.predict.ownership import is_own, marked_png
+from losh.predict.ownership import is_own, marked_png, seal_of
+from losh.predict.video import CUTOUTS, MATTES
 from losh.runtime.files import atomic_write
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
 """A mask's path in its folder: a frame, of several sentences below the sentence's number."""
+YOLO = re.compile(r"\.losh-predict|data\.yaml|images/train/[^/]+\.jpg|labels/.+\.(txt|cache)")
+"""The paths in a folder of --yolo; Ultralytics adds the cache."""
+STILLS = (".png", ".jpg", ".jpeg")
 ELSEWHERE = "Name another place"
+
+
+class Kind(NamedTuple):
+    """A kind of output."""
+
+    field: str
+    """Of OutputPaths."""
+    endings: tuple[str, ...] = ()
+    """Of its files; none: it is always a folder."""
+    or_folder: bool = False
+    """Whether a path without an ending is a folder of PNGs."""
+
+    def is_folder(self, path: Path) -> bool:
+        """Whether `path` names a folder."""
+        return not self.endings or (self.or_folder and not path.suffix)
+
+
+KINDS = {
+    "-o": Kind("overlay", (".mp4", *STILLS)),
+    "--masks": Kind("masks"),
+    "--matte": Kind("matte", (*MATTES, ".png"), or_folder=True),
+    "--cutout": Kind("cutout", (*CUTOUTS, ".png"), or_folder=True),
+    "--coco": Kind("coco", (".json",)),
+    "--yolo": Kind("yolo"),
+    "--dataset": Kind("dataset"),
+    "--rle": Kind("rle", (".json",)),
+    "--scores": Kind("scores", (".json",)),
+    "--candidates": Kind("candidates", (".png",)),
+}
 
 
 @dataclass(frozen=True)
 class OutputPaths:
-    """The outputs; at least one."""
+    """The outputs; at least one. KINDS has their endings."""
 
     overlay: Path | None = None
-    """The overlay video, .mp4."""
+    """The video or picture with the masks drawn."""
     masks: Path | None = None
     """A folder of PNGs."""
     rle: Path | None = None
@@ -39,12 +72,20 @@ class OutputPaths:
     """Also replace files of other programs; never the clip, nor a folder of more than masks."""
     candidates: Path | None = None
     """The picture of the numbered candidates, .png."""
+    matte: Path | None = None
+    """White where any sentence's mask is, else black."""
+    cutout: Path | None = None
+    """The clip, transparent outside all masks."""
+    coco: Path | None = None
+    """COCO instances with boxes and track ids, .json."""
+    yolo: Path | None = None
+    """A folder in YOLO's segmentation format, with the frames."""
+    dataset: Path | None = None
+    """A folder of own data, to which the clip is added."""
 
     def requested(self) -> dict[str, Path]:
         """Return the requested outputs by their options."""
-        options = ("-o", "--masks", "--rle", "--scores", "--candidates")
-        paths = (self.overlay, self.masks, self.rle, self.scores, self.candidates)
-        return {option: path for option, path in zip(options, paths, strict=True) if path}
+        return {option: path for option, kind in KINDS.items() if (path := vars(self)[kind.field])}
 
     def check(self, clip: Path) -> None:
         """Refuse outputs that overwrite others' files, the clip or each other, or are unwritable.
@@ -52,49 +93,92 @@ class OutputPaths:
         Raises:
             UserError: names the path, the option and the reason; or there is no output.
         """
-        if not self.requested():
-            raise UserError(
-                "no output is named", "Give -o, --masks, --rle, --scores or --candidates"
-            )
+        self.check_names()
         for option, path in self.requested().items():
             try:
                 self._check_output(option, path, clip)
             except OSError as error:
                 raise UserError(f"{path} cannot be written ({reason(error)})", ELSEWHERE) from None
+
+    def check_names(self) -> None:
+        """Make those checks of `check` that need no clip."""
+        if not self.requested():
+            raise UserError(
+                "no output is named",
+                "Give -o, --masks, --matte, --cutout, --coco or another of `losh predict --help`",
+            )
+        for option, path in self.requested().items():
+            kind = KINDS[option]
+            if not kind.is_folder(path) and path.suffix.lower() not in kind.endings:
+                raise _wrong_ending(option, path)
         for (option, path), (other, outer) in permutations(self.requested().items(), 2):
             if outer.resolve() in (path.resolve(), *path.resolve().parents):
                 raise UserError(f"{option} {path} conflicts with {other} {outer}", ELSEWHERE)
 
+    def check_count(self, frames: int) -> None:
+        """Refuse one picture as the output of several frames."""
+        for option, path in self.requested().items():
+            is_still = option in ("-o", "--matte", "--cutout") and path.suffix.lower() in STILLS
+            if is_still and frames > 1:
+                folder = ", or a folder for PNGs" if KINDS[option].or_folder else ""
+                raise UserError(
+                    f"{option} {path} is one picture, and the clip has {frames} frames",
+                    f"Name a {KINDS[option].endings[0]} file{folder}",
+                )
+
     def _check_output(self, option: str, path: Path, clip: Path) -> None:
-        suffix = {"--masks": "", "-o": ".mp4", "--candidates": ".png"}.get(option, ".json")
-        if suffix and path.suffix.lower() != suffix:
-            raise UserError(f"{option} {path} does not end in {suffix}", ELSEWHERE)
-        if path.exists() and path.is_dir() == bool(suffix):
+        is_folder = KINDS[option].is_folder(path)
+        if path.exists() and path.is_dir() != is_folder:
             kind = "directory" if path.is_dir() else "file"
             raise UserError(f"{option} {path} is a {kind}", ELSEWHERE)
         target = path.resolve()
-        for file in (clip, *(clip.iterdir() if clip.is_dir() else ())):
-            if target in (file.resolve(), *file.resolve().parents):
-                raise UserError(f"{option} {path} would overwrite the clip {clip}", ELSEWHERE)
-        if path.exists() and (suffix or any(path.iterdir())):
-            if not (self.overwrite or is_own(path)):
-                raise UserError(
-                    f"{option} {path} exists, and is not marked as an output of `losh predict`",
-                    "Name another place, or add --overwrite",
-                )
-            _refuse_other_files(path)
+        if option != "--dataset":  # which is added to, and may hold the clip
+            for file in (clip, *(clip.iterdir() if clip.is_dir() else ())):
+                if target in (file.resolve(), *file.resolve().parents):
+                    raise UserError(f"{option} {path} would overwrite the clip {clip}", ELSEWHERE)
+            if path.exists() and (not is_folder or any(path.iterdir())):
+                self.check_replaceable(option, path)
+                _refuse_other_files(path, option)
         parent = next(folder for folder in target.parents if folder.exists())
         with tempfile.NamedTemporaryFile(dir=parent, prefix=".part-"):
             pass  # only writing tells: /proc, a disk that is mounted read-only
 
+    def check_replaceable(self, option: str, path: Path) -> None:
+        """Refuse to replace, without `overwrite`, what somebody else wrote or edited."""
+        if not (self.overwrite or is_own(path)):
+            why = "is not marked as an output of `losh predict`"
+            raise UserError(
+                f"{option} {path} exists, and {'was edited' if seal_of(path).exists() else why}",
+                "Name another place, or add --overwrite",
+            )
 
-def _refuse_other_files(folder: Path) -> None:
-    """Refuse to replace a folder that holds anything but masks."""
+
+def _wrong_ending(option: str, path: Path) -> UserError:
+    kind, ending = KINDS[option], path.suffix.lower()
+    endings = " or ".join(kind.endings)
+    folder = ", or a folder for PNGs" if kind.or_folder else ""
+    if option == "--cutout":
+        what = f"{option} {path}: transparency is not written to {ending}"
+        return UserError(what, f"Name a file that ends in {endings}{folder}")
+    advice = ELSEWHERE + folder
+    if option == "-o" and ending in CUTOUTS:
+        advice = "-o draws the masks; for editing, give --cutout or --matte"
+    return UserError(f"{option} {path} does not end in {endings}", advice)
+
+
+def _refuse_other_files(folder: Path, option: str) -> None:
+    """Refuse to replace a folder that holds anything but what the option writes."""
+    is_yolo = option == "--yolo"
     for file in sorted(folder.rglob("*")):
         name = file.relative_to(folder).as_posix()
-        if not (file.is_dir() or (MASK.fullmatch(name) and _is_mask(file))):
+        if is_yolo:
+            fits = bool(YOLO.fullmatch(name)) and seal_of(folder).is_file()
+        else:
+            fits = bool(MASK.fullmatch(name)) and (is_own(file) or _is_mask(file))
+        if not (fits or file.is_dir()):
+            what = "predicted labels" if is_yolo else "masks"
             raise UserError(
-                f"--masks {folder} holds more than masks ({name})", "Name a new directory"
+                f"{option} {folder} holds more than {what} ({name})", "Name a new directory"
             )
 
 
@@ -105,8 +189,8 @@ def _is_mask(file: Path) -> bool:
 
 
 @contextmanager
-def mask_folder(path: Path) -> Iterator[Path]:
-    """Yield an empty folder for `write_masks`, which replaces the earlier one at the end.
+def mask_folder(path: Path, option: str = "--masks") -> Iterator[Path]:
+    """Yield an empty folder for an option's files, which replaces the earlier one at the end.
 
     Raises:
         UserError: by then the earlier one holds other files.
@@ -118,7 +202,7 @@ def mask_folder(path: Path) -> Iterator[Path]:
         yield part
         part.chmod(0o755)
         if path.exists():
-            _refuse_other_files(path)
+            _refuse_other_files(path, option)
             shutil.rmtree(path)
         part.rename(path)
     finally:
@@ -133,9 +217,34 @@ def write_masks(folder: Path, name: str, masks: np.ndarray) -> None:
         (place / f"{name}.png").write_bytes(marked_png(mask.astype(np.uint8) * 255))
 
 
+@contextmanager
+def json_lists(
+    path: Path, head: dict[str, Any], *keys: str
+) -> Iterator[Callable[[str, dict[str, Any]], None]]:
+    """Yield `add(key, row)` for a JSON object with the items of `head` and a list per key.
+
+    Rows wait on the disk, so memory stays flat. Each gets one line.
+    """
+    with ExitStack() as stack:
+        lists = {key: stack.enter_context(tempfile.TemporaryFile(dir=path.parent)) for key in keys}
+
+        def add(key: str, row: dict[str, Any]) -> None:
+            lists[key].write(f"{',' if lists[key].tell() else ''}\n  {json.dumps(row)}".encode())
+
+        yield add
+        start = json.dumps(head, ensure_ascii=False, indent=1).removesuffix("\n}")
+        with path.open("wb") as file:
+            file.write(start.encode(errors="backslashreplace"))  # a file name that is not UTF-8
+            for key, rows in lists.items():
+                file.write(f',\n "{key}": ['.encode())
+                rows.seek(0)
+                shutil.copyfileobj(rows, file)
+                file.write(b"\n ]")
+            file.write(b"\n}\n")
+
+
 def write_frames(path: Path, head: dict[str, Any], rows: Sequence[dict[str, Any]]) -> None:
     """Write a JSON object with the items of `head` and the list `frames`, one frame per line."""
-    start = json.dumps(head, ensure_ascii=False, indent=1).removesuffix("\n}")
-    frames = ",\n  ".join(map(json.dumps, rows))
-    with atomic_write(path) as part:
-        part.write_text(f'{start},\n "frames": [\n  {frames}\n ]\n}}\n', encoding="utf-8")
+    with atomic_write(path) as part, json_lists(part, head, "frames") as add:
+        for row in rows:
+            add("frames", row)

@@ -1,5 +1,6 @@
 """Mark the outputs of `losh predict`, and recognise them: only these are replaced unasked."""
 
+import io
 import re
 import struct
 import zlib
@@ -8,34 +9,59 @@ from pathlib import Path
 import av
 import cv2
 import numpy as np
+from PIL import Image
 
-VIDEO_MARK = {"comment": "losh predict"}
+from losh.runtime.files import content_digest
+
+MARK = "losh predict"
+VIDEO_MARK = {"comment": MARK}
 _TEXT = b"tEXtSoftware\0losh predict --masks"
 PNG_MARK = struct.pack(">I", len(_TEXT) - 4) + _TEXT + struct.pack(">I", zlib.crc32(_TEXT))
 """A text chunk. It tells predicted masks from annotations of the same form."""
 PNG_HEADER = 33
 """Bytes of a PNG's signature and first chunk."""
+JPEG_MARK = b"\xff\xfe" + struct.pack(">H", len(MARK) + 2) + MARK.encode()
+"""A comment segment."""
 JSON_HEAD = re.compile(rb'\{\s*"clip": ".*",\s*"frames_per_second": \S+,\s*"(expressions|said)":')
+CONTAINERS = {".mp4": "mp4", ".mov": "mov", ".webm": "webm"}
 
 
 def marked_png(image: np.ndarray) -> bytes:
-    """Encode uint8 [H, W], or [H, W, 3] BGR, as a PNG that `is_own` recognises."""
+    """Encode uint8 [H, W], BGR or BGRA as a PNG that `is_own` recognises."""
     png = cv2.imencode(".png", image)[1].tobytes()
     return png[:PNG_HEADER] + PNG_MARK + png[PNG_HEADER:]
 
 
+def marked_jpeg(image: np.ndarray) -> bytes:
+    """Encode uint8 [H, W, 3] RGB as a JPEG that `is_own` recognises."""
+    file = io.BytesIO()
+    Image.fromarray(image).save(file, "JPEG", quality=95, comment=MARK)
+    return file.getvalue()
+
+
+def seal_of(path: Path) -> Path:
+    """Return the hidden file with the digest of an output that people edit: a folder, or a file.
+
+    A mark would survive their edits; a digest does not.
+    """
+    return path / ".losh-predict" if path.is_dir() else path.with_name(f".{path.name}.sha256")
+
+
 def is_own(path: Path) -> bool:
     """Return whether `losh predict` wrote a file, or every file in a folder."""
+    if path.exists() and seal_of(path).is_file():
+        return seal_of(path).read_bytes() == content_digest(path).encode()
     if path.is_dir():
         return all(is_own(file) for file in path.rglob("*") if not file.is_dir())
     if not path.is_file():  # reading a pipe would wait for ever
         return False
-    if path.suffix.lower() == ".mp4":
+    if container := CONTAINERS.get(path.suffix.lower()):
         try:
-            with av.open(str(path.absolute()), format="mp4", metadata_errors="ignore") as video:
-                return VIDEO_MARK.items() <= video.metadata.items()
+            with av.open(str(path.absolute()), format=container, metadata_errors="ignore") as video:
+                return MARK in (video.metadata.get("comment"), video.metadata.get("COMMENT"))
         except av.error.FFmpegError:
             return False
     with path.open("rb") as file:
         head = file.read(8192)
-    return head.startswith(PNG_MARK, PNG_HEADER) or JSON_HEAD.match(head) is not None
+    is_picture = head.startswith(PNG_MARK, PNG_HEADER) or JPEG_MARK in head[:64]
+    return is_picture or JSON_HEAD.match(head) is not None

@@ -1,28 +1,29 @@
-"""`losh predict`: a clip and sentences in; an overlay video, masks and scores out.
+"""`losh predict`: a clip and sentences in; videos, masks and labels out.
 
 The network's libraries take seconds to import. They come last, after all other checks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack, closing
-from dataclasses import dataclass
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from losh.errors import UserError, reason
-from losh.media.decoding import encode_mask
-from losh.media.drawing import overlay
-from losh.media.resizing import resize_frame
+from losh.errors import UserError
 from losh.predict.candidate_picture import draw_candidates
 from losh.predict.clips import Clip, MaskedFrame, open_clip, spans
-from losh.predict.corrections import Choice, Correction, Target
-from losh.predict.outputs import OutputPaths, mask_folder, write_frames, write_masks
-from losh.predict.ownership import VIDEO_MARK, marked_png
+from losh.predict.corrections import Choice, Correction
+from losh.predict.dataset import check_entry
+from losh.predict.inverse import Subjects
+from losh.predict.job import Job
+from losh.predict.outputs import OutputPaths
+from losh.predict.ownership import marked_png
+from losh.predict.ranges import Bound
 from losh.predict.settings import (
     READY_MODEL,
     Expression,
@@ -31,20 +32,22 @@ from losh.predict.settings import (
     check_sentences,
     default_model,
 )
-from losh.predict.video import COLOURS, legend, video_writer
+from losh.predict.writers import UNCALIBRATED as UNCALIBRATED
+from losh.predict.writers import write_outputs
+from losh.pretrained.prompts import Prompt
 from losh.runtime.files import atomic_write
 from losh.runtime.memory import check_memory
 from losh.runtime.progress import Progress
 from losh.zero_shot import MODELS
-from losh.zero_shot.prompts import Prompt
 
 if TYPE_CHECKING:
+    from losh.candidates.candidate import Target
     from losh.predict.model import Model
 
-UNCALIBRATED = (
-    "the network's score of the chosen query, 0 to 1; not calibrated: it may be high where the "
-    "object is absent"
-)
+CORRECT_IT = "to correct a choice: --candidates FILE.png shows all, --pick N or --box takes another"
+Say = Callable[[str], None]
+Watch = Callable[[int, MaskedFrame, float], None]
+"""Takes a frame's number, the frame with its masks, and its time in seconds."""
 
 
 @dataclass(frozen=True)
@@ -58,6 +61,152 @@ class Summary:
     """Warnings, each one line."""
 
 
+@dataclass(frozen=True)
+class Request:
+    """What to mask in one clip, and where to write it."""
+
+    path: Path
+    """A video file, a picture, or a folder of images."""
+    sentences: Sequence[str]
+    files: OutputPaths
+    shorts: Sequence[str] | None = None
+    """The short expression of each sentence; None or empty: the workflow's rule makes it."""
+    rate: float | None = None
+    """Frames per second of a folder of images."""
+    corrections: Sequence[Correction] = ()
+    """One per sentence, or none. Their frames count from the whole clip's first."""
+    invert: bool = False
+    """Give one mask, of all that no sentence means."""
+    start: Bound = None
+    """The first frame to mask, by its number or time."""
+    end: Bound = None
+    """The first frame that is left out."""
+    split: str = ""
+    """Of the clip in a dataset; see Job."""
+
+    @property
+    def is_corrected(self) -> bool:
+        """Whether it needs a model with candidates."""
+        return bool(self.files.candidates) or any(one is not None for one in self.corrections)
+
+
+class Session:
+    """A model that is loaded once, when the first clip has passed its checks."""
+
+    def __init__(
+        self, model: Path | None, settings: Settings | None, say: Say, is_corrected: bool = False
+    ) -> None:
+        """Choose the model.
+
+        Args:
+            model: its file or name. None: the model trained here; losh_sam2 if there is none, and
+                where `is_corrected`.
+            say: receives lines to show before the work begins.
+        """
+        self.model = model or (READY_MODEL if is_corrected else default_model())
+        self.settings, self.say = settings or Settings(), say
+        self.is_zero_shot = str(self.model) in MODELS
+        self.loaded: Model | None = None
+
+    def predict(self, request: Request) -> Summary:
+        """Mask what each sentence refers to in every frame of a clip.
+
+        Raises:
+            UserError: an input cannot be used, or an output cannot be written; nothing is left.
+        """
+        clip, files = self._open(request), request.files
+        subjects = Subjects.of(request.sentences, request.invert, self.is_zero_shot)
+        corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
+        prompts = [one for one in corrections if isinstance(one, Prompt)]
+        for prompt in prompts:
+            _in_part(prompt, clip).check(clip)
+        search = bool(files.candidates) or len(prompts) < len(corrections)
+        model = self._load(request.is_corrected, search)
+        expressions = self._expressions(model, subjects, request.shorts)
+        targets = None
+        if model.correctable:
+            choices = [Choice(prompt) for prompt in prompts]
+            if search:
+                rankings = model.corrector().propose(clip, expressions)
+                choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
+            for sentence, choice in zip(subjects.searched, choices, strict=True):
+                self.say(choice.describe(sentence))
+            if files.candidates:  # first, so that it can be looked at during the tracking
+                with atomic_write(files.candidates) as part:
+                    part.write_bytes(marked_png(draw_candidates(clip, choices)[..., ::-1]))
+                if len(files.requested()) == 1:
+                    return Summary(clip.count, [], [*clip.notes])
+            targets = [_in_part(choice.target, clip) for choice in choices]
+        named, is_part = subjects.named(expressions), clip.first > 0 or request.end is not None
+        job = Job(clip, named, self.model.name, request.path, request.split, is_part)
+        stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
+        return write_stream(job, subjects.apply(stream), files)
+
+    def _open(self, request: Request) -> Clip:
+        """Check all that needs no network, and open the clip."""
+        check_sentences(request.sentences)
+        request.files.check(request.path)
+        check_model_file(self.model)
+        clip = open_clip(request.path, request.rate, request.start, request.end)
+        request.files.check_count(clip.count)
+        if request.files.dataset:
+            check_entry(request.files, request.path)
+        held = min(clip.count, self.settings.chunk or clip.count)
+        check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
+        return clip
+
+    def _load(self, is_corrected: bool, search: bool) -> Model:
+        if self.loaded is None:
+            from losh.predict.model import load
+
+            model = load(self.model, settings=self.settings)
+            if is_corrected:
+                model.corrector()
+            introduce(model, self.say, search)
+            if model.settings != self.settings:
+                self.say(
+                    "a zero-shot model ignores --rule, --threshold and --chunk "
+                    "(params.yaml: zero_shot)"
+                )
+            if not model.reads_short and model.settings.rule != "long":
+                self.say("this model has no short stream: --rule changes nothing")
+            if model.correctable and not is_corrected:
+                self.say(CORRECT_IT)
+            self.loaded = model
+        return self.loaded
+
+    def _expressions(
+        self, model: Model, subjects: Subjects, shorts: Sequence[str] | None
+    ) -> list[Expression]:
+        """Return the sentences as the model reads them, and say what the user should know."""
+        given = subjects.of_searched(shorts) if shorts else [""] * len(subjects.searched)
+        expressions = [
+            model.expressions(sentence, short or None)[0]
+            for sentence, short in zip(subjects.searched, given, strict=True)
+        ]
+        for line in (*subjects.lines, *warnings_about(subjects.searched, model)):
+            self.say(line)
+        if model.reads_short:
+            for expression in expressions:
+                self.say(f"short expression: {expression.short}")
+        elif any(given):
+            self.say("this model has no short stream: --short changes nothing")
+        return expressions
+
+
+def _in_part(target: Any, clip: Clip) -> Any:
+    """Return a target whose prompts count frames from the part's first, not the whole clip's."""
+    if not isinstance(target, Prompt):
+        return target
+    if not 0 <= target.frame - clip.first < clip.count:
+        last = clip.first + clip.count - 1
+        raise UserError(
+            f"frame {target.frame} is not among those to mask",
+            f"Give one from {clip.first} to {last}",
+        )
+    return replace(target, frame=target.frame - clip.first)
+
+
 def predict(
     path: Path,
     sentences: Sequence[str],
@@ -66,70 +215,13 @@ def predict(
     shorts: Sequence[str] | None = None,
     settings: Settings | None = None,
     rate: float | None = None,
-    say: Callable[[str], None] = lambda line: None,
+    say: Say = lambda line: None,
     corrections: Sequence[Correction] = (),
 ) -> Summary:
-    """Mask what each sentence refers to in every frame of a clip.
-
-    Args:
-        path: a video file, or a folder of images.
-        model: a model's file or name. None: the model trained here; losh_sam2 if there is none,
-            and for candidates and corrections.
-        shorts: the short expression of each sentence; None: the workflow's rule makes them.
-        rate: frames per second of a folder of images.
-        say: receives lines to show before the work begins.
-        corrections: one per sentence, or none.
-
-    Raises:
-        UserError: an input cannot be used, or an output cannot be written; nothing is left then.
-    """
+    """Mask one clip: `Session.predict`, with the arguments of `Session` and `Request`."""
     check_sentences(sentences, shorts)
-    files.check(path)
-    corrections = corrections or [None] * len(sentences)
-    is_corrected = bool(files.candidates) or any(one is not None for one in corrections)
-    model = model or (READY_MODEL if is_corrected else default_model())
-    check_model_file(model)
-    clip = open_clip(path, rate)
-    settings = settings or Settings()
-    held = 1 if str(model) in MODELS else min(clip.count, settings.chunk or clip.count)
-    check_memory(clip.name, clip.size, held)
-    prompts = [one for one in corrections if isinstance(one, Prompt)]
-    for prompt in prompts:
-        prompt.check(clip)
-    search = bool(files.candidates) or len(prompts) < len(sentences)
-    from losh.predict.model import load
-
-    loaded = load(model, settings=settings)
-    if is_corrected:
-        loaded.corrector()
-    introduce(loaded, say, search)
-    if loaded.settings != settings:
-        say("a zero-shot model ignores --rule, --threshold and --chunk (params.yaml: zero_shot)")
-    expressions = loaded.expressions(sentences, shorts)
-    for warning in warnings_about(sentences, loaded):
-        say(warning)
-    if loaded.reads_short:
-        for expression in expressions:
-            say(f"short expression: {expression.short}")
-    elif shorts or loaded.settings.rule != "long":
-        say("this model has no short stream: --short and --rule change nothing")
-    if not loaded.correctable:
-        return mask_into_files(clip, loaded, expressions, files)
-    choices = [Choice(prompt) for prompt in prompts]
-    if search:
-        rankings = loaded.corrector().propose(clip, expressions)
-        choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
-    for sentence, choice in zip(sentences, choices, strict=True):
-        say(choice.describe(sentence))
-    if not is_corrected:
-        say("to correct it: --candidates FILE.png shows all, --pick N or --box takes another")
-    if files.candidates:  # first, so that it can be looked at during the tracking
-        with atomic_write(files.candidates) as part:
-            part.write_bytes(marked_png(draw_candidates(clip, choices)[..., ::-1]))
-        if len(files.requested()) == 1:
-            return Summary(clip.count, [], [*clip.notes])
-    targets = [choice.target for choice in choices]
-    return mask_into_files(clip, loaded, expressions, files, targets=targets)
+    request = Request(path, sentences, files, shorts, rate, corrections)
+    return Session(model, settings, say, request.is_corrected).predict(request)
 
 
 def introduce(model: Model, say: Callable[[str], None], search: bool = True) -> None:
@@ -163,79 +255,54 @@ def mask_into_files(
     model: Model,
     expressions: Sequence[Expression],
     files: OutputPaths,
-    watch: Callable[[int, MaskedFrame, float], None] | None = None,
+    watch: Watch | None = None,
     targets: Sequence[Target] | None = None,
 ) -> Summary:
     """Mask what each sentence refers to in every frame, and write the files.
 
     Args:
-        watch: called with each frame's index, the frame with its masks, also those that each stream
-            makes alone, and its time in seconds.
+        watch: also gets the masks that each stream makes alone.
         targets: what to track for each sentence; None: the model chooses.
 
     Raises:
         UserError: the clip does not decode, or a file cannot be written; nothing is left then.
     """
-    sentences = [{"sentence": long, "short": short} for long, short in expressions]
-    head = {"clip": clip.name, "frames_per_second": float(clip.rate), "expressions": sentences}
-    head["said"] = sentences  # the key of earlier releases
-    scores, rles, notes = [], [], [*clip.notes]
-    try:
-        with ExitStack() as stack:
-            folder = stack.enter_context(mask_folder(files.masks)) if files.masks else None
-            video = (
-                stack.enter_context(video_writer(files.overlay, clip)) if files.overlay else None
-            )
-            if video:
-                video.container.metadata.update(VIDEO_MARK)
-            strip = legend([pair.long for pair in expressions], *clip.size)
-            stream = (
-                model.track(clip, targets, streams=watch is not None)
-                if targets
-                else model.mask(clip, expressions, watch is not None)
-            )
-            stack.enter_context(closing(stream))
-            # The search for the objects ends with the first frame, and has a bar of its own.
-            found = chain([next(stream)], stream)
-            bar = Progress(
-                found, "write masks", total=clip.count, unit="frame", smoothing=0.1, leave=False
-            )
-            for t, masked in enumerate(bar):
-                name = masked.frame.name or f"{t:05d}"
-                row: dict[str, Any] = {"frame": t}
-                row |= {"image": name} if masked.frame.name else {}
-                row["time"] = round(float(masked.frame.pts * clip.time_base), 6)
-                covered = [round(float(mask.mean()), 6) for mask in masked.masks]
-                confidences = [round(float(score), 4) for score in masked.scores]
-                scores.append(row | {"scores": confidences, "covered": covered})
-                if files.rle:
-                    rles.append(row | {"masks": [encode_mask(mask) for mask in masked.masks]})
-                if folder:
-                    write_masks(folder, name, masked.masks)
-                if video:
-                    picture = resize_frame(_overlay(masked), clip.size)
-                    video.write(np.concatenate([picture, strip]), masked.frame)
-                if watch:
-                    watch(t, masked, row["time"])
-            if files.rle:
-                write_frames(files.rle, head, rles)
-            if files.scores:
-                write_frames(files.scores, head | {"about_scores": UNCALIBRATED}, scores)
-    except OSError as error:
-        names = ", ".join(map(str, files.requested().values()))
-        raise UserError(f"{names} cannot be written ({reason(error)})") from None
-    notes += video.notes if video else []
-    table = np.array([row["covered"] for row in scores])  # [T, N]
-    for i, (column, pair) in enumerate(zip(table.T, expressions, strict=True)):
-        if not column.all() and (not targets or targets[i]):
-            frames = spans(np.flatnonzero(column == 0).tolist())
-            notes.append(f'no object for "{pair.long}" in frames {frames}')
-    covered = table.mean(0).tolist()
-    return Summary(len(scores), covered, notes)
+    streams = watch is not None
+    stream = (
+        model.track(clip, targets, streams=streams)
+        if targets
+        else model.mask(clip, expressions, streams)
+    )
+    return write_stream(Job(clip, expressions), stream, files, watch)
 
 
-def _overlay(masked: MaskedFrame) -> np.ndarray:
-    picture = masked.frame.image
-    for i, mask in enumerate(masked.masks):
-        picture = overlay(picture, mask, COLOURS[i % len(COLOURS)])
-    return picture
+def write_stream(
+    job: Job, stream: Generator[MaskedFrame], files: OutputPaths, watch: Watch | None = None
+) -> Summary:
+    """Write the files of a clip's frames with their masks, and sum them up.
+
+    Raises:
+        UserError: the clip does not decode, or a file cannot be written; nothing is left then.
+    """
+    clip, covered = job.clip, []
+
+    def numbered() -> Generator[tuple[int, MaskedFrame]]:
+        # The search for the objects ends with the first frame, and has a bar of its own.
+        found = chain([next(stream)], stream)
+        bar = Progress(
+            found, "write masks", total=clip.count, unit="frame", smoothing=0.1, leave=False
+        )
+        for t, masked in enumerate(bar, clip.first):
+            covered.append(masked.masks.mean((1, 2)))
+            yield t, masked
+            if watch:
+                watch(t, masked, job.seconds(masked.frame))
+
+    with closing(stream), closing(numbered()) as frames:
+        write_outputs(job, frames, files)
+    notes, table = [*clip.notes, *dict.fromkeys(job.notes)], np.array(covered)  # [T, N]
+    for column, sentence in zip(table.T, job.sentences, strict=True):
+        if not column.all():
+            empty = spans((clip.first + np.flatnonzero(column == 0)).tolist())
+            notes.append(f'no object for "{sentence}" in frames {empty}')
+    return Summary(len(table), table.mean(0).tolist(), notes)

@@ -1,9 +1,13 @@
 """Write videos: pictures with a clip's times and sound, and the strip of sentences below."""
 
+import errno
 import math
 import textwrap
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field
+from fractions import Fraction
+from itertools import dropwhile
 from pathlib import Path
 
 import av
@@ -19,8 +23,12 @@ X264 = {"crf": "18", "preset": "veryfast", "bf": "0"}
 """Close to the source, and fast. Without B-frames packets are in the order of their times, and the
 last one's duration ends the video.
 """
-MUXER = {"movflags": "+faststart", "max_interleave_delta": "0"}
-"""Play before the whole file is there; order sound and pictures by their times, always."""
+VP9 = {"b": "0", "deadline": "good", "cpu-used": "5", "row-mt": "1", "lag-in-frames": "0"}
+PRORES = {"profile": "4", "vendor": "apl0"}
+"""ProRes 4444. The encoder prores_aw takes a third of the time of prores_ks."""
+MUXER = {"movflags": "+faststart"}
+"""Play before the whole file is there."""
+DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 COLOURS = (
     (64, 160, 255),
     (255, 64, 64),
@@ -37,95 +45,195 @@ MAX_LINES = 6
 """Of one sentence; a longer one ends in an ellipsis."""
 
 
+@dataclass(frozen=True)
+class Encoding:
+    """How a video is stored, in FFmpeg's names."""
+
+    container: str
+    codec: str
+    pixels: str
+    options: dict[str, str] = field(default_factory=dict)
+    sound: str | None = None
+    """The codec of the clip's sound; None: silent."""
+    pad: bool = False
+    """Repeat the last row or column of an odd side, which H.264 in 4:2:0 cannot hold."""
+
+
+OVERLAY = Encoding("mp4", "libx264", "yuv420p", X264, "aac", pad=True)
+"""Plays everywhere."""
+MATTES = {
+    ".mp4": Encoding("mp4", "libx264", "yuv420p", X264 | {"crf": "6"}),
+    ".mov": Encoding("mov", "prores_aw", "yuv444p10le", PRORES),
+    ".webm": Encoding("webm", "libvpx-vp9", "yuv420p", VP9 | {"lossless": "1"}),
+}
+CUTOUTS = {
+    ".mov": Encoding("mov", "prores_aw", "yuva444p10le", PRORES, "pcm_s16le"),
+    ".webm": Encoding("webm", "libvpx-vp9", "yuva420p", VP9 | {"crf": "12"}, "libopus"),
+}
+
+
 class VideoWriter:
     """Writes pictures with the times of the clip's frames, and the clip's sound.
-
-    H.264 in mp4, 4:2:0, even sides, so that it plays everywhere; the sound is AAC.
 
     Attributes:
         notes: warnings, each one line; complete at the end.
     """
 
-    def __init__(self, container: av.container.OutputContainer, clip: Clip) -> None:
+    def __init__(
+        self,
+        container: av.container.OutputContainer,
+        clip: Clip,
+        encoding: Encoding = OVERLAY,
+        is_part: bool = False,
+    ) -> None:
+        """Add the video's stream. A part begins at time 0, and has only its own sound."""
         self.container, self.clip, self.notes = container, clip, list[str]()
-        self.stream = container.add_stream("libx264", rate=clip.rate, options=X264)
-        context = self.stream.codec_context
-        context.pix_fmt, context.time_base = "yuv420p", clip.time_base
+        codec = encoding.codec
+        if codec == "prores_aw" and clip.size[1] % 2:  # which takes only even widths
+            codec = "prores_ks"
+        stream = container.add_stream(codec, rate=clip.rate, options=encoding.options)
+        assert isinstance(stream, av.VideoStream)
+        self.stream, self.encoding = stream, encoding
+        context = stream.codec_context
+        context.pix_fmt, context.time_base = encoding.pixels, clip.time_base
         context.colorspace, context.color_range = Colorspace.ITU709, ColorRange.MPEG
         context.color_primaries, context.color_trc = ColorPrimaries.BT709, ColorTrc.BT709
         self.durations: dict[int, int] = {}
+        self.is_part, self.origin, self.end = is_part, 0, 0
+        """The clip's time at which the video begins, and its length so far, in `time_base`."""
+        self.sound = self._write_sound()
+        self.heard = Fraction(0)
+        """Seconds of sound that are written."""
 
     def write(self, picture: np.ndarray, frame: Frame) -> None:
-        """Write uint8 [H, W, 3] RGB at the frame's time; all pictures have one size."""
-        # 4:2:0 halves both sides: repeat the last row and column of an odd one.
+        """Write uint8 [H, W, 3] RGB or [H, W, 4] RGBA at the frame's time; all have one size."""
         odd = (picture.shape[0] % 2, picture.shape[1] % 2)
-        picture = np.pad(picture, ((0, odd[0]), (0, odd[1]), (0, 0)), "edge")
-        if not self.stream.codec_context.is_open:
+        context = self.stream.codec_context
+        if self.encoding.pad:
+            picture = np.pad(picture, ((0, odd[0]), (0, odd[1]), (0, 0)), "edge")
+        elif any(odd) and self.encoding.codec == "libx264" and not context.is_open:
+            context.pix_fmt = "yuv444p"
+            self.notes.append(
+                "H.264 holds an odd width or height only in 4:4:4, which some editors do not "
+                "read; a .mov has no such limit"
+            )
+        if not context.is_open:
             self.stream.height, self.stream.width = picture.shape[:2]
-            if self.clip.sound:
-                self._write_sound(self.clip.sound)
-        image = av.VideoFrame.from_ndarray(np.ascontiguousarray(picture), format="rgb24")
+            self.origin = frame.pts if self.is_part else 0
+            next(self.sound, None)  # adds its stream, before the file's header is written
+        form = "rgba" if picture.shape[2] == 4 else "rgb24"
+        image = av.VideoFrame.from_ndarray(np.ascontiguousarray(picture), format=form)
         image = image.reformat(
-            format="yuv420p", dst_colorspace=Colorspace.ITU709, dst_color_range=ColorRange.MPEG
+            format=context.pix_fmt,
+            dst_colorspace=Colorspace.ITU709,
+            dst_color_range=ColorRange.MPEG,
         )
-        image.pts, image.time_base = frame.pts, self.clip.time_base
-        self.durations[frame.pts] = frame.duration
+        image.pts, image.time_base = frame.pts - self.origin, self.clip.time_base
+        self.durations[frame.pts - self.origin] = frame.duration
         try:
             packets = self.stream.encode(image)
         except (av.error.ExternalError, av.error.ArgumentError):  # x264 does not say which
             raise UserError(
-                f"an overlay of {image.width} x {image.height} cannot be encoded: memory ran out, "
+                f"a video of {image.width} x {image.height} cannot be encoded: memory ran out, "
                 "or a side is above the limit of 16,384",
-                "Shrink the video, or write --masks instead of -o",
+                "Shrink the video, or write PNGs instead",
             ) from None
         self.mux(packets)
 
     def mux(self, packets: list[av.Packet]) -> None:
-        """Write packets of pictures."""
+        """Write packets of pictures, each after the sound up to its time."""
         for packet in packets:
             # No later frame ends the last one. A file may lack its duration: then the mean rate
             # gives it.
             duration = self.durations.pop(packet.pts or 0, 0)
             packet.duration = duration or max(1, round(1 / self.clip.rate / self.clip.time_base))
+            self.end = (packet.pts or 0) + packet.duration
+            self._hear((packet.pts or 0) * self.clip.time_base)
             self.container.mux(packet)
 
-    def _write_sound(self, path: Path) -> None:
-        """Encode the first sound track; the muxer holds it until the pictures of its time come.
+    def finish(self) -> None:
+        """Write what the encoders still hold, and the rest of the sound."""
+        self.mux(self.stream.encode(None))
+        self._hear(self.end * self.clip.time_base if self.is_part else math.inf)
+        if len(self.container.streams) > 1:
+            self.container.mux(self.container.streams.audio[0].encode(None))
+
+    def _hear(self, seconds: Fraction | float) -> None:
+        while self.heard < seconds and (heard := next(self.sound, None)) is not None:
+            self.heard = heard
+
+    def _write_sound(self) -> Generator[Fraction]:
+        """Encode the first sound track step by step; yield the seconds that are written.
 
         Damage ends the sound, not the work.
         """
-        with av.open(str(path), metadata_errors="ignore") as source:
+        codec = self.encoding.sound
+        if not (self.clip.sound and codec):
+            return
+        with av.open(str(self.clip.sound), metadata_errors="ignore") as source:
             track = sound_track(source)
             assert track is not None
-            rates = av.Codec("aac", "w").audio_rates or ()
+            rates = av.Codec(codec, "w").audio_rates or [track.sample_rate]
             rate = track.sample_rate if track.sample_rate in rates else 48000
-            output = self.container.add_stream("aac", rate=rate)
+            output = self.container.add_stream(codec, rate=rate)
+            assert isinstance(output, av.AudioStream)
             output.codec_context.layout = "mono" if track.layout.nb_channels == 1 else "stereo"
+            yield (heard := Fraction(0))
+            begin = self.clip.start + self.origin * self.clip.time_base
+            # A decoder needs a few packets before its sound is right.
+            packets = dropwhile(
+                lambda packet: packet.pts is not None and packet.pts * packet.time_base < begin - 1,
+                source.demux(track),
+            )
             try:
-                for frame in source.decode(track):
+                for frame in (frame for packet in packets for frame in packet.decode()):
                     if frame.pts is not None and frame.time_base is not None:
-                        frame.pts -= round(self.clip.start / frame.time_base)
+                        frame.pts -= round(begin / frame.time_base)
+                        if frame.pts < 0:  # WebM would shift the pictures
+                            continue
+                        heard = frame.pts * frame.time_base
+                    heard += Fraction(frame.samples, frame.sample_rate)
                     self.container.mux(output.encode(frame))
-                self.container.mux(output.encode(None))
+                    yield heard
             except (av.error.FFmpegError, ValueError) as error:
+                if isinstance(error, OSError) and error.errno in DISK_FULL:
+                    raise
                 self.notes.append(f"the sound is damaged ({reason(error)}): it ends early")
 
 
 @contextmanager
+def encoded(
+    path: Path, clip: Clip, encoding: Encoding, is_part: bool = False
+) -> Iterator[VideoWriter]:
+    """Yield a writer into `path` itself, which is whole when the block ends well."""
+    options = MUXER if encoding.container == "mp4" else {}
+    file = av.open(str(path.absolute()), "w", format=encoding.container, options=options)
+    try:
+        writer = VideoWriter(file, clip, encoding, is_part)
+        with closing(writer.sound):
+            yield writer
+            writer.finish()
+    except BaseException:
+        with suppress(av.error.FFmpegError):  # it would hide the first error
+            file.close()
+        raise
+    file.close()
+
+
+@contextmanager
 def video_writer(path: Path, clip: Clip) -> Iterator[VideoWriter]:
-    """Yield a writer; `path` appears, whole, when the block ends well.
+    """Yield a writer of H.264 and AAC in mp4; `path` appears, whole, when the block ends well.
 
     Raises:
         UserError: it cannot be written there.
     """
-    with atomic_write(path) as part, av.open(str(part), "w", format="mp4", options=MUXER) as file:
-        writer = VideoWriter(file, clip)
-        yield writer
-        try:
-            writer.mux(writer.stream.encode(None))
-            file.close()
-        except av.error.FFmpegError as error:
-            raise UserError(f"{path} cannot be written ({reason(error)})") from None
+    try:
+        with atomic_write(path) as part, encoded(part, clip, OVERLAY) as writer:
+            yield writer
+    except MemoryError:  # PyAV's is an FFmpegError too
+        raise
+    except av.error.FFmpegError as error:
+        raise UserError(f"{path} cannot be written ({reason(error)})") from None
 
 
 def legend(

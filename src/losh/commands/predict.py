@@ -1,0 +1,51 @@
+"""`losh predict`: run it on one clip or on a folder of videos, and print what happened."""
+
+import sys
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from losh.errors import UserError
+from losh.predict.batch import NAME, for_video, predict_folder, videos_in
+from losh.predict.dataset import name_of
+from losh.predict.predict import Request, Session, Summary
+from losh.predict.settings import Settings, check_sentences
+from losh.runtime.machine import keep_freed_memory
+
+
+def run_predict(
+    request: Request, table: Path | None, model: Path | None, settings: Settings
+) -> bool:
+    """Return whether every video has its outputs."""
+    files = request.files
+    if table is None:
+        for text in request.sentences:
+            if text.lower().endswith((".csv", ".tsv")):
+                raise UserError(f"the sentence {text!r} names a table", f"Give --table {text}")
+        check_sentences(request.sentences, request.shorts)
+    if request.invert and files.dataset:
+        raise UserError("a dataset has no --invert", 'Write the sentence "everything except ..."')
+    keep_freed_memory()
+    session = Session(model, settings, partial(print, flush=True), request.is_corrected)
+    if table is None and not videos_in(request.path):
+        if any(NAME in str(path) for path in files.requested().values()):
+            files = for_video(files, name_of(request.path))
+        _report(session.predict(replace(request, files=files)))
+        print(f"wrote {', '.join(map(str, files.requested().values()))}")
+        return True
+    outcome = predict_folder(session, request, table, _report)
+    print(f"videos: {len(outcome.masked)} masked, {len(outcome.skipped)} done before", end="")
+    print(f", {len(outcome.failed)} failed: {', '.join(outcome.failed)}" if outcome.failed else "")
+    if files.dataset and (outcome.masked or outcome.skipped):
+        print(f"look at the masks: losh check-data {files.dataset} --sheet sheet.png")
+    return not outcome.failed
+
+
+def _report(result: Summary | UserError) -> None:
+    if isinstance(result, UserError):
+        print(f"error: {result}", file=sys.stderr)
+        return
+    for note in result.notes:
+        print(f"note: {note}", file=sys.stderr)
+    if covered := ", ".join(f"{100 * part:.1f} %" for part in result.covered):
+        print(f"the masks cover {covered} of the pixels of {result.frames} frames", flush=True)

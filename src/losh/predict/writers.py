@@ -1,0 +1,186 @@
+"""Write a clip's masks to all requested outputs in one pass, frame by frame."""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import av
+import cv2
+import numpy as np
+
+from losh.errors import UserError, reason
+from losh.media.drawing import overlay
+from losh.media.masks import encode_mask
+from losh.media.resizing import resize_frame, resize_mask
+from losh.predict.clips import MaskedFrame
+from losh.predict.dataset import dataset_entry, write_runs
+from losh.predict.job import Job, Write
+from losh.predict.labels import write_coco, write_yolo
+from losh.predict.outputs import KINDS, STILLS, OutputPaths, json_lists, mask_folder, write_masks
+from losh.predict.ownership import VIDEO_MARK, marked_jpeg, marked_png
+from losh.predict.video import COLOURS, CUTOUTS, MATTES, OVERLAY, Encoding, encoded, legend
+from losh.runtime.files import atomic_write
+
+UNCALIBRATED = (
+    "the network's score of the chosen query, 0 to 1; not calibrated: it may be high where the "
+    "object is absent"
+)
+Writer = Callable[[Path, Job], AbstractContextManager[Write]]
+"""Fills a file or an empty folder, which is complete when the block ends."""
+
+
+class Unwritable(UserError):
+    """The disk takes no more: the next clip would fail too."""
+
+
+def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: OutputPaths) -> None:
+    """Write numbered frames with their masks. No output appears before all are complete.
+
+    Raises:
+        Unwritable: nothing is left then.
+    """
+    wanted = {option: path for option, path in files.requested().items() if option in WRITERS}
+    try:
+        with ExitStack() as places, ExitStack() as writers:
+            writes = []
+            # A dataset's entry writes as it appears, so it comes last, to end first.
+            for option, path in sorted(wanted.items(), key=lambda item: item[0] == "--dataset"):
+                if option == "--dataset":
+                    part = places.enter_context(dataset_entry(path, job))
+                elif KINDS[option].is_folder(path):
+                    part = places.enter_context(mask_folder(path, option))
+                else:
+                    part = places.enter_context(atomic_write(path))
+                writes.append(writers.enter_context(WRITERS[option](part, job)))
+            for t, masked in frames:
+                job.seen.update(np.flatnonzero(masked.masks.any((1, 2))).tolist())
+                for write in writes:
+                    write(t, masked)
+    except MemoryError:  # PyAV's is an FFmpegError too
+        raise
+    except (OSError, av.error.FFmpegError) as error:
+        names = ", ".join(map(str, wanted.values()))
+        raise Unwritable(f"{names} cannot be written ({reason(error)})") from None
+
+
+@contextmanager
+def _pictures(
+    path: Path, job: Job, draw: Callable[[MaskedFrame], np.ndarray], videos: dict[str, Encoding]
+) -> Iterator[Write]:
+    """Write what `draw` gives, uint8 grey, RGB or RGBA: as a video, a picture or PNGs."""
+
+    def write_still(t: int, masked: MaskedFrame) -> None:
+        file = path / f"{_name(t, masked)}.png" if path.is_dir() else path
+        image = draw(masked)
+        if file.suffix.lower() != ".png":
+            file.write_bytes(marked_jpeg(image))
+        elif image.ndim == 2:
+            file.write_bytes(marked_png(image))
+        else:
+            file.write_bytes(marked_png(image[..., [2, 1, 0, 3][: image.shape[2]]]))
+
+    def write_frame(t: int, masked: MaskedFrame) -> None:
+        image = draw(_at_size(masked, job.clip.size))
+        is_grey = image.ndim == 2
+        video.write(cv2.cvtColor(image, cv2.COLOR_GRAY2RGB) if is_grey else image, masked.frame)
+
+    if path.is_dir() or path.suffix.lower() in STILLS:
+        yield write_still
+        return
+    with encoded(path, job.clip, videos[path.suffix.lower()], job.is_part) as video:
+        video.container.metadata.update(VIDEO_MARK)
+        yield write_frame
+    job.notes.extend(video.notes)
+
+
+def _at_size(masked: MaskedFrame, size: tuple[int, int]) -> MaskedFrame:
+    """Return a frame at the clip's size: images of a folder may differ by a pixel or two."""
+    if masked.frame.image.shape[:2] == size:
+        return masked
+    frame = replace(masked.frame, image=resize_frame(masked.frame.image, size))
+    masks = np.stack([resize_mask(mask, size) for mask in masked.masks])
+    return replace(masked, frame=frame, masks=masks)
+
+
+def _write_overlay(path: Path, job: Job) -> AbstractContextManager[Write]:
+    strip = legend(job.sentences, *job.clip.size)
+
+    def draw(masked: MaskedFrame) -> np.ndarray:
+        picture = masked.frame.image
+        for i, mask in enumerate(masked.masks):
+            picture = overlay(picture, mask, COLOURS[i % len(COLOURS)])
+        return np.concatenate([picture, strip])
+
+    return _pictures(path, job, draw, {".mp4": OVERLAY})
+
+
+def _matte(masked: MaskedFrame) -> np.ndarray:
+    return masked.masks.any(0).astype(np.uint8) * 255
+
+
+def _write_cutout(path: Path, job: Job) -> AbstractContextManager[Write]:
+    """Write RGBA that is black where it is transparent.
+
+    It is then right as straight and as premultiplied alpha, and hides what was cut away. VP9
+    shares colours between neighbours, so there a margin keeps black out of the object's edge.
+    """
+    margin = np.ones((7, 7), np.uint8) if path.suffix.lower() == ".webm" else None
+
+    def draw(masked: MaskedFrame) -> np.ndarray:
+        alpha = _matte(masked)
+        kept = alpha if margin is None else cv2.dilate(alpha, margin)
+        return np.dstack([masked.frame.image & kept[..., None], alpha])
+
+    return _pictures(path, job, draw, CUTOUTS)
+
+
+@contextmanager
+def _write_pngs(folder: Path, job: Job) -> Iterator[Write]:
+    yield lambda t, masked: write_masks(folder, _name(t, masked), masked.masks)
+
+
+def _name(t: int, masked: MaskedFrame) -> str:
+    return masked.frame.name or f"{t:05d}"
+
+
+@contextmanager
+def _frame_rows(
+    path: Path, job: Job, values: Callable[[MaskedFrame], dict[str, Any]], **about: str
+) -> Iterator[Write]:
+    """Write JSON with a row of `values` per frame."""
+
+    def write(t: int, masked: MaskedFrame) -> None:
+        image = {"image": masked.frame.name} if masked.frame.name else {}
+        add("frames", {"frame": t, **image, "time": job.seconds(masked.frame), **values(masked)})
+
+    head = job.head()
+    head["said"] = head["expressions"]  # the key of earlier releases
+    with json_lists(path, head | about, "frames") as add:
+        yield write
+
+
+def _codes(masked: MaskedFrame) -> dict[str, Any]:
+    return {"masks": [encode_mask(mask) for mask in masked.masks]}
+
+
+def _scores(masked: MaskedFrame) -> dict[str, Any]:
+    return {
+        "scores": [round(float(score), 4) for score in masked.scores],
+        "covered": [round(float(mask.mean()), 6) for mask in masked.masks],
+    }
+
+
+WRITERS: dict[str, Writer] = {
+    "-o": _write_overlay,
+    "--masks": _write_pngs,
+    "--matte": partial(_pictures, draw=_matte, videos=MATTES),
+    "--cutout": _write_cutout,
+    "--coco": write_coco,
+    "--yolo": write_yolo,
+    "--dataset": write_runs,
+    "--rle": partial(_frame_rows, values=_codes),
+    "--scores": partial(_frame_rows, values=_scores, about_scores=UNCALIBRATED),
+}

@@ -1,0 +1,28 @@
+"""What `losh` does for every command: help of one screen, and names in any locale."""
+
+import os
+import subprocess
+import sys
+
+from typer.main import get_command
+
+from losh.cli import app, main
+
+
+def test_predicts_help_fits_one_screen_and_names_every_option(capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
+    main(["predict", "--help"])
+    short = capsys.readouterr().out
+    main(["predict", "--help-all"])
+    whole = capsys.readouterr().out
+    assert len(short.splitlines()) <= 24 and max(map(len, short.splitlines())) <= 80
+    for param in get_command(app).commands["predict"].params[2:]:
+        assert param.opts[0] in short and " ".join(param.help.split()[:2]) in whole
+
+
+def test_an_ascii_locale_escapes_a_letter(tmp_path):
+    (tmp_path / "expressions.csv").write_text("video,expression,split\ncafé,a,train\n", "utf-8")
+    plain = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    command = [sys.executable, "-m", "losh.cli", "check-data", str(tmp_path)]
+    done = subprocess.run(command, env=os.environ | plain, capture_output=True, text=True)
+    assert "caf\\xe9" in done.stdout and done.returncode == 1 and "Traceback" not in done.stderr
