@@ -132,6 +132,6 @@ def test_no_tagger_is_loaded_and_the_earlier_path_works():
     code = (
         "import sys; from losh.short_text import wording; wording.things_of('a dog');"
         "assert 'spacy' not in sys.modules;"
-        "from losh.zero_shot.wording import subject_of; assert subject_of is wording.subject_of"
+        "from losh.short_text.wording import subject_of; assert subject_of is wording.subject_of"
     )
     subprocess.run([sys.executable, "-c", code], check=True)

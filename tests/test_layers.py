@@ -1,0 +1,78 @@
+"""No import runs upwards: a package imports only from its own layer and from those below."""
+
+import ast
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+PACKAGE = Path(__file__).parents[1] / "src" / "losh"
+LAYERS = [
+    "errors params configuration runtime tables",
+    "media short_text",
+    "pretrained datasets moving_shapes",
+    "model bases backbones frozen",
+    "clips tracking",
+    "inference released",
+    "candidates",
+    "zero_shot download frames flow features scenes train train_data",
+    "segmenters",
+    "evaluate predict exports",
+    "report check project",
+    "commands demo demo_correction",
+    "cli",
+]
+"""From the ground up, as in docs/design.md. `legacy` adapts all of them, and is in none."""
+LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names.split()}
+NAMES_ONLY = {"zero_shot/__init__.py", "bases/__init__.py", "datasets/published/__init__.py"}
+"""They list what parameters may name and import no network, so any layer may read them."""
+FILES = {path.relative_to(PACKAGE).as_posix(): path for path in PACKAGE.rglob("*.py")}
+
+
+def room(file):
+    return file.partition("/")[0].removesuffix(".py")
+
+
+def file_of(module):
+    stem = module.removeprefix("losh.").replace(".", "/")
+    return next((file for file in (f"{stem}.py", f"{stem}/__init__.py") if file in FILES), None)
+
+
+def imports(file):
+    """Yield what a file imports of the package, also in functions: (module, its file or None)."""
+    for node in ast.walk(ast.parse(FILES[file].read_text())):
+        if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
+            node.body = []
+        elif isinstance(node, ast.Import):
+            yield from ((a.name, file_of(a.name)) for a in node.names if a.name.startswith("losh."))
+        elif isinstance(node, ast.ImportFrom) and (node.module or "").split(".")[0] == "losh":
+            for alias in node.names:
+                found = file_of(f"{node.module}.{alias.name}") or file_of(node.module)
+                if found or node.module != "losh":
+                    yield node.module, found
+
+
+def test_every_package_has_a_layer():
+    assert {*map(room, FILES)} - {*LEVELS} == {"__init__", "legacy"}
+
+
+def test_no_import_runs_upwards():
+    upward = {
+        (file, other)
+        for file in FILES
+        for _, other in imports(file)
+        if other and other not in NAMES_ONLY
+        if LEVELS.get(room(other), 0) > LEVELS.get(room(file), len(LAYERS))
+    }
+    assert not upward
+
+
+def test_no_code_imports_a_module_that_has_moved():
+    assert not {(file, name) for file in FILES for name, other in imports(file) if not other}
+
+
+@pytest.mark.parametrize("module", ["losh.predict.predict", "losh.zero_shot.find"])
+def test_what_may_end_early_imports_no_network_library(module):
+    code = f"import sys, {module}; sys.exit('torch' in sys.modules)"
+    assert subprocess.run([sys.executable, "-c", code]).returncode == 0
