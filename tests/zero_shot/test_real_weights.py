@@ -12,7 +12,7 @@ from losh.params import ZeroShotParams
 from losh.predict.clips import ArrayClip, open_clip
 from losh.pretrained.siglip import load_matcher
 from losh.zero_shot.losh_sam2 import LoshSam2
-from losh.zero_shot.weights import download_size
+from losh.zero_shot.model import download_size
 
 PARAMS, CPU = ZeroShotParams(key_frames=1), torch.device("cpu")
 

@@ -11,7 +11,7 @@ from transformers import Sam2VideoModel
 from losh.params import ZeroShotParams
 from losh.pretrained.sam2 import load_sam2
 from losh.pretrained.weights import find_weights
-from losh.zero_shot.weights import download_size, missing_weights
+from losh.zero_shot.model import download_size, missing_weights
 
 CPU = torch.device("cpu")
 

@@ -17,7 +17,7 @@ from losh.pretrained.sam2 import load_sam2
 from losh.segmenters.network import NetworkSegmenter
 from losh.segmenters.segmenter import SampleSet, Segmenter, frame_of
 from losh.tracking.track import track
-from losh.zero_shot.weights import download_size
+from losh.zero_shot.model import download_size
 
 NEARLY = 0.9
 """A mask with this share of the highest confidence may start a lost track again."""

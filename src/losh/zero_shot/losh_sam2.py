@@ -11,8 +11,7 @@ from losh.candidates.rules import CHOSEN, CUES, ChoiceRule, Rules, choose
 from losh.media.videos import Video
 from losh.pretrained.weights import find_weights
 from losh.short_text.wording import subject_of
-from losh.zero_shot.model import CandidateModel
-from losh.zero_shot.weights import missing_weights
+from losh.zero_shot.model import CandidateModel, missing_weights
 
 
 @dataclass(frozen=True)

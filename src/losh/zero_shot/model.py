@@ -24,10 +24,11 @@ from losh.media.videos import F, Video
 from losh.params import ZeroShotParams
 from losh.pretrained.prompts import Prompt
 from losh.pretrained.sam2 import load_sam2
+from losh.pretrained.weights import is_at_hand
+from losh.runtime.hub import model_size
 from losh.tracking.mending import mend
 from losh.tracking.track import retrack, track
 from losh.zero_shot import MODELS
-from losh.zero_shot.weights import download_size
 
 
 @dataclass(frozen=True)
@@ -138,6 +139,21 @@ class CandidateModel(ABC):
     def download_size(self, search: bool = True) -> int:
         """Return the bytes that the first video will download; without a search, SAM 2's."""
         return download_size(self.name if search else "sam2", self.params)
+
+
+def missing_weights(model: str, params: ZeroShotParams) -> list[str]:
+    """Return the hub names that a model of `MODELS`, or `sam2` alone, has yet to download."""
+    names = [getattr(params, key) for key in MODELS.get(model, (model,))]
+    return [name for name in names if not is_at_hand(name)]
+
+
+def download_size(model: str, params: ZeroShotParams) -> int:
+    """Return the bytes of `missing_weights`; the hub is asked only if there are any.
+
+    Raises:
+        UserError: see `model_size`.
+    """
+    return sum(map(model_size, missing_weights(model, params)))
 
 
 def _candidates_of(target: Target) -> list[Candidate]:
