@@ -6,19 +6,22 @@ The files stay where the user has them; data/raw/<name> holds only what download
 import csv
 import os
 import re
+from collections.abc import Iterable
 from dataclasses import replace
-from functools import lru_cache
+from functools import cache, lru_cache
 from pathlib import Path
 
 import yaml
 
 from losh.datasets.reader import DatasetReader, Video, reader_class
 from losh.errors import UserError
-from losh.runtime.files import read_json, resolve_in_repo
+from losh.runtime.files import read_json, resolve_in_repo, write_json
 
 SOURCES = Path("data/sources")
 HUB = "hf://datasets/"
 """Of a `source` on the Hugging Face hub, which download fetches into data/sources/NAME."""
+FILES = "files.json"
+"""In data/raw/<name>: video -> folder -> its files' names, joined by slashes."""
 ARCHIVES = (".zip", ".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.bz", ".tbz2", ".tar.xz")
 
 
@@ -151,6 +154,8 @@ def downloaded_videos(raw: Path) -> list[Video]:
     listed = {video.video: video for video in reader.videos()}
     with (raw / "videos.csv").open(newline="", encoding="utf-8") as file:
         counts = {row["video"]: int(row.get("files", 0)) for row in csv.DictReader(file)}
+    # Long, and so read only after a loss. Earlier releases did not write it.
+    had = cache(lambda: read_json(raw / FILES, again) if (raw / FILES).is_file() else {})
     videos = []
     for name, count in counts.items():
         if name not in listed:
@@ -161,6 +166,25 @@ def downloaded_videos(raw: Path) -> list[Video]:
         video = listed[name]
         if (lost := count - len(list(video.files))) > 0:
             what = f"video {name} in {reader.root} has lost {lost} file(s) since the stage download"
+            if gone := _gone(had().get(name, {}), reader.root):
+                what += f": {', '.join(gone[:3])}{', ...' if len(gone) > 3 else ''}"
             video = replace(video, lacking=what, advice=f"Restore them, or run {again}")
         videos.append(video)
     return videos
+
+
+def list_files(raw: Path, root: Path, videos: Iterable[Video]) -> None:
+    """Write which files the videos have, so that `downloaded_videos` can name a lost one."""
+    listed = {}
+    for video in videos:
+        names: dict[Path, list[str]] = {}
+        for path in video.files:
+            names.setdefault(path.parent, []).append(path.name)
+        listed[video.video] = {os.path.relpath(at, root): "/".join(names[at]) for at in names}
+    write_json(raw / FILES, listed)
+
+
+def _gone(folders: dict[str, str], root: Path) -> list[str]:
+    """Return those of a video's entry in FILES that no longer exist."""
+    files = (f"{folder}/{name}" for folder, names in folders.items() for name in names.split("/"))
+    return [file for file in files if not (root / file).exists()]
