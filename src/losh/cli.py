@@ -380,6 +380,15 @@ def init(
         init_project(folder, recipe)
 
 
+@app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True})
+def submit(context: typer.Context) -> None:
+    """Train and then evaluate as Slurm jobs; takes the options of sbatch."""
+    require_repository("losh submit")
+    from losh.commands.submit import submit as run
+
+    run(context.args)
+
+
 def _recipe_names(incomplete: str) -> list[str]:
     return sorted(path.stem for path in Path("recipes").glob(f"{incomplete}*.yaml"))
 
