@@ -5,6 +5,8 @@ import http.server
 import io
 import os
 import random
+import socket
+import struct
 import tarfile
 import threading
 import time
@@ -24,7 +26,7 @@ class Server:
     """A file at one address, and what shall go wrong with it."""
 
     def __init__(self):
-        self.ranges = True
+        self.ranges, self.resets = True, False
         self.cut_after: list[int] = []
         """Bytes after which the n-th answer's connection is cut; no entry: not at all."""
         self.status, self.data = 200, DATA
@@ -58,13 +60,18 @@ class Server:
         left = self.data[start:] if status in (200, 206) else b""
         request.send_header("Content-Length", str(len(left)))
         request.end_headers()
-        request.wfile.write(left[: self.cut_after.pop(0) if self.cut_after else None])
+        cut = self.cut_after.pop(0) if self.cut_after else None
+        request.wfile.write(left[:cut])
         request.close_connection = True
+        if self.resets and cut is not None:
+            linger = struct.pack("ii", 1, 0)
+            request.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
+            os.close(request.connection.detach())
 
 
 @pytest.fixture
 def server(monkeypatch):
-    monkeypatch.setattr(file_download.time, "sleep", lambda _: None)
+    monkeypatch.setattr(fetching, "PAUSES", (0,) * len(fetching.PAUSES))
     server = Server()
     yield server
     server.listener.shutdown()
@@ -83,11 +90,34 @@ def test_a_file_comes_whole_alone_and_once(server, target):
     assert server.requests == [None]
 
 
+@pytest.mark.parametrize("resets", [True, False])
 @pytest.mark.parametrize("ranges", [True, False])
-def test_a_cut_transfer_continues_or_begins_again(server, target, ranges):
-    server.cut_after, server.ranges = [300_000, 300_000], ranges
+def test_a_cut_transfer_continues_or_begins_again(server, target, ranges, resets):
+    server.cut_after, server.ranges, server.resets = [300_000, 300_000], ranges, resets
     fetch(server.url, target)
     assert target.read_bytes() == DATA and len(server.requests) == 3
+
+
+def test_attempts_go_on_while_they_advance(server, target):
+    server.cut_after = [50_000] * 15
+    fetch(server.url, target)
+    assert target.read_bytes() == DATA and len(server.requests) == 16
+
+
+def test_a_server_that_never_lets_it_advance_is_given_up(server, target):
+    server.data = DATA * 12  # above the 10 MB that the hub's client takes for progress
+    server.cut_after, server.ranges = [11_000_000] * 20, False
+    with one_line_error(server.url, "6 attempts", "11.0 MB"):
+        fetch(server.url, target)
+    assert len(server.requests) == 6 and not target.exists()
+
+
+@pytest.mark.parametrize(("status", "requests"), [(503, 6), (404, 1)])
+def test_a_busy_server_is_asked_again_and_one_that_refuses_is_not(server, target, status, requests):
+    server.status = status
+    with one_line_error(server.url, str(status)):
+        fetch(server.url, target)
+    assert len(server.requests) == requests
 
 
 @pytest.mark.parametrize("there", [400_000, 1_000_000])
@@ -108,8 +138,11 @@ def test_what_is_not_the_file_leaves_nothing(server, target):
     server.status = 404
     with one_line_error(server.url, "404"):
         fetch(server.url, target)
-    with one_line_error("http://127.0.0.1:9/file.zip"):
-        fetch("http://127.0.0.1:9/file.zip", target)
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{deaf.getsockname()[1]}/file.zip"
+        with one_line_error(url):
+            fetch(url, target)
     assert not target.exists()
 
 

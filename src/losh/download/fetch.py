@@ -12,9 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
 
-from huggingface_hub import snapshot_download
-from huggingface_hub.errors import HfHubHTTPError
-from huggingface_hub.file_download import http_get
+from huggingface_hub import get_session, snapshot_download
 
 from losh.errors import UserError, first_line
 from losh.runtime.files import write_json
@@ -25,6 +23,12 @@ from losh.runtime.progress import Progress
 MAKE_ROOM = "Make room, or unpack it on another disk and name that folder as the source"
 MARKS = ".unpacked"
 """The folder that records which version of each archive was unpacked."""
+PAUSES = (1, 2, 4, 8, 16)
+"""Seconds before each new attempt at a download. One that gets further starts the row again."""
+TIMEOUT = 30
+"""Seconds for which a server may be silent."""
+TRY_AGAIN = (408, 429, 500, 502, 503, 504)
+BY_HAND = "Run the stage again later, or fetch the file by hand"
 
 
 def fetch(url: str, target: Path, md5: str = "") -> None:
@@ -38,22 +42,7 @@ def fetch(url: str, target: Path, md5: str = "") -> None:
         return
     target.parent.mkdir(parents=True, exist_ok=True)
     part = target.with_name(target.name + ".part")
-    try:
-        with part.open("ab") as file:
-            http_get(
-                url,
-                file,
-                resume_size=file.tell(),
-                headers={"Accept-Encoding": "identity"},  # the bytes as they are published
-                displayed_filename=target.name,
-            )
-    except Exception as error:  # those of its HTTP client, which changes with its version
-        status = error.response.status_code if isinstance(error, HfHubHTTPError) else 0
-        if status != 416:  # else nothing is left to send
-            raise UserError(
-                f"{url} could not be fetched ({first_line(error)})",
-                "Run the stage again later, it continues; or fetch the file by hand",
-            ) from None
+    _complete(url, part)
     with part.open("rb") as file:
         is_page = file.read(100).lstrip().startswith(b"<")
         file.seek(0)
@@ -63,6 +52,59 @@ def fetch(url: str, target: Path, md5: str = "") -> None:
         what = "a web page" if is_page else "a file with another MD5 digest than published"
         raise UserError(f"{url} gave {what}", "Fetch the file by hand")
     os.replace(part, target)
+
+
+def _complete(url: str, part: Path) -> None:
+    """Fetch the rest of `part`, in as many attempts as bring it further than it has ever been.
+
+    The hub's own `http_get` gives up at a reset, and never where a server ignores ranges and breaks
+    off each time.
+    """
+    part.touch()
+    furthest, pauses = part.stat().st_size, iter(PAUSES)
+    while True:
+        try:
+            return _append(url, part)
+        except UserError:
+            raise
+        except OSError as error:  # the disk, or offline mode: the client has classes of its own
+            raise UserError(f"{url} could not be fetched ({first_line(error)})", BY_HAND) from None
+        except Exception as error:  # those classes change with the hub's version
+            why = first_line(error)
+        if part.stat().st_size > furthest:
+            furthest, pauses = part.stat().st_size, iter(PAUSES)
+        pause = next(pauses, None)
+        if pause is None:
+            raise UserError(
+                f"{url} could not be fetched: {len(PAUSES) + 1} attempts ended at "
+                f"{furthest / 1e6:,.1f} MB or before ({why})",
+                BY_HAND,
+            )
+        print(f"{url}: {why}; trying again in {pause} s", flush=True)
+        time.sleep(pause)
+
+
+def _append(url: str, part: Path) -> None:
+    """Ask once for what `part` lacks; it is written anew if the server sends the whole file."""
+    size = part.stat().st_size
+    headers = {"Accept-Encoding": "identity"}  # the bytes as they are published
+    headers |= {"Range": f"bytes={size}-"} if size else {}
+    with get_session().stream("GET", url, headers=headers, timeout=TIMEOUT) as answer:
+        status = answer.status_code
+        if status == 416 and size:  # nothing is left to send
+            return
+        if status in TRY_AGAIN:
+            raise RuntimeError(f"HTTP status {status}")
+        if status not in (200, 206):
+            raise UserError(f"{url} could not be fetched (HTTP status {status})", BY_HAND)
+        start, length = size if status == 206 else 0, answer.headers.get("Content-Length")
+        total = start + int(length) if length else None
+        with (
+            part.open("ab" if start else "wb") as file,
+            Progress(desc=part.stem, total=total, initial=start, unit="B", unit_scale=True) as bar,
+        ):
+            for chunk in answer.iter_bytes():
+                bar.update(file.write(chunk))
 
 
 def fetch_repository(name: str, folder: Path) -> None:
