@@ -29,11 +29,12 @@ def contents():
     return {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")}
 
 
-def test_a_project_is_committed_and_every_stage_waits_for_its_codes_digest():
+def test_a_project_is_committed_and_every_stage_waits_for_its_codes_digest(capsys):
     Path("mine.mp4").touch()
     main(["init", ".", "--recipe", "losh_a2d_sentences"])
     assert list(yaml.safe_load(Path("params.yaml").read_text())["datasets"]) == ["a2d_sentences"]
     assert git("status", "--porcelain") == "?? mine.mp4\n"
+    assert "git add params.yaml dvc.lock metrics" in capsys.readouterr().out
     with Repo() as repo:
         graph = networkx.relabel_nodes(repo.index.graph, lambda stage: stage.name)
         deps = [dep.def_path for stage in repo.index.stages for dep in stage.deps]

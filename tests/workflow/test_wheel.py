@@ -28,7 +28,7 @@ class Installed:
         self.site, self.root = folder / "site", folder / "my project"
         pip("install", "--no-compile", "--target", self.site, source)
         self.root.mkdir()
-        self.run("losh.cli", "init", ".")
+        self.advice = self.run("losh.cli", "init", ".")
 
     def run(self, *words):
         variables = environment() | {"PYTHONPATH": str(self.site)}
@@ -90,13 +90,10 @@ def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path
     )
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     run("dvc", "repro")
-    for words in (
-        "config user.name t",
-        "config user.email t@example.invalid",
-        "add -A",
-        "commit -mx",
-    ):
-        subprocess.run(["git", *words.split()], cwd=root, check=True)
+    assert "mean_iou" in run("losh.cli", "summary", "--brief")
+    name = "git config user.name t && git config user.email t@example.invalid"
+    baseline = re.search(r"git add .*", installed.advice)[0]
+    subprocess.run(f"{name} && {baseline}", shell=True, cwd=root, check=True)
 
     installed.upgrade("report/page.py")
     ran = re.findall(r"Running stage '(.+)'", run("dvc", "repro"))
@@ -105,5 +102,7 @@ def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path
     said = run("dvc", "exp", "run", "--temp", "--name", "other", "-S", "evaluate.rule=mean")
     assert "Running stage 'evaluate@moving_shapes'" in said and "Running stage 'train'" not in said
     assert "mean_iou" in run("dvc", "metrics", "diff", "--all", "HEAD", "other")
+    _, _, *rows = run("losh.cli", "compare").splitlines()
+    assert len(rows) == 3 and all(re.search(r" 0\.\d{3}", row) for row in rows), rows
     run("losh.cli", "recipe", "losh_a2d_sentences")
     assert "a2d_sentences" in yaml.safe_load((root / "params.yaml").read_text())["datasets"]

@@ -29,6 +29,11 @@ SCORES = {
 """Score -> its heading; what no experiment has is left out."""
 NARROWEST = 20
 """Smallest width of the column of changed parameters, in characters."""
+RWLOCK = Path(".dvc/tmp/rwlock")
+"""DVC rewrites it in place. A kill at that moment leaves it empty, and DVC refuses to start."""
+COMMIT_BASELINE = "git add params.yaml dvc.lock metrics && git commit -m Baseline"
+RUN_BASELINE = "git stash && dvc exp run --name baseline"
+"""A commit would hide the experiments that exist: they belong to the commit before."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +67,24 @@ def compare(everything: bool = False) -> None:
     """
     experiments = read_experiments(everything)
     print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
+    if note := _baseline_note(experiments):
+        print(f"\n{note}")
+
+
+def _baseline_note(experiments: list[Experiment]) -> str:
+    """Say how to get scores of the current commit's parameters, if only other runs have scores."""
+    commit = next((entry for entry in experiments if entry.name != "workspace"), None)
+    scored = [entry for entry in experiments if any(entry.scores.values())]
+    if commit is None or not scored:
+        return ""
+    if any(entry.start == commit.rev and entry.params == commit.params for entry in scored):
+        return ""
+    if not any(entry.start == commit.rev and entry is not commit for entry in experiments):
+        return f"{commit.name} has no scores. To make this run the baseline:\n  {COMMIT_BASELINE}"
+    return (
+        f"{commit.name} has no scores to compare with. To set your changes aside and get them:\n"
+        f"  {RUN_BASELINE}"
+    )
 
 
 def _experiment_table(experiments: list[Experiment], width: int) -> str:
@@ -143,6 +166,8 @@ def dvc(*arguments: str, shown: bool = False) -> str:
     Raises:
         UserError: it failed; has DVC's line on the error, or the last one.
     """
+    if RWLOCK.is_file() and not RWLOCK.stat().st_size:
+        RWLOCK.unlink(missing_ok=True)
     done = subprocess.run(
         [sys.executable, "-m", "dvc", *arguments], capture_output=not shown, text=True
     )

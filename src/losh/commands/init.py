@@ -10,6 +10,7 @@ from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from losh.commands.experiments import COMMIT_BASELINE
 from losh.commands.recipe import DEFAULT, use_recipe
 from losh.errors import UserError
 from losh.project import RECORD, digests, output_paths, project_files, read_record
@@ -46,7 +47,9 @@ def init_project(folder: Path, recipe: str | None = None) -> None:
             path.unlink(missing_ok=True)
         raise
     print(f"made a project with the recipe {recipe or DEFAULT}. Next:")
-    print(f"  cd {shlex.quote(str(folder))} && dvc repro")
+    print(f"  cd {shlex.quote(str(folder))} && dvc repro && losh summary")
+    print("Then make that run the baseline that experiments are compared with:")
+    print(f"  {COMMIT_BASELINE}")
     if not is_committed:
         print("Commit its files with git before `dvc exp run`.")
 
