@@ -1,6 +1,6 @@
 """The files for Slurm: with stand-ins for its commands they start what docs/cluster.md says.
 
-A job that is told to end passes that on, and queues again.
+A job that is told to end passes that on, and queues again. tests/slurm has the real Slurm.
 """
 
 import os
@@ -12,16 +12,19 @@ import pytest
 from runtime.items_of_workers import wait_for
 
 ROOT = Path(__file__).parents[1]
+GPUS = {"SLURM_GPUS_PER_NODE": "a100:4", "SLURM_GPUS_ON_NODE": "4"}
 COMMANDS = {
     "scontrol": 'echo "scontrol $*" >> calls\n[ "$2" = hostnames ] && printf "node1\\nnode2\\n"\n'
     '[ "$2" = job ] && echo "   PreemptTime=${PREEMPTED:-None}"',
+    "python": 'echo "python $*" >> calls\nexit ${CHECK:-0}',
+    "squeue": "echo ${STATE:-RUNNING}",
     "dvc": 'echo "dvc $*" >> calls',
-    "dask": 'echo "dask $* THREADS=$OMP_NUM_THREADS" >> calls',
+    "dask": 'echo "dask $* PATH=$PYTHONPATH THREADS=$OMP_NUM_THREADS" >> calls',
     "hostname": "echo node1",
     # As the real one, it has the cores of a task from its own variable alone. STEP stands for what
     # it starts.
     "srun": 'echo "srun $* TORCH=${TORCH_DISABLE_SHARE_RDZV_TCP_STORE:-}'
-    ' CORES=${SRUN_CPUS_PER_TASK:-1}" >> calls\n'
+    ' THREADS=$OMP_NUM_THREADS CORES=${SRUN_CPUS_PER_TASK:-1}" >> calls\n'
     # As the real one: told to end itself, it kills its tasks at once.
     "trap 'kill -KILL $!' TERM\n"
     "$STEP & wait $!",
@@ -54,33 +57,51 @@ def calls(slurm: dict[str, str]) -> list[str]:
 
 
 def test_a_stage_runs_on_all_nodes_and_is_recorded(slurm: dict[str, str]):
-    assert start(slurm, "stage", "evaluate", "a2d", STEP="true").wait(60) == 0
-    _, step, last = calls(slurm)
+    lock = Path(slurm["SLURM_SUBMIT_DIR"], ".dvc/tmp/rwlock")
+    lock.parent.mkdir(parents=True)
+    lock.touch()
+    assert start(slurm, "stage", "evaluate", "a2d", STEP="true", **GPUS).wait(60) == 0
+    check, _, step, last = calls(slurm)
+    assert check.endswith(" 8 evaluate a2d") and "--nproc-per-node=gpu" in step
+    assert not lock.exists()
     assert "--nnodes=2" in step and "--rdzv-endpoint=node1:29500" in step and "TORCH=1" in step
     assert step.endswith(" CORES=32")
     assert "stages/evaluate.py a2d" in step and last == "dvc commit -f evaluate@a2d"
 
 
-def test_a_job_that_is_told_to_end_passes_it_on_and_queues_again(slurm: dict[str, str]):
+def test_a_node_without_gpus_runs_one_process_on_all_its_cores(slurm):
+    assert start(slurm, "stage", "train", STEP="true", SLURM_GPUS_PER_NODE="0").wait(60) == 0
+    assert "--nproc-per-node=1 " in calls(slurm)[2] and " THREADS=32 " in calls(slurm)[2]
+
+
+def test_a_failed_check_starts_nothing(slurm):
+    assert start(slurm, "stage", "train", STEP="true", CHECK="1").wait(60) == 1
+    assert len(calls(slurm)) == 1
+
+
+@pytest.mark.parametrize("state", ["RUNNING", "COMPLETING"])
+def test_a_job_that_is_told_to_end_passes_it_on_and_queues_again_unless_cancelled(slurm, state):
     folder = Path(slurm["SLURM_SUBMIT_DIR"])
     (folder / "step").write_text(
         'trap "echo told >> calls; exit 143" TERM; echo $$ > pid; '
         "for i in {1..600}; do sleep 0.1; done"
     )
-    job = start(slurm, "stage", "train", STEP="bash step", CODE="143")
+    job = start(slurm, "stage", "train", STEP="bash step", STATE=state)
     wait_for((folder / "pid").exists)
     os.kill(job.pid, signal.SIGTERM)  # --signal=B: Slurm tells this shell alone
-    assert job.wait(60) == 0
-    assert calls(slurm)[-3:] == ["scancel --signal=TERM 7", "told", "scontrol requeue 7"]
+    code, requeue = (0, ["scontrol requeue 7"]) if state == "RUNNING" else (143, [])
+    assert job.wait(60) == code
+    assert calls(slurm)[3:] == ["scancel --signal=TERM 7", "told", *requeue]
 
 
 def test_workers_join_the_scheduler_that_is_named(slurm: dict[str, str]):
-    more = {"LOSH_CLUSTER": "tls://node0:8786", "SLURM_CPUS_PER_TASK": "4"}
+    more = {"LOSH_CLUSTER": "tls://node0:8786", "SLURM_CPUS_PER_TASK": "4", "PYTHONPATH": "/mine"}
     assert start(slurm, "workers", **more).wait(60) == 0
     assert start(slurm, "workers", **more, SLURM_GPUS_PER_TASK="1").wait(60) == 0
     of_cores, of_a_gpu = calls(slurm)
     for call in (of_cores, of_a_gpu):
         assert call.startswith("dask worker tls://node0:8786 ")
+        assert "/src:/mine " in call
         assert " --host node1 " in call, "it listens on its own node's address alone"
     assert " --nworkers 4 " in of_cores and "GPU" not in of_cores
     assert of_cores.endswith(" THREADS=1")

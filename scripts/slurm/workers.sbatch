@@ -20,7 +20,7 @@ set -u
 cd "${SLURM_SUBMIT_DIR:?submit it with sbatch, from the repository}"
 [ -f .venv/bin/activate ] && source .venv/bin/activate
 export DASK_CONFIG=${DASK_CONFIG:-$PWD/tmp/cluster/dask.yaml}
-export PYTHONPATH=$PWD/src OMP_NUM_THREADS=1
+export PYTHONPATH=$PWD/src${PYTHONPATH:+:$PYTHONPATH} OMP_NUM_THREADS=1
 # A worker for each core; one with all the cores where the job has a GPU, for that GPU's videos.
 workers=(--nworkers "$SLURM_CPUS_PER_TASK")
 if [ -n "${SLURM_GPUS_PER_TASK:-}" ]; then
