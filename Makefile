@@ -7,12 +7,13 @@ CODE := src stages scripts tests docs/conf.py
 INSTALL_LOCKED := $(VENV)/bin/python -m pip install --quiet --progress-bar off --require-hashes -r
 
 .DEFAULT_GOAL := help
-.PHONY: help run test test-slow benchmark lint format params docs install lock
+.PHONY: help run test test-slow test-manual test-default test-slurm benchmark lint format params docs install lock
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 run: install ## install what is missing and run the whole workflow on the embedded default
+	@[ -s .dvc/tmp/rwlock ] || rm -f .dvc/tmp/rwlock # a kill can leave it empty, which stops DVC
 	dvc repro
 	@python -m losh.cli summary --brief
 
@@ -21,6 +22,15 @@ test: $(VENV)/.test-model ## run the tests but for the slow ones
 
 test-slow: $(VENV)/.test-model ## run the tests marked slow
 	python -m pytest tests -m slow
+
+test-manual: $(VENV)/.test-model ## of those, the README's commands and the workflow from a wheel
+	python -m pytest tests/workflow/test_readme.py tests/workflow/test_wheel.py -n 2 -m slow -rs
+
+test-default: install ## check the default's score; trains if dvc.lock is out of date, or TRAIN=1
+	python scripts/check_default.py$(if $(TRAIN), --train)
+
+test-slurm: $(VENV)/.test-model ## test scripts/slurm on a real Slurm of two nodes; needs root
+	python -m pytest tests/slurm/on_real_slurm.py -x -rs
 
 benchmark: install ## speed and memory on this machine; OTHER=path: and of another checkout
 	python scripts/benchmark.py$(if $(OTHER), --other $(OTHER))

@@ -1,62 +1,93 @@
-"""Every command of README.md, typed as it stands there in a fresh clone, at tiny sizes."""
+"""Every command of README.md, typed as it stands there in a fresh clone, on a few clips."""
 
 import json
-import os
 import re
 import shutil
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 
 import pytest
 import yaml
-from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
-from test_whole_pipeline import call, clone
+from fixtures.tiny_training import ROOT, shipped
+from losh.zero_shot.weights import find_weights
+from project import clone, environment
+from test_whole_pipeline import call
 
 from losh.errors import UserError
 from losh.params import ZeroShotParams
 from losh.zero_shot import MODELS
-from losh.zero_shot.weights import find_weights
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
-PROGRAMS = ("git", "make", "dvc", "losh", "python", "pip", "source")
-TYPED = re.compile(rf"^(?:{'|'.join(PROGRAMS)}) \S")
+BLOCK = re.compile(r"^```\w*\n((?:.*\n)*?)```$|((?:^    .*\n(?:\n(?=    ))?)+)", re.MULTILINE)
+TYPED = re.compile(r"(?:[A-Z_]+=\S+ )*(?:git|cd|make|dvc|losh|python|pip|source) \S")
+DONE = re.compile(r"git clone |cd |pip install ")
+"""The test makes the clone and gives it an environment."""
 STOPS = "losh recipe losh_a2d_sentences && dvc repro"
 """Ends with the list of files that only a person can fetch."""
-PRETRAINED = "--model losh_sam2"
-"""Marks the command that needs the hub; it has its own test."""
+PRETRAINED = re.compile(r"losh_sam2|people\.mp4")
+"""Marks the commands that need the hub; they have their own test."""
+SAYS = {
+    "make run": "95 % interval",
+    "make test": "pytest tests",
+    "dvc metrics diff": "mean_iou",
+    "losh check-data": "0 faults",
+    STOPS: "a2d_annotation_with_instances.zip",
+}
+"""A part of a command -> a part of its output."""
+SHORTENED = {
+    # The suite need not run inside itself, and the clone has neither tests nor pages.
+    r"^make (test|lint|docs)": rf"make --dry-run -C '{ROOT}' \1",
+    # Other recipes fetch gigabytes and train for hours.
+    r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
+    # It serves until it is stopped; tests/demo does that.
+    r"^losh demo.*": r"\g<0> --help",
+}
 
 
 def blocks(text: str) -> list[list[str]]:
-    """Return the indented blocks of a page, without their indentation."""
-    indented = re.findall(r"(?:^    .*\n)+", text, re.MULTILINE)
-    return [[line[4:] for line in block.splitlines()] for block in indented]
+    """Return the lines of a page's fenced and indented blocks; continued lines are joined."""
+    found = [fenced or indented for fenced, indented in BLOCK.findall(text)]
+    return [re.sub(r"\\\n *", "", textwrap.dedent(block)).splitlines() for block in found]
 
 
 def commands(text: str) -> list[str]:
-    """Return what the blocks tell a person to type, Python as one command."""
+    """Return what the blocks tell a person to type, without comments; Python as one command."""
     typed = []
     for block in blocks(text):
-        if block[0].startswith("import "):
-            typed.append("python <<'end'\n" + "\n".join(block) + "\nend")
-        elif TYPED.match(block[0]):
-            typed += [line.partition("  #")[0].rstrip() for line in block]
+        lines = [re.sub(r"(^| +)# .*", "", line) for line in block]
+        lines = [line for line in lines if line]
+        if any(re.match(r"import |from \S+ import ", line) for line in lines):
+            typed.append("python <<'end'\n" + "\n".join(lines) + "\nend")
+        elif any(map(TYPED.match, lines)):
+            typed += [line for line in lines if not DONE.match(line)]
     return typed
+
+
+def test_commands_are_found_in_every_kind_of_block():
+    page = (
+        "a\n\n    git clone URL\n    make run  # all\n\n"
+        "```bash\n# first\nlosh predict a \\\n    b\n```\n\n"
+        "    import losh\n\n    losh.load()\n\nprints\n\n    mean_iou 0.7\n"
+    )
+    python = "python <<'end'\nimport losh\nlosh.load()\nend"
+    assert commands(page) == ["make run", "losh predict a b", python]
+    assert {"make run", "make test"} <= set(commands(README))
 
 
 @pytest.fixture
 def origin(tmp_path: Path) -> Path:
-    """The repository to clone, with a tiny dataset, model and training as its default."""
+    """The repository to clone: the default's model and settings, for one epoch of a few clips."""
     root = clone(tmp_path / "origin")
-    raw = tiny_raw(
-        {"moving_shapes": TINY_SHAPES},
-        train__datasets=["moving_shapes"],
+    raw = shipped(
+        datasets__moving_shapes__train_videos=4,
+        datasets__moving_shapes__test_videos=2,
+        train__validation_fraction=0.25,
         train__epochs=1,
-        model__backbone__motion_channels=0,
     )
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
-    (root / "dvc.lock").unlink()
-    call(root, "git", "commit", "-qam", "tiny")
+    call(root, "git", "commit", "-qam", "small")
     return root
 
 
@@ -71,54 +102,53 @@ def install(root: Path) -> None:
 
 
 def type_in(root: Path, command: str, fails: bool = False) -> str:
-    environment = {
-        **os.environ,
-        "PYTHONPATH": str(root / "losh" / "src"),
-        "TQDM_MININTERVAL": "60",
-        "DVC_NO_ANALYTICS": "1",
-        "GIT_AUTHOR_NAME": "t",
-        "GIT_AUTHOR_EMAIL": "t@example.invalid",
-        "GIT_COMMITTER_NAME": "t",
-        "GIT_COMMITTER_EMAIL": "t@example.invalid",
-    }
+    variables = environment() | {"PYTHONPATH": str(root / "src"), "TQDM_MININTERVAL": "60"}
+    for role in ("AUTHOR", "COMMITTER"):
+        variables |= {f"GIT_{role}_NAME": "t", f"GIT_{role}_EMAIL": "t@example.invalid"}
+    if command == "make run":
+        del variables["LOSH_PROCESSES"]  # as many as a user gets
+    for pattern, shorter in SHORTENED.items():
+        command = re.sub(pattern, shorter, command)
     done = subprocess.run(
         ["bash", "-c", "source .venv/bin/activate\n" + command],
-        cwd=root / "losh",
-        env=environment,
+        cwd=root,
+        env=variables,
         capture_output=True,
         text=True,
     )
     output = done.stdout + done.stderr
     assert (done.returncode != 0) == fails, f"{command}\n{output[-4000:]}"
+    assert "Traceback" not in output, f"{command}\n{output[-4000:]}"
     return output
 
 
 @pytest.mark.slow
 def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
-    inside = tmp_path / "losh"
+    root = tmp_path / "losh"
     call(tmp_path, "git", "clone", "-q", str(origin), "losh")
-    install(inside)
-    outputs = {}
+    install(root)
+    (root / ".dvc/tmp").mkdir()
+    (root / ".dvc/tmp/rwlock").touch()  # as a kill can leave it
+    said = {}
     for command in commands(README):
-        if PRETRAINED in command:
+        if PRETRAINED.search(command) and "losh recipe" not in command:
             continue
-        if "FOLDER" in command:
-            type_in(tmp_path, "python scripts/make_own_data.py FOLDER --frames 8")
-        # The clone has no tests, and the suite need not run inside itself.
-        typed = f"make --dry-run -C '{ROOT}' test" if command == "make test" else command
-        outputs[command] = type_in(tmp_path, typed, fails=command == STOPS)
-    assert "pytest tests" in outputs["make test"]
-    (table,) = [block for block in blocks(README) if block[0].startswith("moving_shapes: ")]
-    _, header, *rows = table
-    labels = [re.split(r" {2,}", row.strip())[0] for row in rows if row]
-    for label in [*header.split(), *labels[:3], "95 % interval"]:
-        assert label in outputs["make run"], label
-    assert (inside / "metrics/report/index.html").is_file()
-    assert "model.cross_attention=false" in outputs["losh compare"]
-    (checked,) = [output for command, output in outputs.items() if "check-data" in command]
-    assert "0 faults" in checked
-    assert "a2d_annotation_with_instances.zip" in outputs[STOPS]
-    assert "Traceback" not in outputs[STOPS]
+        if "FOLDER" in command and not (root / "FOLDER").exists():
+            type_in(root, "python scripts/make_own_data.py FOLDER --frames 8")
+        params = (root / "params.yaml").read_bytes()
+        said[command] = output = type_in(root, command, fails=command == STOPS)
+        if "losh recipe" in command:
+            (root / "params.yaml").write_bytes(params)
+        if command == "make run":
+            assert (root / "metrics/report/index.html").is_file()
+        if command == "losh compare":
+            changes = re.findall(r"-S (\S+)", " ".join(said))
+            assert changes and all(change in output for change in changes)
+        for words, expected in SAYS.items():
+            assert words not in command or expected in output, f"{command}\n{output[-4000:]}"
+    for _, header, *rows in (b for b in blocks(README) if b[0].startswith("moving_shapes: ")):
+        labels = [re.split(r" {2,}", row.strip())[0] for row in rows if row]
+        assert all(label in said["make run"] for label in [*header.split(), *labels[:3]])
 
 
 @pytest.mark.slow
@@ -128,10 +158,12 @@ def test_the_readme_masks_a_video_without_training(tmp_path):
             find_weights(getattr(ZeroShotParams(), key))
     except UserError as error:
         pytest.skip(str(error))
-    inside = clone(tmp_path / "losh")
-    install(inside)
-    (command,) = [command for command in commands(README) if PRETRAINED in command]
-    type_in(tmp_path, f"{command} --scores scores.json")
-    frames = json.loads((inside / "scores.json").read_text())["frames"]
+    root = clone(tmp_path / "losh")
+    install(root)
+    typed = [c for c in commands(README) if PRETRAINED.search(c) and "losh recipe" not in c]
+    first = next(command for command in typed if command.startswith("losh predict"))
+    for command in typed:
+        type_in(root, f"{command} --scores scores.json" if command == first else command)
+    frames = json.loads((root / "scores.json").read_text())["frames"]
     assert 0.01 < max(frame["covered"][0] for frame in frames) < 0.5
-    assert (inside / "overlay.mp4").stat().st_size > 1000
+    assert (root / re.search(r" -o (\S+)", first)[1]).stat().st_size > 1000
