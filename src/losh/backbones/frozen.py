@@ -1,6 +1,7 @@
 """A frozen DINOv2 or SigLIP with a small trained adapter, as a backbone."""
 
 from collections.abc import Sequence
+from itertools import groupby
 
 import torch
 import torch.nn.functional as F
@@ -36,12 +37,18 @@ class FrozenBackbone(Backbone):
         Returns:
             What a batch holds of the cache, see `Clips.features`.
         """
-        clips = []
-        for clip, inside in zip(frames, ~pad[:, 0], strict=True):
-            height, width = int(inside[:, 0].sum()), int(inside[0].sum())
-            encoded = [self.encoders.encode(frame[:, :height, :width]) for frame in clip]
-            clips.append([torch.stack(part) for part in zip(*encoded, strict=True)])
-        return tuple(stack_padded(part) for part in zip(*clips, strict=True))
+        inside = ~pad[:, 0]
+        sizes = torch.stack([inside[:, :, 0].sum(1), inside[:, 0].sum(1)], 1).tolist()
+        runs = [(size, len(list(clips))) for size, clips in groupby(sizes)]
+        batches = frames.split([count for _, count in runs])
+        # A CPU's autocast to bfloat16 refuses to stack float16.
+        with torch.autocast(frames.device.type, enabled=False):
+            encoded = [
+                self.encoders.encode(batch[..., :height, :width])
+                for batch, ((height, width), _) in zip(batches, runs, strict=True)
+            ]
+            parts = zip(*encoded, strict=True)
+            return tuple(stack_padded([clip for run in part for clip in run]) for part in parts)
 
     def adapt(self, patches: Tensor, size: Sequence[int]) -> list[Tensor]:
         """Turn frozen features [B, T, h, w, C] of an input of `size` (H, W) into the levels."""
