@@ -22,6 +22,13 @@ def squared(log: Path, item: int) -> int:
     return item * item
 
 
+def visible_gpu(log: Path, workers: int, item: int) -> tuple[int, str]:
+    """Return this process and its GPU, once so many workers have begun."""
+    (log / str(os.getpid())).touch()
+    wait_for(lambda: len(list(log.iterdir())) >= workers)
+    return os.getpid(), os.environ["CUDA_VISIBLE_DEVICES"]
+
+
 def end_at_once(item: int) -> None:
     """End this process as the kernel does for lack of memory."""
     os.kill(os.getpid(), signal.SIGKILL)

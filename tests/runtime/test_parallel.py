@@ -4,11 +4,12 @@ import os
 import subprocess
 import sys
 import threading
+from functools import partial
 from pathlib import Path
 
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from runtime.items_of_workers import end_at_once, wait_for
+from runtime.items_of_workers import end_at_once, visible_gpu, wait_for
 
 from losh.runtime.files import read_ahead
 from losh.runtime.parallel import WorkerRequirements, map_items
@@ -37,6 +38,18 @@ def test_a_killed_worker_is_one_line(monkeypatch: pytest.MonkeyPatch):
         map_items(end_at_once, range(4), WorkerRequirements(1)) as results,
     ):
         list(results)
+
+
+@pytest.mark.parametrize(
+    ("asked", "min_items", "expected"), [("", 1, "47"), ("3", 1, "447"), ("3", 8, "47")]
+)
+def test_workers_share_gpus_on_request(asked, min_items, expected, tmp_path, monkeypatch):
+    monkeypatch.setenv("LOSH_WORKERS", asked)
+    monkeypatch.setattr("losh.runtime.machine.core_count", lambda: 32)
+    monkeypatch.setattr("losh.runtime.parallel._visible_gpus", lambda: ["4", "7"])
+    work = partial(visible_gpu, tmp_path, len(expected))
+    with map_items(work, range(8), WorkerRequirements(min_items, gpu=True)) as results:
+        assert sorted(dict(results).values()) == list(expected)
 
 
 KILLED = """

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from importlib.metadata import version
-from itertools import chain
+from itertools import chain, cycle, islice
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import Any, TypeVar
@@ -27,7 +27,14 @@ import cv2
 from losh.errors import UserError, first_line
 from losh.runtime.files import content_digest
 from losh.runtime.layout import PACKAGE
-from losh.runtime.machine import core_count, keep_freed_memory, pick_device, seconds, worker_count
+from losh.runtime.machine import (
+    core_count,
+    keep_freed_memory,
+    pick_device,
+    seconds,
+    whole_number,
+    worker_count,
+)
 from losh.runtime.stage import SCRATCH
 
 Item = TypeVar("Item")
@@ -58,9 +65,9 @@ class WorkerRequirements:
     min_items: int = PART_SIZE
     """Items that are worth the start of a process on this machine."""
     gpu: bool = False
-    """Each worker has a GPU of its own where there are any; else processes share the cores."""
+    """One worker per GPU, or LOSH_WORKERS shared out among them; without any, one per core."""
     memory: float = 0.0
-    """GB per process where there is no GPU: limits the number of processes."""
+    """GB per process: limits the number of processes, but not below one per GPU."""
 
 
 @contextmanager
@@ -108,10 +115,13 @@ def map_parts(
 def _on_machine(items: int, needs: WorkerRequirements) -> Iterator[Callable[..., Iterable]]:
     """Yield the `map` of a pool of processes, or for few items Python's own."""
     gpus = _visible_gpus() if needs.gpu else []
-    limit = len(gpus) or items // needs.min_items
-    if needs.memory and not gpus:
+    limit = items // needs.min_items
+    if needs.memory:
         memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 1e9
         limit = min(limit, int(memory / needs.memory))
+    if gpus:  # only the user knows whether several processes fit into a GPU's memory
+        asked = whole_number("LOSH_WORKERS", least=0) is not None
+        limit = max(len(gpus), limit) if asked else len(gpus)
     workers = worker_count(min(items, limit))
     if workers == 1:
         yield map  # it works on an item when its result is asked for
@@ -119,7 +129,7 @@ def _on_machine(items: int, needs: WorkerRequirements) -> Iterator[Callable[...,
     # Not fork: a child would wait forever for threads of OpenCV or torch that it does not have.
     context = multiprocessing.get_context("spawn")
     free_gpus = context.SimpleQueue()
-    for gpu in gpus:
+    for gpu in islice(cycle(gpus), workers):
         free_gpus.put(gpu)
     arguments = (free_gpus if gpus else None, max(1, core_count() // workers))
     with ProcessPoolExecutor(workers, context, _begin_worker, arguments) as processes:
