@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from losh.cli import main
+from losh.commands.doctor import next_command
 from losh.datasets.sources import variable_of
 
 ROOT = Path(__file__).parents[2]
@@ -89,3 +90,12 @@ def test_without_a_repository_it_says_so(tmp_path, monkeypatch, capsys, words):
     said = capsys.readouterr().err
     assert end.value.code == 1 and said.count("\n") == 1 and "not a clone of the repository" in said
     assert list(tmp_path.iterdir()) == []
+
+
+def test_an_empty_lock_of_dvc_is_named(tmp_path):
+    lock = tmp_path / ".dvc/tmp/rwlock"
+    lock.parent.mkdir(parents=True)
+    lock.write_text("{}")
+    assert "rwlock" not in next_command(tmp_path, [])
+    lock.write_text("")
+    assert next_command(tmp_path, []).startswith("rm .dvc/tmp/rwlock")

@@ -13,11 +13,19 @@ from losh import __version__
 from losh.commands import is_repository
 from losh.errors import UserError
 from losh.predict.settings import DEFAULT_MODEL
-from losh.runtime.gpus import driver_problem, kernel_problem
-from losh.runtime.machine import asked_device, core_count, opencv_problem, pick_device
+from losh.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
+from losh.runtime.machine import (
+    asked_device,
+    check_device,
+    check_numbers,
+    core_count,
+    opencv_problem,
+    pick_device,
+)
 
 SHOWN = ("torch", "torchvision", "transformers", "ptlflow", "spacy", "av", "dvc")
 CONFLICT = "\n<<<<<<< "
+RWLOCK = ".dvc/tmp/rwlock"
 NAME = re.compile(r"[\w.-]+")
 
 
@@ -29,12 +37,9 @@ def version_line() -> str:
 def print_doctor() -> None:
     """Print what this machine has, what of data and weights is here, and the next command."""
     here, missing = Path(), _missing()
-    disk, memory = shutil.disk_usage(here), os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    disk = shutil.disk_usage(here)
     rows = [
-        ("losh", f"{__version__}, Python {platform.python_version()}, {platform.platform()}"),
-        ("packages", ", ".join(f"{name} {_version(name)}" for name in SHOWN)),
-        ("missing", ", ".join(missing)) if missing else ("device", _device()),
-        ("memory", f"{memory / 2**30:.0f} GiB, {core_count()} cores"),
+        *_machine(missing),
         ("disk", f"{disk.free / 2**30:.0f} GiB free of {disk.total / 2**30:.0f} GiB here"),
         *_contents(here),
     ]
@@ -46,6 +51,47 @@ def print_doctor() -> None:
     if problem:
         rows.append(("opencv", problem))
     rows.append(("next", next_command(here, missing)))
+    _print_rows(rows)
+
+
+def print_gpu_check() -> None:
+    """Train and predict on the GPUs and on the CPU; print both results for a bug report.
+
+    Raises:
+        UserError: a package is missing, there is no GPU, or its results differ from the CPU's.
+    """
+    if missing := _missing():
+        raise UserError("the GPU cannot be checked", f"Run {next_command(Path(), missing)}")
+    import torch
+
+    asked = asked_device()
+    if asked == "cpu" or not (asked == "mps" or torch.cuda.is_available()):
+        raise UserError(f"there is no GPU to check; the device is {_device()}")
+    check_numbers()
+    check_device()
+    from losh.commands.gpu_check import check_gpus
+
+    rows = _machine(missing)
+    if asked != "mps":
+        rows.append(("CUDA", f"{torch.version.cuda}, driver {nvidia_driver() or 'unknown'}"))
+    try:
+        for row in check_gpus():
+            rows.append(row)
+    finally:  # in one piece below the progress bars, also after a crash
+        _print_rows(rows)
+
+
+def _machine(missing: list[str]) -> list[tuple[str, str]]:
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    return [
+        ("losh", f"{__version__}, Python {platform.python_version()}, {platform.platform()}"),
+        ("packages", ", ".join(f"{name} {_version(name)}" for name in SHOWN)),
+        ("missing", ", ".join(missing)) if missing else ("device", _device()),
+        ("memory", f"{memory / 2**30:.0f} GiB, {core_count()} cores"),
+    ]
+
+
+def _print_rows(rows: list[tuple[str, str]]) -> None:
     width = max(len(name) for name, _ in rows)
     for name, value in rows:
         print(f"{name:<{width}}  {value}")
@@ -59,6 +105,8 @@ def next_command(here: Path, missing: list[str]) -> str:
         return f"{install} (packages are missing)"
     if CONFLICT in _text(here / "dvc.lock"):
         return "git checkout --theirs dvc.lock, then dvc repro (it holds marks of a merge conflict)"
+    if (here / RWLOCK).is_file() and not (here / RWLOCK).stat().st_size:
+        return f"rm {RWLOCK} (a kill left it empty, and DVC cannot start)"
     if (here / DEFAULT_MODEL).is_file():
         return 'losh predict VIDEO "the red circle" -o overlay.mp4'
     if not is_repository(here):
