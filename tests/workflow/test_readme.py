@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 import yaml
 from fixtures.tiny_training import ROOT, shipped
-from losh.zero_shot.weights import find_weights
 from project import clone, environment
 from test_whole_pipeline import call
 
 from losh.errors import UserError
 from losh.params import ZeroShotParams
+from losh.pretrained.weights import find_weights
 from losh.zero_shot import MODELS
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
