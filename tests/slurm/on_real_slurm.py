@@ -7,7 +7,6 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import textwrap
 import time
 from pathlib import Path
@@ -47,7 +46,8 @@ class Cluster:
 
     def run(self, command, fails=False):
         done = subprocess.run(
-            [*self.enter, f"--wd={self.root}", "bash", "-ec", command],
+            # Not nsenter's --wd, which opens the folder outside of the mount namespace.
+            [*self.enter, "env", f"--chdir={self.root}", "bash", "-ec", command],
             env=self.variables,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -118,7 +118,7 @@ def cluster(tmp_path_factory):
 
 def make_project(cluster):
     (cluster.root / "tmp").mkdir(parents=True)
-    cluster.run(f"{sys.executable} -m losh.cli init .")
+    cluster.run("losh init .")
     raw = tiny_raw(
         {"moving_shapes": TINY_SHAPES},
         train__datasets=["moving_shapes"],
