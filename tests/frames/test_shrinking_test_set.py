@@ -52,8 +52,9 @@ def assert_stops_or_counts(*words):
 )
 def test_files_lost_after_download(kind, lost):
     faults(kind)
+    named = min(Path("source").glob(lost)).name
     remove(lost)
-    assert_stops_or_counts("since the stage download")
+    assert_stops_or_counts("since the stage download", f"/{named}")
 
 
 @pytest.mark.parametrize(

@@ -209,6 +209,19 @@ class DatasetReader(ABC):
         the mask of id VOID.
         """
 
+    def boxes(self) -> dict[str, Any] | None:
+        """Return the true boxes of a dataset of pictures; None if it has none.
+
+        Picture -> `objects`, each an instance id, a class and a box (left, top, right and bottom
+        as shares of the picture), the largest first; and `held_out`, whether it is ever scored.
+        """
+        return None
+
+    @property
+    def keeps_missing(self) -> bool:
+        """Whether the expressions of a missing picture are kept, for training on `boxes`."""
+        return False
+
     def choose(self, params: Any) -> Any:
         """Return the record for the dataset's entry of params.yaml; by default `choose_frames`."""
         return self.choose_frames(params.seed, params.require_sample_list)

@@ -1,5 +1,6 @@
 """Prepare data/raw/<name>: generate, find, fetch or unpack a dataset, then check it."""
 
+import json
 import os
 from collections.abc import Sequence
 from dataclasses import fields, replace
@@ -14,6 +15,7 @@ from losh.datasets.sources import (
     archives_in,
     configured_source,
     given_source,
+    list_files,
     needs_unpacking,
     unpacked_folder,
     variable_of,
@@ -74,6 +76,7 @@ def download(
             f"Put its train split there, or take {name} out of train.datasets",
         )
     print(report.text(), end="")
+    list_files(out, reader.root, (video for video, _ in report.videos))
     media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
     return _write(out, reader, report.videos, media | report.as_json(), report.text())
 
@@ -232,7 +235,7 @@ def _write(
     dataset: dict[str, Any],
     report: str,
 ) -> dict[str, Any]:
-    """Write report.txt, record.json, videos.csv, expressions.csv and, last, dataset.json.
+    """Write report.txt, record.json, videos.csv, expressions.csv, boxes.json, then dataset.json.
 
     `videos` are those that exist, each with the bytes of its files, or their digest in a user's
     folder: a file that is replaced and checked again changes videos.csv, so that DVC extracts the
@@ -246,12 +249,15 @@ def _write(
     rows = [(video.split, video.video, size, len(list(video.files))) for video, size in videos]
     write_csv(out / "videos.csv", rows, ("split", "video", "version", "files"))
     names = {video.video for video, _ in videos}
-    expressions = [e for e in reader.expressions() if e.video in names]
+    expressions = [e for e in reader.expressions() if e.video in names or reader.keeps_missing]
     write_csv(
         out / "expressions.csv",
         ([getattr(expression, column) for column in COLUMNS] for expression in expressions),
         COLUMNS,
     )
+    if (boxes := reader.boxes()) is not None:
+        with atomic_write(out / "boxes.json") as part:
+            part.write_text(json.dumps(boxes, separators=(",", ":")), encoding="utf-8")
     about = {"name": reader.name, "kind": reader.kind, "protocol": reader.protocol}
     write_json(out / "dataset.json", about | dataset)
     return dataset

@@ -76,6 +76,16 @@ class PublishedParams(Section):
     train_frames: int = Field(default=1, ge=1, le=40)
     """JHMDB-Sentences: annotated frames of a training clip, evenly spaced."""
 
+    without_picture: Literal["skip", "boxes"] = "skip"
+    """RefCOCO/+/g: images whose picture is missing. boxes: the base objects trains on their true
+    boxes, and is scored on them."""
+
+    @model_validator(mode="after")
+    def only_refcoco_has_boxes(self) -> PublishedParams:
+        if self.without_picture == "boxes" and not self.kind.startswith("refcoco"):
+            raise ValueError("without_picture is for the kinds refcoco, refcoco_plus and refcocog")
+        return self
+
     @model_validator(mode="after")
     def only_jhmdb_has_a_sample_list(self) -> PublishedParams:
         for key in ("require_sample_list", "split", "train_frames"):

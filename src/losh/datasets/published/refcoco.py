@@ -4,16 +4,27 @@ Layout: https://github.com/lichengunc/refer and https://cocodataset.org; see
 docs/datasets/refcoco.md. RefCOCO+ and RefCOCOg differ in folder, splits and counts.
 """
 
+from contextlib import suppress
 from functools import cached_property
+from math import prod
 from pathlib import PurePosixPath
 from typing import Any, ClassVar
 
 import numpy as np
 
 from losh.datasets.formats import mask_of_polygons, read_json_object, read_plain_pickle
-from losh.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
+from losh.datasets.reader import (
+    DatasetReader,
+    Expression,
+    Layout,
+    PublishedFile,
+    Video,
+    reader_class,
+)
 from losh.errors import UserError
 from losh.media.decoding import damaged, image_size
+
+KINDS = ("refcoco", "refcoco_plus", "refcocog")
 
 
 def layout_of(folder: str, split_by: str) -> Layout:
@@ -100,6 +111,49 @@ class Reader(DatasetReader):
             )
         return images, annotations
 
+    def choose(self, params: Any) -> Any:
+        """Record that images without a picture are kept."""
+        return {"without_picture": "boxes"} if params.without_picture == "boxes" else None
+
+    @property
+    def keeps_missing(self) -> bool:
+        """See DatasetReader."""
+        return self.record is not None
+
+    def boxes(self) -> dict[str, Any]:
+        """See DatasetReader. The three datasets share images, so those beside this one count."""
+        path, images = self.parts["instances"], self.tables[0]
+        table, objects = read_json_object(path), {image: list[Any]() for image in images}
+        try:
+            classes = {row["id"]: row.get("name") for row in table["categories"]}
+            for row in sorted(table["annotations"], key=lambda row: -prod(row["bbox"][2:])):
+                if row["image_id"] not in images or row.get("iscrowd"):
+                    continue
+                _, height, width = images[row["image_id"]]
+                if _has_area(row["bbox"], height, width):
+                    x, y, w, h = row["bbox"]
+                    shares = x / width, y / height, (x + w) / width, (y + h) / height
+                    box = [round(min(max(share, 0), 1), 4) for share in shares]
+                    name = classes.get(row["category_id"]) or "thing"
+                    objects[row["image_id"]].append((str(row["id"]), name, box))
+        except (KeyError, TypeError, ValueError):
+            raise damaged(f"{path} is not the published instances.json") from None
+        scored = self._scored_images()
+        return {
+            self._name(image): {"held_out": image in scored, "objects": found}
+            for image, found in sorted(objects.items())
+        }
+
+    def _scored_images(self) -> set[int]:
+        """Return the images of any val or test split, also of the other datasets in this folder."""
+        splits = [self.split_of]
+        for kind in set(KINDS) - {self.kind}:
+            other: Any = reader_class(kind)(kind, kind, self.root)
+            if "refs" in other.parts:
+                with suppress(UserError):  # a fault there is that dataset's to report
+                    splits.append(other.split_of)
+        return {image for of in splits for image, split in of.items() if split != "train"}
+
     def videos(self) -> list[Video]:
         """Return the images that are referred to, sorted by (split, video)."""
         videos = [
@@ -133,7 +187,8 @@ class Reader(DatasetReader):
     def masks(self, video: Video, frame: int) -> dict[str, np.ndarray]:
         """Return object id -> mask of the image, of the objects that sentences refer to.
 
-        As published, crowds and objects whose box has no area are left out.
+        As published, crowds and objects whose box has no area are left out. With
+        `without_picture: boxes`, an object that has no outline gets its box.
         """
         images, annotations = self.tables
         image, objects = self._objects[video.video]
@@ -150,7 +205,11 @@ class Reader(DatasetReader):
                 annotation = annotations[number]
                 if annotation.get("iscrowd") or not _has_area(annotation["bbox"], height, width):
                     continue
-                masks[str(number)] = mask_of_polygons(annotation["segmentation"], height, width)
+                polygons = annotation["segmentation"]
+                if self.keeps_missing and polygons == []:
+                    x, y, w, h = annotation["bbox"]
+                    polygons = [[x, y, x + w, y, x + w, y + h, x, y + h]]
+                masks[str(number)] = mask_of_polygons(polygons, height, width)
             except (KeyError, TypeError, ValueError) as error:
                 where = f"{video.masks_at(frame)}: object {number}"
                 raise damaged(f"{where} has no readable mask ({error})") from None
