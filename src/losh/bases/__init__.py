@@ -2,6 +2,7 @@
 
 A pipeline's folder has `parameters.py` (class `Parameters`: its section of params.yaml),
 `network.py` (class `Pipeline`) and any other modules that it needs. No code outside names one.
+A base that reads no frames has `task.py` (class `Training`) in place of `network.py`.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from losh.bases.contract import RVOSPipeline
+    from losh.bases.task import OwnTraining
     from losh.params import PipelineParams
 
 
@@ -30,3 +32,8 @@ def parameters_class(name: str) -> type[PipelineParams]:
 def pipeline_class(name: str) -> type[RVOSPipeline]:
     """Return the class of a pipeline."""
     return import_module(f"{__name__}.{name}.network").Pipeline
+
+
+def training_class(name: str) -> type[OwnTraining]:
+    """Return the training of a base that reads no frames."""
+    return import_module(f"{__name__}.{name}.task").Training

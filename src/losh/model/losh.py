@@ -17,25 +17,24 @@ from losh.model.structures import (
     VideoFeats,
 )
 from losh.model.text_encoder import TextEncoder
-from losh.params import ModelParams
+from losh.params import ModelParams, PipelineParams
 
 Text = TextIds | TextFeats
 
 
-class LoSh(nn.Module):
-    """Two streams through one base pipeline.
-
-    They share visual encoder, text encoder, encoder layers, queries and heads.
+class TwoStreams(nn.Module):
+    """A base's encoder layers, shared by both streams, with long-short cross-attention.
 
     Args:
-        base: the pipeline; LoSh uses only what RVOSPipeline declares.
+        base: the network that LoSh wraps.
+        sizes: its section of params.yaml.
         params: `short_stream` and `cross_attention*` of params.yaml's `model`.
 
     Attributes:
         one_batch: whether both streams run as one doubled batch: cross-attention needs it.
     """
 
-    def __init__(self, base: RVOSPipeline, params: ModelParams) -> None:
+    def __init__(self, base: nn.Module, sizes: PipelineParams, params: ModelParams) -> None:
         super().__init__()
         self.base = base
         self.short_stream = params.short_stream
@@ -43,10 +42,42 @@ class LoSh(nn.Module):
         self.one_batch = crossing
         levels = params.cross_attention_levels
         self.cross_blocks = nn.ModuleList(
-            CrossBlock(base.params, levels) for _ in range(params.blocks_inside)
+            CrossBlock(sizes, levels) for _ in range(params.blocks_inside)
         )
         after = crossing and params.cross_attention_place == "after"
-        self.cross_after = ShortAttention(base.params, levels) if after else None
+        self.cross_after = ShortAttention(sizes, levels) if after else None
+
+    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
+        """Return all parameters by group; each group has its learning rate."""
+        return {"main": list(self.parameters())}
+
+    def encode(self, layers: nn.ModuleList, tokens: Tokens) -> Tensor:
+        """Encode one stream, or both as a doubled batch with the long rows first: [M, S, D]."""
+        x = tokens.x
+        for i, layer in enumerate(layers):
+            x = layer(x, tokens)
+            if i < len(self.cross_blocks):
+                x = self.cross_blocks[i](x, tokens)
+        if self.cross_after is not None:
+            long, short = x.chunk(2)
+            x = torch.cat([self.cross_after(long, short, *tokens.halves()), short])
+        return x
+
+
+class LoSh(TwoStreams):
+    """Two streams through one base pipeline.
+
+    They share visual encoder, text encoder, encoder layers, queries and heads.
+
+    Args:
+        base: the pipeline; LoSh uses only what RVOSPipeline declares.
+        params: `short_stream` and `cross_attention*` of params.yaml's `model`.
+    """
+
+    base: RVOSPipeline
+
+    def __init__(self, base: RVOSPipeline, params: ModelParams) -> None:
+        super().__init__(base, base.params, params)
 
     @property
     def text_encoder(self) -> TextEncoder:
@@ -141,15 +172,7 @@ class LoSh(nn.Module):
     def _encode(self, video: VideoFeats, text: TextFeats) -> tuple[Tensor, Tokens]:
         """Encode one stream, or both as a doubled batch -> memory [M, S, D], encoder input."""
         tokens = self.base.fuse(video, text)
-        x = tokens.x
-        for i, layer in enumerate(self.base.encoder_layers):
-            x = layer(x, tokens)
-            if i < len(self.cross_blocks):
-                x = self.cross_blocks[i](x, tokens)
-        if self.cross_after is not None:
-            long, short = x.chunk(2)
-            x = torch.cat([self.cross_after(long, short, *tokens.halves()), short])
-        return x, tokens
+        return self.encode(self.base.encoder_layers, tokens), tokens
 
     def _decode(
         self, memory: Tensor, tokens: Tokens, video: VideoFeats, text: TextFeats, last_only: bool

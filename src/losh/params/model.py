@@ -68,8 +68,8 @@ class ModelParams(Section):
     """The network and LoSh's parts in it."""
 
     base: str
-    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg,
-    light."""
+    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg, light,
+    objects."""
     backbone: BackboneParams
     """The visual encoder."""
     text_encoder: str
@@ -108,6 +108,8 @@ class PipelineParams(Section):
     """How many stages of a published backbone the pipeline uses."""
     needs_aligned: ClassVar[bool] = False
     """Whether it compares `model.backbone.aligned` with the text encoder's sentence."""
+    reads_frames: ClassVar[bool] = True
+    """False if it chooses among the objects that frozen networks have found."""
 
     d_model: int = Field(ge=4, le=8192, multiple_of=4)
     """Channels of the transformer, a multiple of num_heads. Published: 256"""

@@ -38,7 +38,7 @@ def draw_curves(history: list[dict[str, float]], out: Path) -> None:
     import matplotlib.pyplot as plt
     from matplotlib.ticker import MaxNLocator
 
-    panels = curve_panels(history)
+    panels = curve_panels(history) or {"no training": []}
     columns = min(4, len(panels))
     lines = -(-len(panels) // columns)
     figure, grid = plt.subplots(

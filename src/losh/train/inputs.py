@@ -40,6 +40,7 @@ from losh.runtime.files import (
     write_json,
 )
 from losh.runtime.stage import fingerprint, library_versions, stage_params
+from losh.train.curves import draw_curves
 
 BATCH = 64
 """Sentences encoded at once. The last bits of a sentence's features depend on its batch, so the
@@ -300,7 +301,8 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
             config = {"format": FORMAT, "zero_shot_model": params.zero_shot_model}
             save_file({}, part, {METADATA: json.dumps(config)})
     link(out / "model.safetensors", out / "last.safetensors")
-    (metrics / "train").mkdir(parents=True, exist_ok=True)  # an output of the stage
+    (metrics / "train" / "plots").mkdir(parents=True, exist_ok=True)  # outputs of the stage
+    draw_curves([], metrics / "train" / "curves.png")
     summary: dict[str, Any] = {"epochs": 0, "loss": {}, "validation": {}}
     summary |= {
         "start_from": params.train.start_from,

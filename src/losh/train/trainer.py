@@ -14,18 +14,21 @@ import torch
 from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim import AdamW
+from torch.utils.data import Dataset
 from tqdm import tqdm
 
-from losh.clips.batches import Batch, GlobalBatches, load_batches, make_batch, micro_batches
-from losh.clips.dataset import ClipDataset, ClipRequest, LoadedClip, readable
+from losh.bases.task import Task
+from losh.clips.batches import GlobalBatches, load_batches
+from losh.clips.dataset import ClipRequest, readable
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
-from losh.model.losh import LoSh
+from losh.model.losh import LoSh, TwoStreams
 from losh.params import TrainParams
 from losh.runtime.distributed import Processes, read_later
 from losh.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
 from losh.runtime.machine import pick_precision, seconds
-from losh.train.criterion import Counts, Criterion, TrainingStep
+from losh.train.clip_task import ClipTask
+from losh.train.criterion import Counts
 
 SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
@@ -73,29 +76,36 @@ class Trainer:
     """Runs epochs of optimiser steps; its caller validates and saves between them.
 
     Args:
+        texts: the sentences of clips; None with a `task`.
         state_path: where the state is saved; if the file exists, the training resumes from it.
+        task: how the dataset's items become losses; None: they are clips.
     """
 
     def __init__(
         self,
-        model: LoSh,
-        texts: TextCache,
-        dataset: ClipDataset,
+        model: TwoStreams,
+        texts: TextCache | None,
+        dataset: Dataset,
         batches: GlobalBatches,
         params: TrainParams,
         processes: Processes,
         state_path: Path,
+        task: Task | None = None,
     ) -> None:
         self.params, self.processes, self.state_path = params, processes, state_path
         self.dataset, self.batches, self.texts = dataset, batches, texts
         self.device = processes.device
         self.model = model.to(self.device)
         self.optimizer = make_optimizer(self.model, params)
-        self.criterion = Criterion(self.model.base, params.losses, params.consistency)
+        if task is None:
+            assert isinstance(model, LoSh) and texts is not None
+            task = ClipTask(model, texts, params)
+            self.criterion = task.criterion
+        self.task = task
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
         self.scaler = torch.amp.GradScaler(self.device.type, 2.0**16 if self.scaled else 1.0)
-        self.wrapped: nn.Module = TrainingStep(self.model, self.criterion)
+        self.wrapped: nn.Module = task.step
         unused = self._find_unreached()
         self.progress = Progress()
         if processes.main_sees(state_path):
@@ -104,6 +114,9 @@ class Trainer:
             self.optimizer.load_state_dict(state["optimizer"])
             self.scaler.load_state_dict(state["scaler"])
             self.progress = Progress(**state["progress"])
+            if processes.is_main and self.progress.epoch < params.epochs:
+                total = params.epochs * batches.steps
+                print(f"train: resuming at step {self._global_step} of {total}", flush=True)
         if processes.world > 1:
             self.wrapped = DistributedDataParallel(
                 self.wrapped,
@@ -125,9 +138,8 @@ class Trainer:
             UserError: no parameter is reached.
         """
         self.model.train()
-        input_format = self.model.base.input_format(training=True)
         first = self.dataset[ClipRequest(0, (self.params.seed, 0, 0))]
-        batch = make_batch(readable([first]), self.device, input_format)
+        (batch,) = self.task.parts(readable([first]), self.device)
         loss = self._forward(batch, self._global_counts([batch]))["total"]
         if not loss.requires_grad:
             raise UserError(
@@ -208,7 +220,7 @@ class Trainer:
                 )
             raise SystemExit(128 + number)
 
-    def _step(self, loaded: list[LoadedClip]) -> tuple[list[str], Callable[[], list[float]], str]:
+    def _step(self, loaded: list[Any]) -> tuple[list[str], Callable[[], list[float]], str]:
         """Do one optimiser step on this process's share.
 
         Returns:
@@ -219,8 +231,7 @@ class Trainer:
             hash((self.params.seed, self.progress.epoch, self.progress.step, self.processes.rank))
             % 2**31
         )
-        input_format = self.model.base.input_format(training=True)
-        parts = [make_batch(part, self.device, input_format) for part in micro_batches(loaded)]
+        parts = self.task.parts(loaded, self.device)
         counts = self._global_counts(parts)
         totals: dict[str, Tensor] = {}
         for i, batch in enumerate(parts):
@@ -234,8 +245,8 @@ class Trainer:
         names = sorted(totals)
         values = self.processes.sum(torch.stack([totals[name] for name in names]))
         norm = update_weights(self.optimizer, self.scaler, self.params.clip_norm, self.scaled)
-        where = f"epoch {self.progress.epoch + 1}, step {self.progress.step + 1}; clips: "
-        where += ", ".join(sample.sample_id for clip in loaded for sample in clip.samples)
+        where = f"epoch {self.progress.epoch + 1}, step {self.progress.step + 1}; "
+        where += self.task.describe(loaded)
         return names, read_later(torch.cat([values, norm[None]])), where
 
     def _read_losses(self) -> str:
@@ -266,14 +277,13 @@ class Trainer:
             self.progress.sums[name] = self.progress.sums.get(name, 0.0) + value
         return f"loss={terms['total']:.3f}" if "total" in terms else "skipped"
 
-    def _forward(self, batch: Batch, counts: Counts) -> dict[str, Tensor]:
+    def _forward(self, batch: Any, counts: Counts) -> dict[str, Tensor]:
         with torch.autocast(self.device.type, self.dtype, enabled=self.dtype != torch.float32):
-            long, short = self.texts.inputs(batch.long), self.texts.inputs(batch.short)
-            return self.wrapped(batch.clips, long, short, batch.targets, batch.flow, counts)
+            return self.wrapped(*self.task.arguments(batch), counts)
 
-    def _global_counts(self, parts: list[Batch]) -> Counts:
+    def _global_counts(self, parts: list[Any]) -> Counts:
         """Return what the losses of the whole global batch are divided by."""
-        local = [self.criterion.count(batch.targets, batch.flow) for batch in parts]
+        local = [self.task.count(batch) for batch in parts]
         sums = [sum(count[name] for count in local) for name in local[0]]
         values = self.processes.sum(torch.tensor(sums, dtype=torch.float64)).tolist()
         return dict(zip(local[0], values, strict=True))
@@ -297,7 +307,7 @@ def update_weights(
     return norm
 
 
-def make_optimizer(model: LoSh, params: TrainParams) -> AdamW:
+def make_optimizer(model: TwoStreams, params: TrainParams) -> AdamW:
     """Make AdamW of the model's parameter groups; a rate of 0 freezes one.
 
     Groups without a rate of their own have `learning_rate`.

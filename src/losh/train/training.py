@@ -1,13 +1,16 @@
 """Stage train: from data/train_data.json and params.yaml to data/model and metrics/train."""
 
 import os
+from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import torch
 
+from losh.bases import training_class
 from losh.clips.augmentation import AugmentedClips
 from losh.clips.batches import GlobalBatches
 from losh.clips.samples import Sample, group_samples, without_copies
@@ -19,7 +22,7 @@ from losh.media.resizing import InputSize
 from losh.media.stores import FrameStore
 from losh.model.checkpoint import build_model, save_model
 from losh.model.structures import FrameSizes, size_of
-from losh.params import Params
+from losh.params import Params, TrainParams
 from losh.runtime.distributed import Processes, require_shared_folder, start, stop
 from losh.runtime.files import link, resolve_in_repo, write_json
 from losh.runtime.machine import whole_number
@@ -83,7 +86,8 @@ def train(
                 prune(work, keep={LAST})
                 (work / LAST).unlink()  # last: after a kill the old state must not be resumed
             processes.wait()
-            trainer = _train(params, root, work, processes)
+            run = _train if params.pipeline.reads_frames else _train_own
+            trainer = run(params, root, work, processes)
             if not processes.is_main:
                 return {}
             summary = _write_outputs(trainer, work, out, metrics)
@@ -130,25 +134,8 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
     dataset = AugmentedClips(
         root, groups, size, options.flip, options.augmentation, has_flow, cached
     )
-    weights = options.sampling_weights
-    batches = GlobalBatches(
-        [group[0].dataset for group in groups],
-        options.batch_size,
-        options.seed,
-        dict(zip(options.datasets, weights, strict=True)) if weights else None,
-        processes.rank,
-        processes.world,
-        options.last_batch == "keep",
-    )
+    batches = _batches([group[0].dataset for group in groups], options, processes)
     trainer = Trainer(model, texts, dataset, batches, options, processes, work / "state.pt")
-    if trainer.progress.skipped and options.on_error == "stop":
-        raise UserError(
-            f"train.on_error is stop, but the same training in {work} skipped "
-            f"{trainer.progress.skipped} step(s) whose loss was not finite",
-            "Lower train.learning_rate, set train.on_error to skip, or remove that folder",
-        )
-    if processes.is_main and trainer.progress.epoch == options.epochs:
-        print(f"train: reused the finished training in {work}; LOSH_REUSE=0 trains again")
     config = {
         "model": params.model.model_dump(),
         "pipeline": params.pipeline.model_dump(),
@@ -156,19 +143,58 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
         "datasets": {name: params.datasets[name].kind for name in options.datasets},
         **asdict(size),
     }
+    predictor = Predictor(model, texts, size, trainer.dtype)
+    scored = partial(validate, predictor, validation, root, processes) if validation else None
     with trainer.stop.noted():
-        _run_epochs(trainer, validation, root, work, config)
+        _run_epochs(trainer, work, scored, partial(save_model, model=model, config=config))
     return trainer
 
 
+def _train_own(params: Params, root: Path, work: Path, processes: Processes) -> Trainer:
+    """As `_train`, for a base that brings its own items."""
+    options = params.train
+    torch.manual_seed(options.seed)
+    own = training_class(params.model.base)(params, root)
+    if processes.is_main:
+        print(f"train: {own.summary}, {processes.world} process(es) on {processes.device.type}")
+    batches = _batches(own.sources, options, processes)
+    trainer = Trainer(own.model, None, own, batches, options, processes, work / "state.pt", own)
+    scored = partial(own.validate, processes) if own.held_out else None
+    with trainer.stop.noted():
+        _run_epochs(trainer, work, scored, own.save)
+    return trainer
+
+
+def _batches(sources: list[str], options: TrainParams, processes: Processes) -> GlobalBatches:
+    weights = options.sampling_weights
+    return GlobalBatches(
+        sources,
+        options.batch_size,
+        options.seed,
+        dict(zip(options.datasets, weights, strict=True)) if weights else None,
+        processes.rank,
+        processes.world,
+        options.last_batch == "keep",
+    )
+
+
 def _run_epochs(
-    trainer: Trainer, validation: list[Sample], root: Path, work: Path, config: dict[str, Any]
+    trainer: Trainer,
+    work: Path,
+    validation: Callable[[], dict[str, float]] | None,
+    save: Callable[[Path], None],
 ) -> None:
     """Run the remaining epochs; after each, validate if due, keep the best weights, save."""
     steps, progress, options = trainer.batches.steps, trainer.progress, trainer.params
     is_main = trainer.processes.is_main
-    size = InputSize.from_config(config)
-    predictor = Predictor(trainer.model, trainer.texts, size, trainer.dtype)
+    if progress.skipped and options.on_error == "stop":
+        raise UserError(
+            f"train.on_error is stop, but the same training in {work} skipped "
+            f"{progress.skipped} step(s) whose loss was not finite",
+            "Lower train.learning_rate, set train.on_error to skip, or remove that folder",
+        )
+    if is_main and progress.epoch == options.epochs:
+        print(f"train: reused the finished training in {work}; LOSH_REUSE=0 trains again")
     done = progress.epoch * steps + progress.step
     with Progress(
         total=options.epochs * steps, initial=done, desc="train", unit="step", disable=not is_main
@@ -182,21 +208,23 @@ def _run_epochs(
             }
             last = progress.epoch == options.epochs
             if validation and (last or progress.epoch % options.validation_every == 0):
-                scores = validate(predictor, validation, root, trainer.processes)
+                scores = validation()
                 row |= {f"validation/{name}": value for name, value in scores.items()}
-                bar.write(
-                    f"epoch {progress.epoch}: loss.total {means.get('total', float('nan')):.3f}, "
-                    f"validation.mean_iou {scores['mean_iou']:.3f}"
-                )
+                if is_main:
+                    loss = means.get("total", float("nan"))
+                    bar.write(
+                        f"epoch {progress.epoch}: loss.total {loss:.3f}, "
+                        f"validation.mean_iou {scores['mean_iou']:.3f}"
+                    )
             progress.history.append(row)
             score = row.get("validation/mean_iou", -1.0)
             if not validation or score > progress.best_score:
                 progress.best_score, progress.best_epoch = score, progress.epoch
                 if is_main:
-                    save_model(work / "best.safetensors", trainer.model, config)
+                    save(work / "best.safetensors")
             trainer.save()
     if is_main:
-        save_model(work / LAST, trainer.model, config)
+        save(work / LAST)
 
 
 def validate(

@@ -1,0 +1,68 @@
+"""What the trainer needs to know of a model's data and losses.
+
+Bases that read frames share one task, `losh.train.clip_task`. A base that reads something else
+brings its own, as the class `Training` of its module `task.py`.
+"""
+
+from abc import ABC, abstractmethod
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import nn
+from torch.utils.data import Dataset
+
+from losh.model.losh import TwoStreams
+from losh.params import Params
+from losh.runtime.distributed import Processes
+
+
+class Task(ABC):
+    """Turns loaded items into the arguments of a training step."""
+
+    step: nn.Module
+    """The model with its criterion. Takes `arguments` and the step's counts; returns the losses by
+    name, and their weighted sum as `total`."""
+
+    @abstractmethod
+    def parts(self, loaded: list[Any], device: torch.device) -> list[Any]:
+        """Divide one process's items of a step into batches, whose gradients add up."""
+
+    @abstractmethod
+    def count(self, part: Any) -> dict[str, float]:
+        """Count what a batch's losses are divided by; counts of batches and devices add up."""
+
+    @abstractmethod
+    def arguments(self, part: Any) -> tuple[Any, ...]:
+        """Return what `step` takes before the counts."""
+
+    @abstractmethod
+    def describe(self, loaded: list[Any]) -> str:
+        """Name the items, for the error about a loss that is not finite."""
+
+
+class OwnTraining(Task, Dataset):
+    """A task with its own model, items and validation.
+
+    Item `request.index` depends on `request.seed` alone (`ClipRequest`), so that a resume is exact.
+    """
+
+    model: TwoStreams
+    sources: list[str]
+    """The dataset of each item of an epoch."""
+    held_out: list[Any]
+    """Items for validation."""
+    summary: str
+    """One line about the items."""
+
+    @abstractmethod
+    def __init__(self, params: Params, root: Path) -> None:
+        """Build the model and read the items; `root` is the folder data/."""
+
+    @abstractmethod
+    def validate(self, processes: Processes) -> dict[str, float]:
+        """Score held-out items; `mean_iou` chooses the best epoch."""
+
+    @abstractmethod
+    def save(self, path: Path) -> None:
+        """Write the model file."""

@@ -1,0 +1,35 @@
+"""The task of bases that read frames: padded clips, their sentences, LoSh's criterion."""
+
+from typing import Any
+
+import torch
+
+from losh.bases.task import Task
+from losh.clips.batches import Batch, make_batch, micro_batches
+from losh.clips.dataset import LoadedClip
+from losh.inference.text_cache import TextCache
+from losh.model.losh import LoSh
+from losh.params import TrainParams
+from losh.train.criterion import Counts, Criterion, TrainingStep
+
+
+class ClipTask(Task):
+    """See Task."""
+
+    def __init__(self, model: LoSh, texts: TextCache, params: TrainParams) -> None:
+        self.texts, self.input_format = texts, model.base.input_format(training=True)
+        self.criterion = Criterion(model.base, params.losses, params.consistency)
+        self.step = TrainingStep(model, self.criterion)
+
+    def parts(self, loaded: list[LoadedClip], device: torch.device) -> list[Batch]:
+        return [make_batch(part, device, self.input_format) for part in micro_batches(loaded)]
+
+    def count(self, part: Batch) -> Counts:
+        return self.criterion.count(part.targets, part.flow)
+
+    def arguments(self, part: Batch) -> tuple[Any, ...]:
+        long, short = self.texts.inputs(part.long), self.texts.inputs(part.short)
+        return part.clips, long, short, part.targets, part.flow
+
+    def describe(self, loaded: list[LoadedClip]) -> str:
+        return "clips: " + ", ".join(one.sample_id for clip in loaded for one in clip.samples)

@@ -1,0 +1,14 @@
+"""A clone has dvc.lock, but neither the outputs that it names nor DVC's cache."""
+
+import sys
+
+from project import clone
+from test_whole_pipeline import call
+
+from losh.commands.experiments import references
+
+
+def test_an_experiment_of_one_stage_is_saved(tmp_path):
+    root = clone(tmp_path / "clone")
+    call(root, sys.executable, "-m", "dvc", "exp", "run", "--name", "first", "check")
+    assert [saved.name for saved in references(root)] == ["first"]
