@@ -17,7 +17,6 @@ plots:
       x_label: epoch
       y_label: validation.mean_iou
       title: Validation (validation.mean_iou)
-  - metrics/train/curves.png
 
 stages:
   check:
@@ -53,12 +52,14 @@ stages:
         - datasets.${key}
       deps:
         - stages/download.py
-        - src/losh/download
-        - src/losh/tables.py
         - src/losh/datasets
-        - src/losh/moving_shapes
+        - src/losh/download
         - src/losh/media/decoding.py
+        - src/losh/media/masks.py
+        - src/losh/moving_shapes
         - src/losh/params/data.py
+        - src/losh/short_text/colours.py
+        - src/losh/tables.py
         - data/inputs/download.json # constant: it makes `check` run first
       outs:
         - data/raw/${key}
@@ -72,11 +73,13 @@ stages:
         - frames
       deps:
         - stages/extract_frames.py
-        - src/losh/frames.py
         - src/losh/datasets
+        - src/losh/frames.py
         - src/losh/media/decoding.py
+        - src/losh/media/masks.py
         - src/losh/media/windows.py
         - src/losh/params/data.py
+        - src/losh/short_text/colours.py
         - data/raw/${key}
       outs:
         - data/frames/${key}
@@ -92,6 +95,7 @@ stages:
         - stages/compute_flow.py
         - src/losh/flow
         - src/losh/media/decoding.py
+        - src/losh/media/masks.py
         - src/losh/media/resizing.py
         - src/losh/media/stores.py
         - data/frames/${key}
@@ -108,8 +112,15 @@ stages:
         - short_text
       deps:
         - stages/parse_text.py
-        - src/losh/short_text
         - src/losh/runtime/tagger.py
+        - src/losh/short_text/colours.py
+        - src/losh/short_text/negation.py
+        - src/losh/short_text/openings.py
+        - src/losh/short_text/parse.py
+        - src/losh/short_text/shorten.py
+        - src/losh/short_text/subject.py
+        - src/losh/short_text/tags.py
+        - src/losh/short_text/words.py
         - src/losh/tables.py
         # The whole folder: `dvc exp run` in a new clone fails at a part of an output.
         - data/raw/${key}
@@ -120,25 +131,51 @@ stages:
   compute_features:
     foreach: ${datasets}
     do:
-      desc: Features of frozen encoders (DINOv2, SigLIP); empty for other models
+      desc: Cache what frozen networks see (bases light and objects); empty for other models
       cmd: python stages/compute_features.py ${key}
       deps:
         - stages/compute_features.py
+        - src/losh/candidates/close_ups.py
+        - src/losh/candidates/key_frames.py
+        - src/losh/candidates/proposals.py
+        - src/losh/candidates/regions.py
+        - src/losh/chooser/appearance.py
+        - src/losh/chooser/inputs.py
+        - src/losh/chooser/scenes.py
+        - src/losh/chooser/words.py
+        - src/losh/clips/samples.py
         - src/losh/features/compute.py
+        - src/losh/features/looks.py
         - src/losh/features/plan.py
+        - src/losh/features/scenes.py
         - src/losh/frozen/recipe.py
         - src/losh/frozen/store.py
         - src/losh/frozen/text.py
         - src/losh/frozen/vision.py
         - src/losh/frozen/weights.py
-        - src/losh/clips/samples.py
         - src/losh/media/decoding.py
+        - src/losh/media/masks.py
         - src/losh/media/resizing.py
         - src/losh/media/stores.py
+        - src/losh/media/videos.py
         - src/losh/media/windows.py
         - src/losh/model/structures.py
+        - src/losh/pretrained/detectors.py
+        - src/losh/pretrained/prompts.py
+        - src/losh/pretrained/sam2.py
+        - src/losh/pretrained/siglip.py
+        - src/losh/pretrained/weights.py
+        - src/losh/short_text/colours.py
+        - src/losh/short_text/negation.py
+        - src/losh/short_text/openings.py
+        - src/losh/short_text/tags.py
+        - src/losh/short_text/things.py
+        - src/losh/short_text/wording.py
+        - src/losh/short_text/words.py
+        - src/losh/tracking/pictures.py
         - data/frames/${key}
         - data/short_text/${key}.csv
+        - data/raw/${key} # true boxes
         - data/inputs/compute_features.json # encoders and sizes, not the head or the losses
       outs:
         - data/features/${key}
@@ -152,16 +189,26 @@ stages:
         - zero_shot
       deps:
         - stages/find_candidates.py
-        - src/losh/zero_shot
-        - src/losh/short_text/words.py
+        - src/losh/candidates
         - src/losh/clips/samples.py
         - src/losh/media/decoding.py
+        - src/losh/media/masks.py
         - src/losh/media/resizing.py
         - src/losh/media/stores.py
         - src/losh/media/videos.py
         - src/losh/media/windows.py
         - src/losh/params/zero_shot.py
+        - src/losh/pretrained
         - src/losh/runtime/precision.py
+        - src/losh/short_text/colours.py
+        - src/losh/short_text/negation.py
+        - src/losh/short_text/openings.py
+        - src/losh/short_text/tags.py
+        - src/losh/short_text/things.py
+        - src/losh/short_text/wording.py
+        - src/losh/short_text/words.py
+        - src/losh/tracking
+        - src/losh/zero_shot
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/inputs/find_candidates.json
@@ -192,35 +239,48 @@ stages:
       - train
     deps:
       - stages/train.py
-      - src/losh/train
-      - src/losh/model
       - src/losh/backbones
-      - src/losh/frozen
-      - src/losh/inference/cached.py
+      - src/losh/bases/${model.base}
       - src/losh/bases/__init__.py
       - src/losh/bases/contract.py
       - src/losh/bases/deformable
-      - src/losh/bases/${model.base}
+      - src/losh/bases/task.py
+      - src/losh/chooser
+      - src/losh/clips
+      - src/losh/configuration.py
+      - src/losh/frozen
+      - src/losh/inference/cached.py
       - src/losh/inference/overlap.py
       - src/losh/inference/predictor.py
       - src/losh/inference/text_cache.py
-      - src/losh/clips
+      - src/losh/legacy/model_files.py
+      - src/losh/legacy/parameters.py
       - src/losh/media/decoding.py
+      - src/losh/media/masks.py
       - src/losh/media/resizing.py
       - src/losh/media/stores.py
       - src/losh/media/windows.py
-      - src/losh/configuration.py
-      - src/losh/legacy/model_files.py
-      - src/losh/legacy/parameters.py
+      - src/losh/model
       - src/losh/params/model.py
       - src/losh/params/training.py
+      - src/losh/pretrained/weights.py
       - src/losh/runtime/distributed.py
       - src/losh/runtime/precision.py
+      - src/losh/short_text/colours.py
+      - src/losh/short_text/negation.py
+      - src/losh/short_text/openings.py
+      - src/losh/short_text/tags.py
+      - src/losh/short_text/things.py
+      - src/losh/short_text/wording.py
+      - src/losh/short_text/words.py
+      - src/losh/train
       - data/train_data.json
       - data/inputs/train.json
     outs:
       - data/model
-      - metrics/train # DVCLive's curves: the plots above name those that are shown
+      - metrics/train/plots # DVCLive's curves: the plots above name those that are shown
+    plots: # an output of its own: `dvc exp run` in a new clone fails at a picture inside a folder
+      - metrics/train/curves.png
     metrics:
       - metrics/train.json:
           cache: false
@@ -235,30 +295,39 @@ stages:
         - zero_shot # SAM 2 of evaluate.refine
       deps:
         - stages/evaluate.py
-        - src/losh/evaluate
-        - src/losh/moving_shapes/scene.py
-        - src/losh/moving_shapes/truth.py
-        - src/losh/model
         - src/losh/backbones
-        - src/losh/frozen
+        - src/losh/bases/${model.base}
         - src/losh/bases/__init__.py
         - src/losh/bases/contract.py
         - src/losh/bases/deformable
-        - src/losh/bases/${model.base}
-        - src/losh/inference
-        - src/losh/segmenters
-        - src/losh/zero_shot
-        - src/losh/short_text/words.py
+        - src/losh/candidates
         - src/losh/clips/batches.py
         - src/losh/clips/dataset.py
         - src/losh/clips/samples.py
         - src/losh/clips/transform.py
-        - src/losh/media
+        - src/losh/evaluate
+        - src/losh/frozen
+        - src/losh/inference
         - src/losh/legacy/model_files.py
+        - src/losh/media
+        - src/losh/model
+        - src/losh/moving_shapes/scene.py
+        - src/losh/moving_shapes/truth.py
         - src/losh/params/evaluate.py
         - src/losh/params/model.py
+        - src/losh/pretrained
         - src/losh/runtime/distributed.py
         - src/losh/runtime/precision.py
+        - src/losh/segmenters
+        - src/losh/short_text/colours.py
+        - src/losh/short_text/negation.py
+        - src/losh/short_text/openings.py
+        - src/losh/short_text/tags.py
+        - src/losh/short_text/things.py
+        - src/losh/short_text/wording.py
+        - src/losh/short_text/words.py
+        - src/losh/tracking
+        - src/losh/zero_shot
         - data/model
         - data/features/${key}
         - data/frames/${key}

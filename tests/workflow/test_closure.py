@@ -41,6 +41,12 @@ def filled(dep: str, base: str = BASE) -> str:
     return dep.replace("${model.base}", base)
 
 
+def entry_of(base: str) -> Path:
+    """The module of a base that is imported by name."""
+    module = "network.py" if bases.parameters_class(base).reads_frames else "task.py"
+    return ROOT / "src" / "losh" / "bases" / base / module
+
+
 def module_file(name: str) -> Path | None:
     base = ROOT / "src" / Path(*name.split("."))
     files = base / "__init__.py", base.with_suffix(".py")
@@ -111,13 +117,18 @@ def test_deps_cover_the_imports(name):
 @pytest.mark.parametrize("name", ["train", "evaluate"])
 def test_deps_cover_every_base_pipeline(name, base):
     """A base pipeline imports from its own folder and from what all may share."""
-    assert unnamed(ROOT / "src" / "losh" / "bases" / base / "network.py", name, base) == []
+    if bases.parameters_class(base).reads_frames:
+        assert unnamed(entry_of(base), name, base) == []
+    elif name == "train":  # `closure` takes a model file for one of the default's base
+        assert all(f"bases/{BASE}/" in file for file in unnamed(entry_of(base), name, base))
 
 
 @pytest.mark.parametrize("name", list(PIPELINE))
 def test_a_stage_watches_no_file_that_it_does_not_import(name):
     """So a harmless edit elsewhere never runs it again."""
     reached = closure(ROOT / "stages" / f"{name}.py")
+    if name == "train":  # DVC cannot name what only another base imports
+        reached |= closure(entry_of("objects"))
     package = ROOT / "src" / "losh"
     for dep in stage(name)["deps"]:
         if not dep.startswith("src/losh/"):

@@ -42,14 +42,9 @@ class Proposer:
 
         The sources are the class detector, the phrase detector, and SAM 2 without a class.
         """
-        detector = load_class_detector(self.params.class_detector, self.device)
-        for t, frame in Progress(self.frames.items(), "detect", unit="frame", leave=False):
-            self.detected[t] = detector.detect(
-                frame.image, self.params.threshold, side=self.params.detection_side
-            )
-        objects = {}
+        classes, objects = self.detect(), {}
         for subject in subjects:
-            named = _labelled(self.detected, class_of(subject, detector.classes.values()))
+            named = _labelled(self.detected, class_of(subject, classes))
             if _highest(named) >= SURE_CLASS:
                 objects[subject] = link(_distinct(self._regions(named)), list(named))
         unknown = sorted(set(subjects) - set(objects))
@@ -63,6 +58,22 @@ class Proposer:
                 regions += class_free(searched[len(searched) // 2])
             objects[subject] = link(_distinct(regions), searched)
         return objects
+
+    def detect(self) -> list[str]:
+        """Fill `detected` by the class detector, once; return the names of its classes."""
+        detector = load_class_detector(self.params.class_detector, self.device)
+        new = [(t, frame) for t, frame in self.frames.items() if t not in self.detected]
+        for t, frame in Progress(new, "detect", unit="frame", leave=False) if new else ():
+            self.detected[t] = detector.detect(
+                frame.image, self.params.threshold, side=self.params.detection_side
+            )
+        return list(detector.classes.values())
+
+    def classed(self, named: Collection[str] = ()) -> list[Region]:
+        """Return the most prominent regions of any class, and those of the named classes."""
+        self.detect()
+        groups = [self.detected, *(_labelled(self.detected, name) for name in sorted(named))]
+        return _distinct([region for group in groups for region in self._regions(group)])
 
     def _detect_phrases(self, phrases: Sequence[str]) -> dict[int, list[Detection]]:
         """Search every second key frame: this detector costs twice as much."""

@@ -14,8 +14,8 @@ from losh.candidates.cues import salience, stated
 from losh.candidates.key_frames import KeyFrames
 from losh.candidates.regions import embed
 from losh.params.zero_shot import NEVER_ABSENT, ZeroShotParams
-from losh.pretrained.siglip import as_caption, load_matcher
-from losh.short_text.wording import recoloured
+from losh.pretrained.siglip import load_matcher
+from losh.short_text.wording import as_caption, recoloured
 
 ChoiceRule = Literal["long_short", "best", "union", "long", "short", "no_text"]
 """The values of evaluate.candidates."""

@@ -11,6 +11,7 @@ import cv2
 import numpy as np
 from pycocotools import mask as coco_mask
 
+from losh.candidates.stored import CandidateTracker
 from losh.clips.samples import Sample
 from losh.inference.interface import Tracker
 from losh.inference.predictor import Predictor
@@ -19,7 +20,6 @@ from losh.params import EvaluateParams
 from losh.runtime.distributed import Processes
 from losh.segmenters.network import NetworkSegmenter
 from losh.segmenters.segmenter import Segmenter
-from losh.zero_shot.candidates import CandidateTracker
 
 Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str or bytes}."""

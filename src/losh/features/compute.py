@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from losh import frozen
 from losh.clips.samples import fold_text, read_expressions
 from losh.errors import UserError
 from losh.features.plan import Wanted, input_size, recipes, video_bytes, wanted_frames
@@ -27,6 +26,7 @@ from losh.media.resizing import InputSize
 from losh.media.stores import FrameStore
 from losh.params import BackboneParams, Params
 from losh.runtime.files import atomic_write, link, resolve_in_repo, sha256_of, write_json
+from losh.runtime.layout import PACKAGE
 from losh.runtime.machine import pick_device
 from losh.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.runtime.progress import Progress
@@ -41,6 +41,10 @@ if TYPE_CHECKING:
 REQUIREMENTS = WorkerRequirements(min_items=32, gpu=True, memory=3.0)
 KEPT = 3
 """Encoders and sizes whose items stay in scratch: those used last."""
+SCENE_CODE = (
+    *("features/looks.py", "candidates/proposals.py", "candidates/close_ups.py"),
+    *("pretrained/detectors.py", "pretrained/sam2.py", "pretrained/siglip.py"),
+)
 Task = tuple[str, Wanted, Path]
 """A video, its frames, and its file in scratch."""
 
@@ -59,20 +63,25 @@ def compute_features(
     shutil.rmtree(out, ignore_errors=True)
     index: dict[str, Any] = {"recipes": wanted, "videos": {}, "sentences": []}
     if "frames" in wanted:
-        folder = _items_folder(items / "frames", wanted["frames"], "vision.py")
+        folder = _items_folder(items / "frames", wanted["frames"], "frozen/vision.py")
         index["videos"] = _videos(FrameStore(root / "frames" / name), params, folder, out)
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
         index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
-        folder = _items_folder(items / "text", wanted["text"], "text.py")
+        folder = _items_folder(items / "text", wanted["text"], "frozen/text.py")
         index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
+    if "scenes" in wanted:
+        from losh.features.scenes import compute_scenes  # imports the detectors
+
+        folder = _items_folder(items / "scenes", wanted["scenes"]["items"], *SCENE_CODE)
+        index["scenes"] = compute_scenes(name, params, root, folder, _is_whole)
     write_json(out / "index.json", index)
     return index
 
 
-def _items_folder(parent: Path, recipe: Any, module: str) -> Path:
-    """Make the folder of a recipe's items; `module` of losh.frozen computes them."""
-    code = [sha256_of(Path(frozen.__file__).with_name(name)) for name in (module, "weights.py")]
+def _items_folder(parent: Path, recipe: Any, *modules: str) -> Path:
+    """Make the folder of a recipe's items; these files of the package compute them."""
+    code = [sha256_of(PACKAGE / name) for name in (*modules, "frozen/weights.py")]
     folder = parent / fingerprint(recipe, code, version("torch"), version("transformers"))
     folder.mkdir(parents=True, exist_ok=True)
     os.utime(folder)

@@ -7,7 +7,14 @@ from losh.frozen.weights import text_weights
 from losh.media.resizing import InputSize
 from losh.media.windows import window_around
 from losh.params import Params
+from losh.pretrained.weights import find_weights
 
+SCENE_NETWORKS = ("class_detector", "sam2", "matcher")
+SCENE_SETTINGS = {
+    *("threshold", "max_objects", "detection_side"),
+    *("least_prominence", "close_ups", "sam2_side"),
+}
+"""The keys of the section zero_shot that decide which objects a picture has."""
 Wanted = dict[int, bool]
 """Frame -> whether it is annotated. The others serve the consistency loss alone."""
 
@@ -18,17 +25,32 @@ def input_size(params: Params) -> InputSize:
 
 
 def recipes(params: Params) -> dict[str, Any]:
-    """Return all that decides the features of `frames` and `text`; no key for what is not cached.
+    """Return all that decides the cached `frames`, `text` or `scenes`, by these keys.
 
     Raises:
         UserError: an encoder's name is neither a folder nor pinned.
     """
     found: dict[str, Any] = {}
+    if params.caches_scenes:
+        return {"scenes": _scenes_recipe(params)}
     if params.caches_frames:
         found["frames"] = VisionRecipe(params.model.backbone).as_json(input_size(params))
     if params.train.epochs > 0 and (text := text_weights(params.model.text_encoder)):
         found["text"] = text.identity
     return found
+
+
+def _scenes_recipe(params: Params) -> dict[str, Any]:
+    """`items` decides what is found in a picture; the rest only which are wanted, and the words."""
+    own: Any = params.pipeline
+    named = {f"zero_shot.{key}": getattr(params.zero_shot, key) for key in SCENE_NETWORKS}
+    versions = {key: find_weights(name, key).version for key, name in named.items()}
+    settings = params.zero_shot.model_dump(include=SCENE_SETTINGS)
+    items = settings | versions | own.model_dump(include={"crop_side", "feature_precision"})
+    # Other detectors give boxes just as well; the chooser's weights fit only these two.
+    encoders = {"zero_shot.matcher": versions["zero_shot.matcher"]}
+    encoders["model.text_encoder"] = find_weights(params.model.text_encoder).version
+    return {"items": items, "pictures": own.pictures, "encoders": encoders}
 
 
 def wanted_frames(index: dict[str, Any]) -> dict[str, Wanted]:

@@ -77,13 +77,20 @@ class Params(Section):
     @property
     def flow_datasets(self) -> list[str]:
         """The datasets whose optical flow a loss of the training reads."""
-        reads = self.train.epochs > 0 and self.train.losses.consistency > 0
+        trains = self.train.epochs > 0 and self.pipeline.reads_frames
+        reads = trains and self.train.losses.consistency > 0
         return self.train.datasets if reads else []
 
     @property
     def caches_frames(self) -> bool:
         """Whether compute_features runs a frozen backbone."""
-        return self.train.epochs > 0 and self.train.cache_features and self.model.backbone.is_frozen
+        trains = self.train.epochs > 0 and self.pipeline.reads_frames
+        return trains and self.train.cache_features and self.model.backbone.is_frozen
+
+    @property
+    def caches_scenes(self) -> bool:
+        """Whether compute_features detects objects for a base that chooses among them."""
+        return not self.pipeline.reads_frames and self.zero_shot_model is None
 
     @property
     def zero_shot_model(self) -> str | None:

@@ -45,6 +45,9 @@ class ZeroShotParams(Section):
     """losh_sam2: weights of OWL-ViT, for subjects outside that detector's classes."""
     matcher: str = "google/siglip-base-patch16-224@7fd15f0689c79d79e38b1c2e2e2370a7bf2761ed"
     """losh_sam2: weights of SigLIP, which compares regions with the expressions."""
+    chooser: str | None = None
+    """losh_sam2: what chooses among the candidates: embedded (our trained LoSh), a file of the
+    recipe losh_objects, or rules. null: rules in the stages, embedded in losh predict."""
     key_frames: int = Field(default=5, ge=1, le=1000)
     """losh_sam2: least number of frames in which objects are detected."""
     detection_side: Annotated[int, Field(ge=64, le=2048)] | None = None

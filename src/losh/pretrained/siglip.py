@@ -1,12 +1,13 @@
 """SigLIP: how well a text describes a region of a picture."""
 
-import re
 import sys
+from collections.abc import Sequence
 from functools import lru_cache
 
 import cv2
 import numpy as np
 import torch
+import torch.nn.functional as F
 import transformers
 from torch import Tensor
 
@@ -23,8 +24,15 @@ class Matcher:
         self.model = weights.network(transformers.SiglipModel, device)
         self.text = lru_cache(maxsize=1024)(self._text)
 
-    @torch.inference_mode()
     def _text(self, text: str) -> Tensor:
+        return self._texts([text])[0]
+
+    @torch.inference_mode()
+    def _texts(self, texts: Sequence[str]) -> Tensor:
+        ids = torch.tensor([*map(self._tokens, texts)], device=self.model.device)
+        return self.model.get_text_features(ids).pooler_output.float()
+
+    def _tokens(self, text: str) -> list[int]:
         tokenizer = self.processor.tokenizer
         length = self.model.config.text_config.max_position_embeddings
         if len(tokenizer(text.lower(), verbose=False)["input_ids"]) > length:
@@ -34,8 +42,22 @@ class Matcher:
             )
         # As in training: lower case, padded to the full length, without an attention mask.
         tokens = tokenizer(text.lower(), padding="max_length", truncation=True, max_length=length)
-        ids = torch.tensor([tokens["input_ids"]], device=self.model.device)
-        return self.model.get_text_features(ids).pooler_output[0].float()
+        return tokens["input_ids"]
+
+    def captions(self, texts: Sequence[str]) -> np.ndarray:
+        """Return the unit vectors of one or more texts, float32 [N, C]."""
+        return F.normalize(self._texts(texts)).cpu().numpy()
+
+    @torch.inference_mode()
+    def regions(self, masked: Sequence[tuple[np.ndarray, Rle]], side: int) -> np.ndarray:
+        """Return the unit vectors of masks in their pictures, seen at a side in px: [N, C]."""
+        if not masked:
+            return np.zeros((0, self.model.config.vision_config.hidden_size), np.float32)
+        crops = [spotlight(image, mask, side) for image, mask in masked]
+        inputs = self.processor.image_processor(crops, do_resize=False, return_tensors="pt")
+        pixels = inputs["pixel_values"].to(self.model.device)
+        output = self.model.get_image_features(pixels, interpolate_pos_encoding=True)
+        return F.normalize(output.pooler_output.float()).cpu().numpy()
 
     @torch.inference_mode()
     def region(self, image: np.ndarray, mask: Rle) -> Tensor:
@@ -49,15 +71,6 @@ class Matcher:
         """Return SigLIP's log odds that a text is the caption of an embedded region."""
         cosine = torch.cosine_similarity(region, self.text(text), 0)
         return float(cosine * self.model.logit_scale.exp() + self.model.logit_bias)
-
-
-def as_caption(text: str) -> str:
-    """Return an expression with "a" or "an" in front, whichever article it had.
-
-    SigLIP learned from captions: it gives "the woman" 7 to 11 log odds less than "a woman".
-    """
-    bare = re.sub(r"^((an?|the|this|that|these|those)\s+)+", "", text.strip().lower())
-    return f"{'an' if bare.startswith(tuple('aeiou')) else 'a'} {bare}"
 
 
 def spotlight(image: np.ndarray, mask: Rle, side: int) -> np.ndarray:

@@ -1,0 +1,1 @@
+"""How LoSh over objects (`losh.chooser`) is trained: examples, generated sentences, losses."""

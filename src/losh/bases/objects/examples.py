@@ -1,0 +1,171 @@
+"""A training example, and changes that make true boxes resemble what detectors find in a video."""
+
+from dataclasses import dataclass, field, replace
+from random import Random
+
+from losh.bases.objects.vocabulary import PARTS
+from losh.chooser.inputs import UNLABELLED, Box, Motion, Object, Question, head_of, names, read
+from losh.chooser.scenes import area
+from losh.clips.transform import mirror_words
+from losh.short_text.things import WORN_OR_CARRIED
+from losh.short_text.wording import heading_of, is_still
+
+STEPS = {"left": (-1, 0), "right": (1, 0), "up": (0, -1), "down": (0, 1)}
+WAYS = (*STEPS, "left", "right", "towards", "away", "active", "active")
+"""How an object may move."""
+TORSO = next(iter(PARTS))
+
+
+@dataclass(slots=True)
+class Example:
+    """A question with its answer."""
+
+    question: Question
+    right: list[Object]
+    """Any one of them is right, or with `several` all together. Empty if nothing fits."""
+    several: bool = False
+    alike: list[Object] = field(default_factory=list)
+    """Other objects that the short text fits."""
+
+    @property
+    def objects(self) -> list[Object]:
+        """The question's objects."""
+        return self.question.objects
+
+
+def flip(example: Example) -> None:
+    """Mirror the scene and the texts, unless they may name a place by the clock."""
+    question = example.question
+    if "clock" in question.long or any(word.isdigit() for word in read(question.long).words):
+        return
+    question.long, question.short = mirror_words(question.long), mirror_words(question.short)
+    for one in example.objects:
+        left, top, right, bottom = one.box
+        one.box = 1 - right, top, 1 - left, bottom
+        one.motion = one.motion._replace(direction=-one.motion.direction, across=-one.motion.across)
+
+
+def zoom_out(objects: list[Object], rng: Random) -> None:
+    """Shrink a scene: RefCOCO's objects are large, and a video's often are not."""
+    scale = rng.uniform(0.3, 1)
+    x, y = (rng.triangular(0, 1 - scale) for _ in range(2))
+    for one in objects:
+        one.box = inside((x, y, x + scale, y + scale), one.box)
+
+
+def inside(outer: Box, shares: Box) -> Box:
+    """Return the box that lies at these shares of another."""
+    left, top, right, bottom = outer
+    width, height = right - left, bottom - top
+    a, b, c, d = shares
+    return left + a * width, top + b * height, left + c * width, top + d * height
+
+
+def jittered(box: Box, rng: Random, amount: float) -> Box:
+    """Move each edge by up to a share of the box's size, within the frame."""
+    a, b, c, d = (edge + amount * (2 * rng.random() - 1) for edge in (0, 0, 1, 1))
+    left, top, right, bottom = inside(box, (a, b, c, d))
+    return max(left, 0), max(top, 0), min(right, 1), min(bottom, 1)
+
+
+def piece_of(one: Object, rng: Random) -> Box:
+    """Return a box of a random part of an object."""
+    x, y = rng.uniform(0, 0.5), rng.uniform(0, 0.5)
+    return inside(one.box, (x, y, x + rng.uniform(0.2, 0.5), y + rng.uniform(0.2, 0.5)))
+
+
+def as_detected(example: Example, rng: Random, labels: list[str], exact: bool) -> None:
+    """Disturb boxes and confidences, and add false detections.
+
+    Args:
+        labels: the classes that an object may be mistaken for.
+        exact: the sentence counts objects, so none is lost or mistaken.
+    """
+    objects = example.objects
+    if not exact:
+        objects[:] = [one for one in objects if one in example.right or rng.random() > 0.06]
+        objects[:] = objects or [Object(UNLABELLED, (0.2, 0.2, 0.8, 0.8), 0)]
+    for one in objects:
+        one.box = jittered(one.box, rng, 0.06)
+        if one.confidence:
+            doubt = 0.03 if exact or area(one.box) > 0.02 else 0.15
+            one.confidence = max(0.3, 1 - rng.expovariate(1 / doubt) * rng.random())
+        if not exact and one.confidence and rng.random() < 0.08:
+            one.confidence = rng.uniform(0.3, 1)
+            one.label = rng.choice(labels) if rng.random() < 0.4 else one.label
+    for _ in range(rng.choice((0, 0, 1, 1, 2, 3))):
+        source = rng.choice(objects)
+        label = source.label if source.confidence and rng.random() < 0.6 else rng.choice(labels)
+        confidence = rng.uniform(0.3, 0.6 if exact else 0.85)
+        objects.append(Object(label, piece_of(source, rng), confidence))
+
+
+def as_searched(example: Example, rng: Random) -> None:
+    """Add what the phrase detector would find, if a human sentence names no object's class.
+
+    In "red shirt" it finds shirts, though the person is meant.
+    """
+    question, objects = example.question, example.objects
+    things = read(question.long).things
+    if not things or any(names(things, one.label) for one in objects):
+        return
+    question.searched, noun = True, head_of(things[0])
+    kind = example.right[0].label if example.right else None
+    is_part = kind == "person" and noun in WORN_OR_CARRIED
+    strength = rng.uniform(0.2, 1) ** 0.3 if kind else rng.uniform(0.1, 1) ** 2
+    for one in objects[:6]:
+        own = one.label == kind
+        if rng.random() < (0.6 if own and not is_part else 0.15):
+            one.found = strength * rng.uniform(0.5 if own else 0.2, 1)
+        if rng.random() < (0.7 if own and is_part else 0.12):
+            box = jittered(inside(one.box, TORSO), rng, 0.2) if is_part else piece_of(one, rng)
+            objects.append(Object(noun, box, 0, strength * rng.uniform(0.2, 1), cues=one.cues))
+
+
+def without_labels(example: Example, rng: Random, labels: list[str]) -> None:
+    """Mistake the class of the right objects, or of any, as if no detector knew it."""
+    kind = (example.right or example.objects)[0].label
+    other = rng.choice((UNLABELLED, rng.choice(labels)))
+    for one in example.objects:
+        if one.label == kind:
+            one.label, one.confidence = other, 0 if other == UNLABELLED else one.confidence
+    example.question.searched = bool(read(example.question.long).things)
+
+
+def set_in_motion(example: Example, rng: Random, ways: dict[Object, str] | None = None) -> None:
+    """Turn a picture into a video, in which the right objects tend to move and to last.
+
+    Args:
+        ways: how some objects move, by `WAYS` or `still`. None: as the sentence says outright.
+    """
+    if ways is None:
+        text = example.question.long
+        said = "still" if is_still(text) else {1: "right", -1: "left", 0: ""}[heading_of(text)]
+        ways = {one: said for one in example.right if said}
+    for one in example.objects:
+        moves = rng.random() < (0.75 if one in example.right else 0.35)
+        one.motion = _motion(ways.get(one) or (rng.choice(WAYS) if moves else "still"), rng)
+        lasts = one in example.right or one in ways
+        if rng.random() < (0.2 if lasts else 0.45) or 0 < one.confidence < 0.6:
+            one.motion = one.motion._replace(absence=rng.uniform(0.1, 0.6 if lasts else 0.9))
+    followed = rng.choice(example.right or example.objects).motion.across
+    pan = rng.choice((0, 0, 0, rng.gauss(0, 0.1), followed * rng.uniform(0.6, 1.1)))
+    for one in example.objects:
+        one.motion = one.motion._replace(across=one.motion.across - pan)
+    if rng.random() < 0.3:  # one key frame's view of an object was not linked to the others
+        source = rng.choice(example.objects)
+        motion = source.motion._replace(absence=rng.uniform(0.7, 0.9), across=0, down=0, growth=0)
+        example.objects.append(replace(source, box=jittered(source.box, rng, 0.3), motion=motion))
+        if example.several and source in example.right:
+            example.right.append(example.objects[-1])
+
+
+def _motion(way: str, rng: Random) -> Motion:
+    if way == "still":
+        drift = (rng.gauss(0, 0.015) for _ in range(2))
+        return Motion(0, rng.uniform(0.02, 0.7), rng.gauss(0, 0.12), *drift, rng.gauss(0, 0.04))
+    (x, y), distance = STEPS.get(way, (0, 0)), rng.uniform(0.2, 0.8) ** 2
+    growth = {"towards": 1, "away": -1}.get(way, 0) * rng.uniform(0.1, 0.9) + rng.gauss(0, 0.12)
+    direction = x * rng.uniform(0.3, 0.9) + rng.gauss(0, 0.1 if x else 0.25)
+    across, down = x * distance + rng.gauss(0, 0.04), y * distance / 2 + rng.gauss(0, 0.04)
+    return Motion(0, rng.uniform(0.5, 2.6), direction, across, down + growth / 8, growth)

@@ -1,0 +1,244 @@
+"""The training of LoSh over objects: which examples an epoch has, and how each is made."""
+
+from pathlib import Path
+from random import Random
+from statistics import fmean
+from typing import Any
+
+import numpy as np
+import torch
+
+from losh.bases.objects import examples as change
+from losh.bases.objects.examples import Example
+from losh.bases.objects.generator import Generator
+from losh.bases.objects.objective import Answers, TrainingStep
+from losh.bases.objects.parameters import Parameters
+from losh.bases.task import OwnTraining
+from losh.chooser.answers import answer
+from losh.chooser.appearance import colours_of, sex_of
+from losh.chooser.files import load_chooser, require_encoders, save_chooser
+from losh.chooser.inputs import Question, collate, names, read, size_of
+from losh.chooser.network import Chooser
+from losh.chooser.scenes import RIGHT, SceneStore, Sentence, box_iou, draw, true_objects
+from losh.chooser.words import WordVectors
+from losh.clips.dataset import ClipRequest
+from losh.errors import UserError
+from losh.model.checkpoint import FROZEN
+from losh.params import Params
+from losh.pretrained.weights import find_weights
+from losh.runtime.distributed import Processes
+
+PART = 96
+"""Most sentences of a batch on a CPU, where padding costs time."""
+VIDEOS = 0.25
+"""Share of the examples that are set in motion."""
+TRIES = 10
+
+
+class Training(OwnTraining):
+    """See OwnTraining. An item is a human sentence, or a generated one about its scene."""
+
+    model: Chooser
+
+    def __init__(self, params: Params, root: Path) -> None:
+        assert isinstance(params.pipeline, Parameters)
+        self.params, self.own, options = params, params.pipeline, params.train
+        self.stores = {name: SceneStore(root, name) for name in options.datasets}
+        every = [one for store in self.stores.values() for one in store.sentences]
+        scored = {one.scene.name for one in every if one.scene.held_out}
+        usable = [one for one in every if one.scene.name not in scored]
+        draws = {name: draw(f"{options.seed}/{name}") for name in {s.scene.name for s in usable}}
+        self.held_out = [s for s in usable if draws[s.scene.name] < options.validation_fraction]
+        usable = [s for s in usable if draws[s.scene.name] >= options.validation_fraction]
+        self.seen = [one for one in usable if self._is_detected(one)]
+        self.layouts = [
+            one
+            for one in usable
+            if not one.scene.regions and one.instance in [*one.scene.truth][: self.own.num_queries]
+        ]
+        self._list_items()
+        self.labels = sorted({label for s in usable for label, _ in s.scene.truth.values()})
+        self.summary = (
+            f"{len(self.seen)} sentences on detections, {len(self.layouts)} on true boxes, "
+            f"{len(self.items)} examples an epoch; {len(self.held_out)} held out for validation; "
+            f"{sum(s.split == 'train' and s.scene.name in scored for s in every)} left out because "
+            "a val or test split has their image"
+        )
+        self._build()
+
+    def _list_items(self) -> None:
+        own, order = self.own, Random(self.params.train.seed)
+        layouts = order.sample(self.layouts, round(own.layouts * len(self.layouts)))
+        human = layouts + self.seen * own.picture_repeats
+        if not human:
+            raise UserError(
+                "train.datasets has no training sentence outside the images of val and test splits",
+                "Add training images, or raise objects.layouts or objects.pictures",
+            )
+        sources = order.choices(self.layouts or self.seen, k=round(own.generated * len(human)))
+        self.items = [(one, False) for one in human] + [(one, True) for one in sources]
+        self.sources = [one.dataset for one, _ in self.items]
+
+    def _build(self) -> None:
+        params, store = self.params, next(iter(self.stores.values()))
+        known = {word: x for one in self.stores.values() for word, x in one.words.items()}
+        self.vectors = WordVectors(find_weights(params.model.text_encoder), known)
+        self.encoders = store.recipe["scenes"]["encoders"]
+        centre = np.mean(list(known.values()), 0)
+        self.model = Chooser(params.model, self.own, len(centre), store.probes.shape[1])
+        self.model.base.centre.copy_(torch.from_numpy(centre))
+        self.model.base.probes.copy_(torch.from_numpy(store.probes))
+        if params.train.start_from is not None:
+            start, config = load_chooser(params.start_file)
+            require_encoders(params.start_file, config, self.encoders)
+            try:
+                self.model.load_state_dict(start.state_dict())
+            except RuntimeError:
+                raise UserError(
+                    f"train.start_from: {params.start_file} has other sizes or parts",
+                    "Set the parameters of that file, or start from another",
+                ) from None
+        self.step = TrainingStep(self.model, self.own.losses, params.train.losses)
+
+    @staticmethod
+    def _is_detected(sentence: Sentence) -> bool:
+        boxes = (tuple(one["box"]) for one in sentence.scene.regions or ())
+        return any(box_iou(box, sentence.box) >= RIGHT for box in boxes)
+
+    def __len__(self) -> int:
+        return len(self.items)
+
+    def __getitem__(self, request: ClipRequest) -> Example:
+        (sentence, is_generated), rng = self.items[request.index], Random(hash(request.seed))
+        absent = rng.random() < self.own.absent
+        if is_generated:
+            return self._generated(sentence, rng, absent)
+        if sentence.scene.regions:
+            # Only these sentences have real cues, by which absence is judged.
+            example = self._on_detections(sentence, rng, rng.random() < 3 * self.own.absent)
+        else:
+            example = self._on_true_boxes(sentence, rng, absent)
+        if rng.random() < 0.6:
+            change.as_searched(example, rng)
+        if rng.random() < VIDEOS:
+            change.set_in_motion(example, rng)
+        if rng.random() < self.params.train.flip:
+            change.flip(example)
+        return example
+
+    def _generated(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
+        objects = list(true_objects(sentence.scene, self.own.num_queries).values())
+        generator = Generator(objects, rng, self.labels)
+        example = generator.write(absent)
+        if rng.random() < 0.3:
+            change.zoom_out(example.objects, rng)
+        if rng.random() < self.own.noise:
+            change.as_detected(example, rng, self.labels, exact=True)
+        is_coloured = colours_of(read(example.question.long).words)
+        if rng.random() < 0.8 or is_coloured or not example.right:
+            generator.add_cues(example)
+        if generator.ways or rng.random() < 2 * VIDEOS:
+            change.set_in_motion(example, rng, generator.ways)
+        return example
+
+    def _on_true_boxes(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
+        objects = true_objects(sentence.scene, self.own.num_queries)
+        other = self._foreign(sentence, self.layouts, rng, False) if absent else None
+        said = other or sentence
+        question = Question(said.long, said.short, list(objects.values()))
+        example = Example(question, [] if other else [objects[sentence.instance]])
+        if rng.random() < 0.1:  # as without spaCy
+            question.short = question.long
+        elif not other:
+            example.alike = [objects[key] for key in sentence.alike if key in objects]
+        if rng.random() < 0.1:
+            change.zoom_out(question.objects, rng)
+        if rng.random() < self.own.noise:
+            change.as_detected(example, rng, self.labels, exact=False)
+        return example
+
+    def _on_detections(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
+        other = self._foreign(sentence, self.seen, rng, rng.random() < 0.4) if absent else None
+        said, truth = other or sentence, sentence.scene.truth
+        store, looks = self.stores[sentence.dataset], self.stores[said.dataset]
+        question = store.on_detections(sentence.scene, said.long, said.short, looks)
+        example = Example(question, [])
+        if not other:
+            alike = [truth[key][1] for key in sentence.alike if key in truth]
+            for one in question.objects:
+                if box_iou(one.box, sentence.box) >= RIGHT:
+                    example.right.append(one)
+                elif any(box_iou(one.box, box) >= RIGHT for box in alike):
+                    example.alike.append(one)
+        for one in question.objects:  # or the network would learn these few scenes by heart
+            one.box = change.jittered(one.box, rng, 0.06)
+        if rng.random() < 0.12:
+            change.without_labels(example, rng, self.labels)
+        return example
+
+    @staticmethod
+    def _foreign(
+        sentence: Sentence, pool: list[Sentence], rng: Random, look_alike: bool
+    ) -> Sentence | None:
+        """Find another scene's sentence that fits nothing in this one's; None if that fails.
+
+        Args:
+            look_alike: of the same class, with another colour or sex than this sentence names.
+        """
+        labels = [label for label, _ in sentence.scene.truth.values()]
+        kind, own = sentence.scene.truth[sentence.instance][0], read(sentence.long).words
+        for other in rng.choices(pool, k=TRIES * (5 if look_alike else 1)):
+            label, reading = other.scene.truth[other.instance][0], read(other.short)
+            if not look_alike and label not in labels and names(reading.things, label):
+                return other
+            if look_alike and label == kind and labels.count(kind) <= 3:
+                colours = {*colours_of(reading.words)}
+                if colours and colours_of(own) and colours.isdisjoint(colours_of(own)):
+                    return other
+                if sex_of(own) * sex_of(reading.words) < 0 and labels.count(kind) <= 2:
+                    return other
+        return None
+
+    def parts(self, loaded: list[Example], device: torch.device) -> list[tuple[Any, ...]]:
+        ordered = sorted(loaded, key=lambda one: size_of(one.question))
+        count = -(-len(ordered) // PART) if device.type == "cpu" else 1
+        size = -(-len(ordered) // count)
+        parts = (ordered[start : start + size] for start in range(0, len(ordered), size))
+        return [
+            tuple(
+                x.to(device)
+                for x in (*collate([one.question for one in part], self.vectors), Answers.of(part))
+            )
+            for part in parts
+        ]
+
+    def count(self, part: tuple[Any, ...]) -> dict[str, float]:
+        return {"sentences": float(len(part[0].seen))}
+
+    def arguments(self, part: tuple[Any, ...]) -> tuple[Any, ...]:
+        return part
+
+    def describe(self, loaded: list[Example]) -> str:
+        return f"sentences: {', '.join(repr(one.question.long) for one in loaded[:8])}, ..."
+
+    def validate(self, processes: Processes) -> dict[str, float]:
+        """See OwnTraining: the IoU of the best box, and the share of right ones."""
+        share = self.held_out[processes.rank :: processes.world]
+        questions = [self.stores[s.dataset].question(s, bool(s.scene.regions)) for s in share]
+        answers = answer(self.model, self.vectors, questions)
+        ious = [
+            box_iou(question.objects[one.best].box, sentence.box)
+            for sentence, question, one in zip(share, questions, answers, strict=True)
+        ]
+        ious = sorted(iou for part in processes.gather(ious) for iou in part)
+        return {"mean_iou": fmean(ious), "box_accuracy": fmean(iou >= RIGHT for iou in ious)}
+
+    def save(self, path: Path) -> None:
+        params = self.params
+        config = {
+            "model": params.model.model_dump(),
+            "pipeline": self.own.model_dump(),
+            "datasets": {name: params.datasets[name].kind for name in params.train.datasets},
+            FROZEN: self.encoders,
+        }
+        save_chooser(path, self.model, config)

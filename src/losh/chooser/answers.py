@@ -1,0 +1,76 @@
+"""From the network's logits to an answer: one object, several or none."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import numpy as np
+import torch
+
+from losh.chooser.inputs import Question, collate, size_of
+from losh.chooser.network import Chooser
+from losh.chooser.words import WordVectors
+
+BATCH = 256
+PRESENT = 0.2
+"""Nothing fits below this probability of presence. An empty mask for an object that is there is
+the worse mistake, so it is below one half."""
+JOINT_RULES = {
+    "product": torch.mul,
+    "intersection": torch.minimum,
+    "mean": lambda a, b: (a + b) / 2,
+}
+"""`evaluate.rule` -> how the two streams' probabilities are combined."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """What a sentence means among N objects."""
+
+    if_present: np.ndarray
+    """[N]: the probability that each is meant, given that some are."""
+    present: float
+    several: bool
+
+    @property
+    def probabilities(self) -> np.ndarray:
+        """[N]: the probability that each object is meant."""
+        return self.present * self.if_present
+
+    @property
+    def best(self) -> int:
+        """The likeliest object, even if nothing fits."""
+        return int(self.if_present.argmax())
+
+    @property
+    def chosen(self) -> list[int]:
+        """The objects that are meant."""
+        if self.present < PRESENT:
+            return []
+        members = np.flatnonzero(self.if_present > 0.5).tolist() if self.several else []
+        return members or [self.best]
+
+
+@torch.inference_mode()
+def answer(
+    model: Chooser, vectors: WordVectors, questions: Sequence[Question], rule: str = "long"
+) -> list[Answer]:
+    """Answer questions, in float32 and in eval mode.
+
+    Args:
+        rule: `long`, or one of `JOINT_RULES`.
+    """
+    model.eval()
+    device, answers = model.base.centre.device, {}
+    order = sorted(range(len(questions)), key=lambda i: size_of(questions[i]))
+    for start in range(0, len(order), BATCH):
+        part = order[start : start + BATCH]
+        inputs = [x.to(device) for x in collate([questions[i] for i in part], vectors)]
+        with torch.autocast(device.type, enabled=False):
+            long, *short = model(*inputs, joint=rule != "long")
+        table = long.if_present()
+        if short:
+            table = JOINT_RULES[rule](table, short[0].if_present())
+        columns = table.cpu().numpy(), long.present.sigmoid().tolist(), (long.several > 0).tolist()
+        for i, row, present, several in zip(part, *columns, strict=True):
+            answers[i] = Answer(row[: len(questions[i].objects)], present, several)
+    return [answers[i] for i in range(len(questions))]

@@ -1,0 +1,138 @@
+"""Stage compute_features for the base objects: true boxes, detections, and their embeddings."""
+
+import gzip
+import hashlib
+import json
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+from safetensors.numpy import save
+
+from losh.chooser.appearance import PROBES, caption_of, colour_shares
+from losh.chooser.scenes import SCENES, VECTORS, draw
+from losh.chooser.words import WordVectors, words_of
+from losh.clips.samples import read_expressions
+from losh.errors import UserError
+from losh.features.looks import BATCH, Looker, read_looks
+from losh.media.masks import box_of, decode
+from losh.media.stores import FrameStore
+from losh.params import Params
+from losh.pretrained.weights import find_weights
+from losh.runtime.files import atomic_write, read_json, sha256_of
+from losh.runtime.parallel import WorkerRequirements, map_items, map_parts
+from losh.runtime.progress import Progress
+from losh.runtime.stage import fingerprint
+
+REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=3.5)
+
+
+def compute_scenes(
+    name: str, params: Params, root: Path, items: Path, is_done: Callable[[Path], bool]
+) -> dict[str, str]:
+    """Write the scenes of a dataset to data/features/<name>; return the digests of their files.
+
+    A dataset without true boxes has none, and is scored on whole videos.
+
+    Args:
+        items: the folder in scratch of this recipe's finished pictures and captions.
+        is_done: whether such a file is there and whole.
+
+    Raises:
+        UserError: a training dataset has no true boxes, or weights or a picture cannot be read.
+    """
+    source, out = root / "raw" / name / "boxes.json", root / "features" / name
+    if not source.is_file():
+        if name in params.train.datasets and params.train.epochs > 0:
+            raise UserError(
+                f"model.base objects trains on boxes and classes, and {name} has none",
+                "Train on refcoco, refcoco_plus or refcocog (`losh recipe losh_objects`)",
+            )
+        return {}
+    own: Any = params.pipeline
+    scenes, frames = (
+        read_json(source, f"dvc repro download@{name}"),
+        FrameStore(root / "frames" / name),
+    )
+    table = read_expressions(root / "short_text" / f"{name}.csv")
+    scenes = {key: scenes[key] for key in sorted(set(table["video"]))}
+    seen = [
+        key
+        for key, row in frames.videos.items()
+        if row["split"] != "train" or (not scenes[key]["held_out"] and draw(key) < own.pictures)
+    ]
+    for split in sorted(set(table["split"]) - {row["split"] for row in frames.videos.values()}):
+        print(
+            f"note: {name} {split} has no picture, so only true boxes are scored. Add its pictures"
+        )
+    looker = Looker(params.zero_shot, own.crop_side, own.feature_precision)
+    files = {key: items / f"{_digest(frames.frame(key, 0))}.safetensors" for key in seen}
+    missing = [task for task in files.items() if not is_done(task[1])]
+    with map_parts(partial(looker.pictures, frames.root.absolute()), missing, REQUIREMENTS) as done:
+        list(Progress(done, f"objects {name}", len(missing), unit="picture"))
+    captions = _captions(table[table["video"].isin(seen)], looker, items, is_done, name)
+    regions = [np.zeros((0, len(captions[PROBES[0]])), np.float16)]
+    first = 0
+    for key, path in files.items():
+        looks, rows = read_looks(path)
+        image = frames.frame(key, 0)
+        scenes[key]["regions"] = [_measured(one, image, first + i) for i, one in enumerate(rows)]
+        regions.append(looks)
+        first += len(rows)
+    if empty := [key for key in seen if not scenes[key]["regions"]]:
+        print(
+            f"note: no object is detected in {len(empty)} picture(s) of {name}, such as "
+            f"{empty[0]}; scores count them as wrong. Lower zero_shot.threshold to find more"
+        )
+    words = _words(table, scenes, params.model.text_encoder)
+    listed = {"scenes": scenes, "captions": list(captions), "words": list(words)}
+    vectors = {
+        "regions": np.concatenate(regions),
+        "captions": np.stack(list(captions.values())),
+        "words": np.stack(list(words.values())).astype(np.float16),
+    }
+    packed = gzip.compress(json.dumps(listed).encode(), compresslevel=1, mtime=0)
+    for file, data in ((SCENES, packed), (VECTORS, save(vectors))):
+        with atomic_write(out / file) as part:
+            part.write_bytes(data)
+    return {file: sha256_of(out / file) for file in (SCENES, VECTORS)}
+
+
+def _digest(image: np.ndarray) -> str:
+    return fingerprint(image.shape, hashlib.sha256(image.tobytes()).hexdigest())
+
+
+def _captions(
+    table: pd.DataFrame, looker: Looker, items: Path, is_done: Callable[[Path], bool], name: str
+) -> dict[str, np.ndarray]:
+    texts = sorted({*PROBES, *map(caption_of, [*table["text"], *table["short_text"]])})
+    files = {text: items / f"{fingerprint(text)}.safetensors" for text in texts}
+    missing = [task for task in files.items() if not is_done(task[1])]
+    batches = [missing[start : start + BATCH] for start in range(0, len(missing), BATCH)]
+    with map_items(looker.captions, batches, REQUIREMENTS) as done:
+        list(Progress(done, f"captions {name}", len(batches), unit="batch"))
+    return {text: read_looks(path)[0][0] for text, path in files.items()}
+
+
+def _measured(region: dict[str, Any], image: np.ndarray, row: int) -> dict[str, Any]:
+    """Return a region as `Scene.regions` has it."""
+    mask, (height, width) = decode(region["mask"]), image.shape[:2]
+    box = np.divide(box_of(region["mask"]), (width, height, width, height))
+    return {
+        "label": region["label"],
+        "confidence": round(region["confidence"], 4),
+        "box": box.round(4).tolist(),
+        "area": float(mask.mean()),
+        "colours": colour_shares(image, mask).astype(float).round(3).tolist(),
+        "row": row,
+    }
+
+
+def _words(table: pd.DataFrame, scenes: dict[str, Any], encoder: str) -> dict[str, np.ndarray]:
+    vectors = WordVectors(find_weights(encoder, "model.text_encoder"))
+    labels = {label for scene in scenes.values() for _, label, _ in scene["objects"]}
+    vectors.add({*labels, *words_of(" ".join(table["text"]))})
+    return vectors.known
