@@ -74,8 +74,11 @@ class Candidate:
 
 Candidates = dict[str, list[Candidate]]
 """Expression -> the candidates that were looked for by it."""
-Target = Candidate | Sequence[Candidate] | Prompt | None
-"""What is followed for a sentence. Several candidates give their union, None empty masks."""
+Target = Candidate | Prompt | Sequence[Candidate | Prompt] | None
+"""What is followed for a sentence. Several candidates give their union, None empty masks.
+
+Prompts correct the candidates beside them. Without any, they all describe one object.
+"""
 
 
 @dataclass(frozen=True)

@@ -165,7 +165,8 @@ class Model:
     ) -> Generator[MaskedFrame]:
         """Yield as `stream` does, for candidates, boxes or points; None gets empty masks.
 
-        A target that is a sequence of candidates gets their union.
+        A target may be a sequence. Its candidates give their union, and its prompts correct them.
+        Prompts alone describe one object.
 
         Raises:
             UserError: the model is not `correctable`, or a box or point is outside the video.

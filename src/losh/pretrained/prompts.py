@@ -17,12 +17,16 @@ class Prompt:
     point: tuple[float, float] | None = None
     """x and y in pixels."""
     mask: Rle | None = None
+    exclude: bool = False
+    """The point is not on the object."""
 
     def check(self, video: Video) -> None:
         """Raise a UserError unless the prompt lies in the video."""
         height, width = video.size
         if sum(given is not None for given in (self.box, self.point, self.mask)) != 1:
             raise UserError("a prompt is a box, a point or a mask", "Give exactly one of them")
+        if self.exclude and self.point is None:
+            raise UserError("only a point can exclude", "Give a point on what is not the object")
         if not 0 <= self.frame < video.count:
             raise UserError(
                 f"the video has no frame {self.frame}", f"Give one from 0 to {video.count - 1}"
@@ -39,3 +43,7 @@ class Prompt:
                 f"the point {self.point} is outside the frame of {width} x {height}",
                 "Give x and y in pixels",
             )
+
+
+class Outline(Prompt):
+    """A mask that is tracked as it is. SAM 2 first redraws that of any other prompt."""

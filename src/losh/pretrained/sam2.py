@@ -1,5 +1,6 @@
 """SAM 2 at any input side: encode a part of a frame, segment in it, carry a mask to the next."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
@@ -12,7 +13,7 @@ from torch import Tensor
 from losh.media.masks import Box, Rle, box_of, decode, encode, mask_iou
 from losh.media.videos import Size
 from losh.params import ZeroShotParams
-from losh.pretrained.prompts import Prompt
+from losh.pretrained.prompts import Outline, Prompt
 from losh.pretrained.weights import find_weights, set_existing
 
 FAST_SIDE = 448
@@ -22,6 +23,8 @@ LOOK_BACK = 16
 """Frames whose object pointers the trackers of SAM 2 and SAM 3 read."""
 POINT, CORNERS = [1], [2, 3]
 """SAM 2's labels of a point on the object, and of a box's two corners."""
+SURE = 8.0
+"""Logit of the pixels of a mask that points correct."""
 
 Window = tuple[int, int, int, int]
 """The part of a frame that is encoded: left, top, right and bottom in pixels."""
@@ -113,13 +116,33 @@ class Sam2:
         self, frame: Encoded, where: Box | tuple[float, float], several: bool
     ) -> tuple[Tensor, Tensor]:
         """Return the R readings of `segment` as logits [R, side / 4, side / 4] and IoUs [R]."""
+        return self._decode(frame, *self.points(frame, where), several)
+
+    @torch.inference_mode()
+    def corrected(self, frame: Encoded, mask: np.ndarray, clicks: Sequence[Prompt]) -> Rle | None:
+        """Return what SAM 2 makes of a mask, bool [H, W], and of points on it or beside it."""
+        left, top, right, bottom = frame.window
+        cover = torch.tensor(mask[top:bottom, left:right]).float()[None, None]
+        cover = torch.nn.functional.adaptive_avg_pool2d(cover, self.side // 4).to(self.device)
+        points = torch.cat([self.points(frame, one.point)[0] for one in clicks if one.point], 2)
+        labels = torch.tensor([[[not one.exclude for one in clicks]]]).int().to(self.device)
+        return frame.paste(self._decode(frame, points, labels, False, SURE * (2 * cover - 1))[0][0])
+
+    def _decode(
+        self,
+        frame: Encoded,
+        points: Tensor,
+        labels: Tensor,
+        several: bool,
+        earlier: Tensor | None = None,
+    ) -> tuple[Tensor, Tensor]:
         model = self.model
         levels = [*frame.levels[:-1], frame.levels[-1] + model.no_memory_embedding]
         *fine, coarse = (
             level.permute(1, 2, 0).unflatten(2, size)
             for level, size in zip(levels, model.backbone_feature_sizes, strict=True)
         )
-        sparse, dense = model.get_prompt_embeddings(*self.points(frame, where))
+        sparse, dense = model.get_prompt_embeddings(points, labels, input_masks=earlier)
         logits, qualities, *_ = model.mask_decoder(
             image_embeddings=coarse,
             image_positional_embeddings=model.get_image_wide_positional_embeddings(),
@@ -162,7 +185,8 @@ class Track:
         else:
             assert prompt.mask is not None
             left, top, right, bottom = frame.window
-            mask = decode(sam.redraw(frame, prompt.mask))[top:bottom, left:right]
+            outline = prompt.mask if isinstance(prompt, Outline) else sam.redraw(frame, prompt.mask)
+            mask = decode(outline)[top:bottom, left:right]
             sam.processor.add_inputs_to_inference_session(self.session, 0, [0], input_masks=mask)
         self.mask: Rle | None = None
         """In the latest frame; None where the object is not seen."""

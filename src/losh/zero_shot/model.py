@@ -20,14 +20,18 @@ from losh.candidates.candidate import (
 )
 from losh.candidates.key_frames import KeyFrames
 from losh.candidates.rules import ChoiceRule
+from losh.errors import UserError
+from losh.media.masks import Rle
 from losh.media.videos import F, Video
 from losh.params import ZeroShotParams
 from losh.pretrained.prompts import Prompt
 from losh.pretrained.sam2 import load_sam2
 from losh.pretrained.weights import is_at_hand
 from losh.runtime.hub import model_size
+from losh.tracking.clicks import apply_clicks
+from losh.tracking.correcting import correct, share_out
 from losh.tracking.mending import mend
-from losh.tracking.track import retrack, track
+from losh.tracking.track import images_of, retrack, track
 from losh.zero_shot import MODELS
 
 
@@ -74,11 +78,15 @@ class CandidateModel(ABC):
         """Track one target per sentence, and yield as `start` does.
 
         Raises:
-            UserError: a prompt lies outside the video.
+            UserError: a prompt lies outside the video, or a target's prompts all exclude.
         """
-        groups = [_candidates_of(target) for target in targets]
+        parts = [_parts_of(target, video) for target in targets]
+        groups = [candidates for candidates, _ in parts]
         tracked = iter(self.tracked(video, [one for group in groups for one in group]))
-        groups = [[next(tracked) for _ in group] for group in groups]
+        groups = [
+            self._corrected(video, [next(tracked) for _ in group], clicks)
+            for group, clicks in parts
+        ]
         for t, frame in enumerate(video.frames()):
             yield frame, [FoundObject.in_frame(group, t) for group in groups]
 
@@ -98,6 +106,25 @@ class CandidateModel(ABC):
         return [
             replace(one, masks=masks[objects.index(one.prompts)]) if one.prompts else one
             for one in candidates
+        ]
+
+    def _corrected(
+        self, video: Video, candidates: list[Candidate], clicks: Sequence[Prompt]
+    ) -> list[Candidate]:
+        """Return tracked candidates after a user's prompts."""
+        if not clicks:
+            return candidates
+        sam = load_sam2(self.params, self.device)
+        follow = partial(retrack, sam, video, self.params.sam2_step)
+
+        def apply(mask: Rle | None, given: Sequence[Prompt]) -> Rle | None:
+            (image,) = images_of(video, range(given[0].frame, given[0].frame + 1))
+            return apply_clicks(sam, image, mask, given)
+
+        shares = share_out(clicks, [one.masks for one in candidates])
+        return [
+            replace(one, masks=correct(one.masks, share, apply, follow, one.prompts))
+            for one, share in zip(candidates, shares, strict=True)
         ]
 
     @abstractmethod
@@ -156,7 +183,16 @@ def download_size(model: str, params: ZeroShotParams) -> int:
     return sum(map(model_size, missing_weights(model, params)))
 
 
-def _candidates_of(target: Target) -> list[Candidate]:
-    if isinstance(target, Prompt):
-        return [Candidate(1.0, [], prompts=(target,))]
-    return [target] if isinstance(target, Candidate) else list(target or ())
+def _parts_of(target: Target, video: Video) -> tuple[list[Candidate], list[Prompt]]:
+    """Return what is tracked first, and the prompts that correct it."""
+    parts = [target] if isinstance(target, Candidate | Prompt) else list(target or ())
+    candidates = [part for part in parts if isinstance(part, Candidate)]
+    clicks = [part for part in parts if isinstance(part, Prompt)]
+    for click in clicks:
+        click.check(video)
+    if candidates or not clicks:
+        return candidates, clicks
+    first = next((click for click in clicks if not click.exclude), None)
+    if first is None:
+        raise UserError("all points exclude", "Also give an option, a box or a point on the object")
+    return [Candidate(1.0, [], prompts=(first,))], clicks if len(clicks) > 1 else []
