@@ -5,11 +5,16 @@ from pathlib import Path
 
 import pytest
 from fixtures.scripted_model import known_mask
+from fixtures.tiny_training import constant_flow, store_dataset, tiny_raw
 from PIL import Image
 from predict.made_clips import picture, write_clip
 
+from losh.configuration import check_params
 from losh.datasets.folder import Reader
 from losh.download.check_folder import check_folder, read_table
+from losh.params import FolderParams
+from losh.train.training import train
+from losh.train_data import describe_train_data
 
 SIZE = (48, 64)
 TABLE = """Video;Expression;Split
@@ -44,6 +49,19 @@ def test_the_dataset_passes_the_check_holds_the_masks_and_says_who_made_them(com
         for t in range(checked.videos[one.video].num_frames):
             mask = reader.masks(videos[one.video], t)[one.instance]
             assert (mask == known_mask(one.text, SIZE, t)).all()
+
+
+def test_the_stages_train_on_the_dataset(command, tmp_path, monkeypatch):
+    monkeypatch.setenv("LOSH_WORKERS", "1")
+    write_clip(Path("clips/walk.mp4"), [picture(*SIZE, t) for t in range(6)])
+    command(f"{RUN} --dataset d")
+    data = tmp_path / "data"
+    store_dataset(tmp_path, data, "tiny", FolderParams(kind="folder", source=str(tmp_path / "d")))
+    constant_flow(data)
+    describe_train_data(["tiny"], data / "train_data.json", data)
+    raw = tiny_raw({"tiny": {"kind": "folder"}}, train__epochs=1, train__validation_fraction=0.0)
+    summary = train(check_params(raw), data / "model", tmp_path, data, tmp_path / "scratch")
+    assert summary["loss"]["total"] > 0
 
 
 def test_only_what_changed_or_is_missing_is_done_again(command, scripted):
@@ -90,7 +108,10 @@ def test_it_goes_on_past_broken_videos_and_names_them(command):
 
 def test_sentences_without_a_table_are_for_every_video(command):
     Path("clips/walk.mp4").rename("clips/walk.v2.mp4")
-    command("clips ring --cutout c --coco '{video}.json'")
+    Image.fromarray(picture(*SIZE, 0)).save("clips/cover.jpg")
+    for said in ("2 masked, 0 done", "0 masked, 2 done"):  # an output is not taken for a video
+        words = "clips ring --cutout c --coco '{video}.json' -o 'clips/{video}-drawn.mp4'"
+        assert said in command(words).out
     assert {*map(str, Path().glob("c/*/*.png"))} >= {"c/ride/7.png", "c/walk_v2/00002.png"}
     assert Path("walk.v2.json").is_file()
 

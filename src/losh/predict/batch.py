@@ -14,6 +14,7 @@ from losh.exports.files import MOVIES
 from losh.predict.clips import IMAGES
 from losh.predict.dataset import masks_of, name_of
 from losh.predict.outputs import KINDS, OutputPaths
+from losh.predict.ownership import is_own
 from losh.predict.predict import Request, Session, Summary
 from losh.predict.ranges import Range
 from losh.predict.settings import check_model_file, check_sentences
@@ -37,13 +38,15 @@ class Outcome:
 
 
 def videos_in(folder: Path) -> list[Path]:
-    """Return a folder's video files and folders of images; none if it is itself a clip."""
+    """Return a folder's video files and folders of images, but for earlier outputs.
+
+    A folder with more images than video files is itself a clip, and has none.
+    """
     paths = visible(folder)
-    if any(map(_is_image, paths)):
+    files = {path for path in paths if path.suffix.lower() in VIDEO_ENDINGS and not is_own(path)}
+    if sum(map(_is_image, paths)) > len(files):
         return []
-    return [
-        p for p in paths if p.suffix.lower() in VIDEO_ENDINGS or any(map(_is_image, visible(p)))
-    ]
+    return [p for p in paths if p in files or (any(map(_is_image, visible(p))) and not is_own(p))]
 
 
 def _is_image(path: Path) -> bool:
@@ -70,6 +73,7 @@ def predict_folder(
     for_video(request.files, NAME).check_names()
     check_model_file(session.model)
     Range.parse(request.start, request.end)
+    wanted: list[tuple[str, Request | UserError]]
     if table is None:
         check_sentences(request.sentences, request.shorts)
         wanted = [(path.name, replace(request, path=path)) for path in videos_in(request.path)]
@@ -94,7 +98,7 @@ def predict_folder(
             receipt.write()
         except Unwritable:
             raise
-        except UserError as error:
+        except (UserError, OSError) as error:
             outcome.failed.append(label)
             report(UserError(f"{label}: {error}"))
         else:

@@ -345,7 +345,7 @@ class VideoFile(Clip):
                     f"{self.name} changes its size at frame {number + 1}",
                     one_size_advice(*self.size),
                 )
-            if seconds >= longest:
+            if float(seconds) >= longest:
                 raise UserError(f"{self.name} is longer than {longest:g} s", "Trim it first")
             self.count += 1
         if last is None:

@@ -11,8 +11,8 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import cv2
 import numpy as np
+from PIL import Image
 
 from losh.errors import UserError, reason
 from losh.predict.ownership import is_own, marked_png, seal_of
@@ -184,8 +184,12 @@ def _refuse_other_files(folder: Path, option: str) -> None:
 
 def _is_mask(file: Path) -> bool:
     """Whether a PNG is black and white."""
-    image = cv2.imread(str(file), cv2.IMREAD_UNCHANGED)
-    return image is not None and image.ndim == 2 and {*np.unique(image).tolist()} <= {0, 255}
+    try:
+        with Image.open(file) as image:  # OpenCV would print a warning of its own
+            values = np.unique(np.asarray(image.convert("L"))).tolist()
+            return image.mode in ("1", "L") and {*values} <= {0, 255}
+    except (OSError, SyntaxError, ValueError, Image.DecompressionBombError):
+        return False
 
 
 @contextmanager

@@ -118,7 +118,7 @@ def _write_overlay(path: Path, job: Job) -> AbstractContextManager[Write]:
 
 
 def _matte(masked: MaskedFrame) -> np.ndarray:
-    return masked.masks.any(0).astype(np.uint8) * 255
+    return np.asarray(masked.masks.any(0), np.uint8) * 255
 
 
 def _write_cutout(path: Path, job: Job) -> AbstractContextManager[Write]:
