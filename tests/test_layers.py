@@ -20,7 +20,7 @@ LAYERS = [
     "segmenters",
     "evaluate predict exports",
     "report check project",
-    "commands demo demo_correction",
+    "commands demo",
     "cli",
 ]
 """From the ground up, as in docs/design.md. `legacy` adapts all of them, and is in none."""

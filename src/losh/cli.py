@@ -166,14 +166,21 @@ def predict(
     ] = None,
     pick: Annotated[
         list[str] | None,
-        Correct(metavar="N", help="track this candidate; once per sentence, or auto"),
+        Correct(
+            metavar="N",
+            help="track this candidate; 1,3 joins two. This and the next three options can be "
+            "repeated and combined. With several sentences, 2=VALUE is for the second",
+        ),
     ] = None,
     box: Annotated[
         list[str] | None,
-        Correct(
-            metavar="FRAME:LEFT,TOP,RIGHT,BOTTOM",
-            help="track the object in this box, in px; once per sentence, or auto",
-        ),
+        Correct(metavar="FRAME:LEFT,TOP,RIGHT,BOTTOM", help="a box around the object, in px"),
+    ] = None,
+    point: Annotated[
+        list[str] | None, Correct(metavar="FRAME:X,Y", help="a point on the object")
+    ] = None,
+    exclude: Annotated[
+        list[str] | None, Correct(metavar="FRAME:X,Y", help="a point that is not on the object")
     ] = None,
     short: Annotated[
         list[str] | None,
@@ -201,7 +208,7 @@ def predict(
     from losh.predict.predict import Request
 
     texts, shorts = _as_typed(sentences), _as_typed(short) or None
-    corrections = parse_corrections(len(texts), pick or (), box or ())
+    corrections = parse_corrections(len(texts), pick or (), box or (), point or (), exclude or ())
     files = OutputPaths(
         out, masks, rle, scores, overwrite, candidates, matte, cutout, coco, yolo, dataset
     )
@@ -243,7 +250,7 @@ def demo(
     chosen = Settings(rule, threshold, chunk, mode, refine)
     model = model or settings.default_model()
     check_model_file(model)
-    from losh.demo import serve
+    from losh.demo.server import serve
 
     serve(model, chosen, host, port, not no_browser, max_megabytes, max_seconds, max_side)
 

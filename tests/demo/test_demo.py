@@ -14,7 +14,7 @@ from fixtures.ready_models import save_ready_models
 from PIL import Image
 
 import losh
-from losh.demo import mask_clip
+from losh.demo.masking import FORMATS, export, mask_clip, open_upload
 from losh.predict.outputs import OutputPaths
 from losh.predict.predict import predict
 from losh.predict.settings import Settings
@@ -53,6 +53,22 @@ def test_the_page_gets_playable_videos_masks_and_numbers(model, clip, tmp_path):
     assert set(table["stream"]) == {"long", "short", "joint"}
     wanted = [100 * masked.masks[0].mean() for masked in found]
     assert table[table["stream"] == "joint"]["covered"].tolist() == pytest.approx(wanted)
+
+
+def test_every_format_is_exported_from_the_stored_masks(model, clip, tmp_path):
+    mask_clip(model, clip, f"everything except {SENTENCE}", "the square", tmp_path, 9)
+    video = open_upload(clip, 9, None)
+    files = {label: export(video, tmp_path, label, True, "ours")[0] for label in FORMATS}
+    assert all(file.stat().st_size for file in files.values())
+    with zipfile.ZipFile(files["Cut-out, PNGs"]) as archive:
+        alpha = [np.asarray(Image.open(archive.open(f"{t:05d}.png")))[..., 3] for t in range(6)]
+    assert np.array_equal(np.array(alpha) > 0, model.segment(clip, SENTENCE, short="the square"))
+
+
+def test_earlier_imports_work():
+    from losh.demo import build_page, mask_clip, serve  # noqa: F401
+
+    assert mask_clip is losh.demo.masking.mask_clip
 
 
 def test_the_streams_are_those_of_the_joint_mask(model, clip):

@@ -1,6 +1,8 @@
 """`losh predict` with a model that can be corrected: candidates, --pick, --box, nothing fits."""
 
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -13,6 +15,7 @@ from losh.predict.candidate_picture import GAP, SIDE
 from losh.predict.settings import DEFAULT_MODEL
 
 LEFT, RIGHT = half((64, 80), False), half((64, 80), True)
+TOP = half((80, 64), False).T
 
 
 @pytest.fixture(autouse=True)
@@ -77,6 +80,66 @@ def test_several_picks_give_their_union(run):
     assert masks("m").all()
 
 
+def test_boxes_and_points_in_several_frames_are_one_object(run, tracker):
+    printed = run("--masks m --box 1:2,2,9,9 --point 4:70,5 --exclude 4:70,60")
+    assert "1 box and 2 points in frames 1, 4" in printed and not tracker.searches
+    assert tracker.followed == [
+        [
+            losh.Prompt(1, box=(2, 2, 9, 9)),
+            losh.Prompt(4, point=(70, 5)),
+            losh.Prompt(4, point=(70, 60), exclude=True),
+        ]
+    ]
+    assert (masks("m") == TOP).all()
+
+
+@pytest.mark.parametrize(
+    ("options", "wanted"),
+    [
+        ("--exclude 3,60", LEFT & TOP),
+        ("--pick 2 --exclude 3,60", RIGHT & TOP),
+        ("--pick 1 --point 70,5", LEFT | RIGHT),
+        ("--pick 1 --pick 2", LEFT | RIGHT),
+    ],
+)
+def test_points_correct_the_models_choice_or_the_picks(run, options, wanted):
+    run(f"--masks m {options}")
+    assert (masks("m") == wanted).all()
+
+
+def test_a_number_gives_a_correction_to_one_of_several_sentences(run):
+    run("--masks m --point 2=70,5 --exclude 2=1:3,60", ["a dog", "a cat"])
+    assert (masks("m/1") == LEFT).all() and (masks("m/2") == RIGHT & TOP).all()
+
+
+def test_in_a_part_frames_count_as_in_the_whole_clip(run, tracker):
+    assert "in frame 4" in run("--masks m --start 3 --point 4:70,5")
+    assert tracker.followed == [losh.Prompt(1, point=(70, 5))] and len(masks("m")) == 3
+
+
+def test_an_inverse_is_corrected_by_its_object(run):
+    run("--masks m --pick 2", ["everything except the dog"])
+    assert (masks("m") == LEFT).all()
+
+
+def test_the_background_is_all_but_the_sure_people_and_animals(run, tracker, monkeypatch):
+    propose = tracker.propose
+
+    def detected(video, sentences):
+        """The left half is a doubtful person, the right one a sure animal; neither ranks first."""
+        found = propose(video, sentences)
+        confidences = {"a person": (0.4, 0.1), "an animal": (0.2, 0.9)}
+        for i, ranking in enumerate(found):
+            pairs = zip(ranking.options, confidences[ranking.sentence], strict=True)
+            options = [replace(one, regions=(SimpleNamespace(confidence=c),)) for one, c in pairs]
+            found[i] = replace(ranking, options=options)
+        return found
+
+    monkeypatch.setattr(tracker, "propose", detected)
+    assert "--invert" in run("--masks m", ["the background"])
+    assert (masks("m") == LEFT).all()
+
+
 def test_what_nothing_fits_is_said_and_has_empty_masks(run):
     printed = run("--masks m --candidates c.png", ["a unicorn", "a ghost", "a dog"])
     assert printed.count("nothing fits") == 2 and printed.count("no object was found") == 1
@@ -91,8 +154,13 @@ def test_what_nothing_fits_is_said_and_has_empty_masks(run):
         ("--pick two", "two"),
         ("--pick 1,", "1,3"),
         ("--pick 1,3", "1 to 2"),
-        ("--pick 1 --pick 2", "each sentence"),
-        ("--pick 1 --box 0,0,9,9", "both"),
+        ("--pick 2=1", "from 1 to 1"),
+        ("cat --short=cat --point 3,3", "--point 2=3,3"),
+        ("--point 80,3", "80 x 64"),
+        ("--point 3,3 --exclude 0:3,-1", "80 x 64"),
+        ("--point 0.5,0.5", "pixels"),
+        ("--exclude 3", "X,Y"),
+        ("--start 2 --point 1:3,3", "2 to 5"),
         ("--box 1,2,3", "LEFT,TOP"),
         ("--box 0,0,nan,9", "LEFT,TOP"),
         ("--box 0.1,0.1,0.5,0.5", "pixels"),

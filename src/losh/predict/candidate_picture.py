@@ -40,7 +40,7 @@ def draw_tiles(
         image = overlay(np.where(mask[..., None], image, image // 2), mask, colour, 0.15)
         tile = np.full((LABEL[0] + height, max(LABEL[1], width), 3), BACKGROUND, np.uint8)
         tile[LABEL[0] :, :width] = image
-        about = f"score {option.score:.2f}, frame {option.frame}"
+        about = f"score {option.score:.2f}, frame {clip.first + option.frame}"
         cv2.putText(tile, str(number), (4, 25), font, 0.8, colour, 2, cv2.LINE_AA)
         cv2.putText(tile, about, (44, 23), font, 0.5, INK, 1, cv2.LINE_AA)
         tiles.append(tile)

@@ -1,18 +1,27 @@
 """Masks of all but an object: --invert, "everything except X" and "the background"."""
 
+from __future__ import annotations
+
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
 
-from losh.predict.clips import MaskedFrame
+from losh.candidates.candidate import Ranking
+from losh.predict.clips import Clip, MaskedFrame
 from losh.predict.settings import Expression
 from losh.short_text.wording import inverse_of
 
+if TYPE_CHECKING:
+    from losh.predict.model import Model
+
 FOREGROUND = "all people and all animals"
 """What "the background" leaves out where no other sentence says it (our choice)."""
+KINDS = (Expression("a person", "a person"), Expression("an animal", "an animal"))
+SURE = 0.5
+"""A detector's confidence from which a candidate of KINDS is in the foreground (our choice)."""
 SAY_WHAT = 'to choose what is left out, name it and add --invert: "the car" --invert'
 Item = TypeVar("Item")
 
@@ -33,7 +42,7 @@ class Subjects:
     """What to tell the user."""
 
     @classmethod
-    def of(cls, sentences: Sequence[str], invert: bool, is_general: bool) -> "Subjects":
+    def of(cls, sentences: Sequence[str], invert: bool, is_general: bool) -> Subjects:
         """Read the sentences.
 
         Args:
@@ -85,11 +94,35 @@ class Subjects:
                     yield masked
                     continue
                 # What is not searched is the background.
-                masks = np.repeat(~masked.masks[plain].any(0)[None], len(self.sentences), 0)
+                masks = np.repeat(
+                    ~masked.masks[plain].any(0, keepdims=True), len(self.sentences), 0
+                )
                 scores = np.full(len(masks), masked.scores[plain].min(initial=1), np.float32)
                 masks[self.places], scores[self.places] = masked.masks, masked.scores
                 masks[[*self.inverted]] ^= True
                 if self.invert:
-                    masks, scores = ~masks.any(0)[None], scores.min(keepdims=True)
+                    masks, scores = (
+                        ~np.logical_or.reduce(masks, keepdims=True),
+                        scores.min(keepdims=True),
+                    )
                 streams = None if masked.streams is None else masks[:, None]
                 yield replace(masked, masks=masks, scores=scores, streams=streams)
+
+
+def rank(model: Model, clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:
+    """Rank each searched sentence's candidates; of FOREGROUND, all sure ones are chosen."""
+    groups = [KINDS if one.long == FOREGROUND else (one,) for one in expressions]
+    found = iter(model.corrector().propose(clip, [one for group in groups for one in group]))
+    return [_joined([next(found) for _ in KINDS]) if g is KINDS else next(found) for g in groups]
+
+
+def _joined(rankings: Sequence[Ranking]) -> Ranking:
+    """Rank the candidates of several kinds by the detector's confidence, where there is one."""
+    candidates, scores = [], []
+    for ranking in rankings:
+        for place, one in enumerate(ranking.options):
+            is_chosen = float(place < len(ranking.chosen))
+            candidates.append(one)
+            scores.append(max((region.confidence for region in one.regions), default=is_chosen))
+    sure = [place for place, score in enumerate(scores) if score >= SURE]
+    return Ranking.of(FOREGROUND, candidates, scores, sure)

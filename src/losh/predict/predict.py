@@ -7,19 +7,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
-from itertools import chain
+from dataclasses import dataclass
+from itertools import chain, repeat
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from losh.errors import UserError
 from losh.predict.candidate_picture import draw_candidates
 from losh.predict.clips import Clip, MaskedFrame, open_clip, spans
-from losh.predict.corrections import Choice, Correction
+from losh.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
 from losh.predict.dataset import check_entry
-from losh.predict.inverse import Subjects
+from losh.predict.inverse import Subjects, rank
 from losh.predict.job import Job
 from losh.predict.outputs import OutputPaths
 from losh.predict.ownership import marked_png
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from losh.candidates.candidate import Target
     from losh.predict.model import Model
 
-CORRECT_IT = "to correct a choice: --candidates FILE.png shows all, --pick N or --box takes another"
+CORRECT_IT = "to correct a choice: --candidates FILE.png shows all; then --pick, --point or --box"
 Say = Callable[[str], None]
 Watch = Callable[[int, MaskedFrame, float], None]
 """Takes a frame's number, the frame with its masks, and its time in seconds."""
@@ -117,18 +117,18 @@ class Session:
         clip, files = self._open(request), request.files
         subjects = Subjects.of(request.sentences, request.invert, self.is_zero_shot)
         corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
-        prompts = [one for one in corrections if isinstance(one, Prompt)]
-        for prompt in prompts:
-            _in_part(prompt, clip).check(clip)
-        search = bool(files.candidates) or len(prompts) < len(corrections)
+        if sum(map(bool, corrections)) < sum(map(bool, request.corrections)):
+            raise UserError("the background takes no correction", "Correct the other sentences")
+        for one in chain(*map(parts_of, corrections)):
+            if isinstance(one, Prompt):
+                in_part(one, clip)
+        search = bool(files.candidates) or any(map(needs_search, corrections))
         model = self._load(request.is_corrected, search)
         expressions = self._expressions(model, subjects, request.shorts)
         targets = None
         if model.correctable:
-            choices = [Choice(prompt) for prompt in prompts]
-            if search:
-                rankings = model.corrector().propose(clip, expressions)
-                choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
+            rankings = rank(model, clip, expressions) if search else repeat(None, len(expressions))
+            choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
             for sentence, choice in zip(subjects.searched, choices, strict=True):
                 self.say(choice.describe(sentence))
             if files.candidates:  # first, so that it can be looked at during the tracking
@@ -136,7 +136,7 @@ class Session:
                     part.write_bytes(marked_png(draw_candidates(clip, choices)[..., ::-1]))
                 if len(files.requested()) == 1:
                     return Summary(clip.count, [], [*clip.notes])
-            targets = [_in_part(choice.target, clip) for choice in choices]
+            targets = [choice.target_in(clip) for choice in choices]
         named, is_part = subjects.named(expressions), clip.first > 0 or request.end is not None
         job = Job(clip, named, self.model.name, request.path, request.split, is_part)
         stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
@@ -192,19 +192,6 @@ class Session:
         elif any(given):
             self.say("this model has no short stream: --short changes nothing")
         return expressions
-
-
-def _in_part(target: Any, clip: Clip) -> Any:
-    """Return a target whose prompts count frames from the part's first, not the whole clip's."""
-    if not isinstance(target, Prompt):
-        return target
-    if not 0 <= target.frame - clip.first < clip.count:
-        last = clip.first + clip.count - 1
-        raise UserError(
-            f"frame {target.frame} is not among those to mask",
-            f"Give one from {clip.first} to {last}",
-        )
-    return replace(target, frame=target.frame - clip.first)
 
 
 def predict(
