@@ -53,10 +53,11 @@ def test_the_dataset_passes_the_check_holds_the_masks_and_says_who_made_them(com
 
 def test_the_stages_train_on_the_dataset(command, tmp_path, monkeypatch):
     monkeypatch.setenv("LOSH_WORKERS", "1")
+    monkeypatch.setenv("LOSH_TINY", str(tmp_path / "d"))
     write_clip(Path("clips/walk.mp4"), [picture(*SIZE, t) for t in range(6)])
     command(f"{RUN} --dataset d")
     data = tmp_path / "data"
-    store_dataset(tmp_path, data, "tiny", FolderParams(kind="folder", source=str(tmp_path / "d")))
+    store_dataset(tmp_path, data, "tiny", FolderParams(kind="folder"))
     constant_flow(data)
     describe_train_data(["tiny"], data / "train_data.json", data)
     raw = tiny_raw({"tiny": {"kind": "folder"}}, train__epochs=1, train__validation_fraction=0.0)
