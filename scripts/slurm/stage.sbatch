@@ -56,7 +56,7 @@ queue_again() {
 stop_and_queue_again() {
     trap '' TERM
     # To the steps, which save the state. Told itself, srun would kill them at once.
-    scancel --signal=TERM "$SLURM_JOB_ID"
+    scancel --signal=TERM "$SLURM_JOB_ID" 2>/dev/null # a cancelled job's steps have been told
     wait "$step"
     queue_again
 }
