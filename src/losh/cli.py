@@ -460,11 +460,18 @@ def summary(
 
 
 @app.command()
-def doctor() -> None:
+def doctor(
+    gpu: Annotated[
+        bool, typer.Option("--gpu", help="train and predict on the GPUs, and compare with the CPU")
+    ] = False,
+) -> None:
     """Show what this machine has, which data and weights are here, and the next command."""
-    from losh.commands.doctor import print_doctor
+    from losh.commands.doctor import print_doctor, print_gpu_check
 
-    print_doctor()
+    if gpu:
+        print_gpu_check()
+    else:
+        print_doctor()
 
 
 if __name__ == "__main__":
