@@ -47,7 +47,7 @@ def test_the_prompts_are_the_masks_that_are_scored_without_it(copied_data, untra
     assert not settings and plain["union"].nunique() > 2
     refined = scored(copied_data, untrained, zero_shot=own, threshold=0.49, refine="sam2")
     assert refined["union"].tolist() == pytest.approx(plain["union"].tolist(), abs=2)
-    every_frame = own.model_copy(update={"sam2_step": 1})  # scored frames lie far apart
+    every_frame = own.model_copy(update={"sam2_step": 1, "cuts": False})  # frames lie far apart
     assert settings == [every_frame] * plain["video"].nunique()
 
 

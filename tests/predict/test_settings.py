@@ -8,6 +8,7 @@ from fixtures.tiny_training import ROOT
 
 import losh
 from losh.params import ZeroShotParams
+from losh.predict.settings import FOR_OWN_VIDEO, UNLESS_TUNED
 
 SECTION = "zero_shot:\n  sam2_step: 1\n"
 
@@ -40,12 +41,23 @@ def test_the_section_is_read(content):
 
 @pytest.mark.parametrize("content", ["", "zero_shot:\n", "# zero_shot\n", "a: [", b"\xff"])
 def test_without_it_the_defaults_hold(content):
-    assert loaded(content) == ZeroShotParams()
+    assert loaded(content) == ZeroShotParams(**FOR_OWN_VIDEO, **UNLESS_TUNED)
+
+
+def test_what_a_file_or_a_setting_says_beats_the_defaults_for_own_video():
+    shipped = loaded((ROOT / "params.yaml").read_text())
+    assert (shipped.quality, shipped.precision, shipped.cuts) == ("auto", "auto", True)
+    tuned = loaded("zero_shot: {sam2_side: 512, precision: fp32, cuts: false}")
+    assert tuned.quality is tuned.sam2_track_side is None
+    assert (tuned.precision, tuned.cuts) == ("fp32", False)
+    assert loaded("zero_shot: {quality: fast}", quality="best").quality == "best"
+    with one_line_error("quality is 'high'"):
+        losh.Settings(quality="high")
 
 
 def test_settings_override_single_keys():
     params = loaded(f"{SECTION}  key_frames: 2\n", zero_shot={"key_frames": 3})
-    assert params == ZeroShotParams(sam2_step=1, key_frames=3)
+    assert params == ZeroShotParams(sam2_step=1, key_frames=3, **FOR_OWN_VIDEO)
     with one_line_error("zero_shot.key_frames"):
         losh.Settings(zero_shot={"key_frames": 0})
 

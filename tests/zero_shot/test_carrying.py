@@ -15,6 +15,8 @@ TEXTURE = cv2.resize(np.random.default_rng(0).integers(0, 200, (20, 30, 3), np.u
 
 
 class RedTrack:
+    confidence = 0.8
+
     def __init__(self, sam, frame, prompt, length):
         self.advance(frame)
 
@@ -27,7 +29,7 @@ def frames_encoded(monkeypatch):
     """Track a square at these places, check every mask, and return the frames that SAM 2 saw."""
     monkeypatch.setattr(tracking, "Track", RedTrack)
 
-    def run(lefts, start=0, step=4):
+    def run(lefts, start=0, step=4, scores=None):
         frames, seen = np.stack([TEXTURE] * len(lefts)), []
         for t, left in enumerate(lefts):
             frames[t, 0, 0] = t
@@ -39,9 +41,12 @@ def frames_encoded(monkeypatch):
             seen.append(int(image[0, 0, 0]))
             return SimpleNamespace(image=image, window=window, levels=[])
 
-        sam, truths = SimpleNamespace(encode=encode_frame, is_reduced=False), frames[..., 0] == 255
+        sam, truths = (
+            SimpleNamespace(encode=encode_frame, is_reduced=False, batch=1),
+            frames[..., 0] == 255,
+        )
         prompt = Prompt(start, mask=encode(truths[start]))
-        (masks,) = tracking.track(sam, ArrayClip(frames), [[prompt]], step)
+        (masks,) = tracking.track(sam, ArrayClip(frames), [[prompt]], step, scores=scores)
         for mask, truth in zip(masks, truths, strict=True):
             assert (decode(mask) ^ truth if mask else truth).sum() <= 0.06 * truth.sum()
         return sorted(seen)
@@ -51,6 +56,15 @@ def frames_encoded(monkeypatch):
 
 def test_steady_motion_is_carried_both_ways_from_the_prompt(frames_encoded):
     assert frames_encoded(range(20, 44, 2), start=6) == [0, 2, 6, 10, 11]
+
+
+def test_a_carried_mask_scores_less_where_its_two_sides_disagree(frames_encoded):
+    steady, leaving = {}, {}
+    frames_encoded([20, 22, 24], scores=steady)
+    frames_encoded([20, 22, None], scores=leaving)
+    first, carried, last = (steady[key] for key in sorted(steady))
+    assert first == last == 0.8 and 0.75 < carried <= 0.8
+    assert [leaving[key] for key in sorted(leaving)] == [0.8, 0.4]
 
 
 def test_a_step_of_one_tracks_every_frame(frames_encoded):

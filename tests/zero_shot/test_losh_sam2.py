@@ -20,8 +20,8 @@ from losh.predict.clips import ArrayClip
 from losh.pretrained.detectors import Detection
 from losh.pretrained.prompts import Prompt
 from losh.runtime.files import write_json
+from losh.tracking import follower
 from losh.zero_shot import losh_sam2
-from losh.zero_shot import model as steps
 from losh.zero_shot.find import stored_candidates
 
 COLOURS = ("red", "green", "blue")
@@ -80,14 +80,14 @@ def networks(monkeypatch):
     for name in ("load_class_detector", "load_phrase_detector", "load_sam2"):
         monkeypatch.setattr(proposals, name, lambda *_: networks)
     monkeypatch.setattr(rules, "load_matcher", lambda *_: networks)
-    monkeypatch.setattr(steps, "load_sam2", lambda *_: networks)
+    monkeypatch.setattr(follower.Follower, "sam", networks)
     monkeypatch.setattr(losh_sam2, "missing_weights", lambda *_: [])
     monkeypatch.setattr(
-        steps,
+        follower,
         "track",
-        lambda _, video, objects, step: [[p[0].mask] * video.count for p in objects],
+        lambda _, video, objects, step, **options: [[p[0].mask] * video.count for p in objects],
     )
-    monkeypatch.setattr(steps, "retrack", lambda *_: iter(()))
+    monkeypatch.setattr(follower, "retrack", lambda *_, **options: iter(()))
     return networks
 
 
@@ -139,7 +139,9 @@ def test_a_track_that_a_key_frame_contradicts_is_mended(model, monkeypatch):
     """The scripted first track stays where it began."""
     clip = scene(red=(20 + 30 * np.arange(LENGTH), 40))
     truth = [squares_in(image) for image in clip.array]
-    monkeypatch.setattr(steps, "retrack", lambda *given: ((t, *truth[t]) for t in given[-1]))
+    monkeypatch.setattr(
+        follower, "retrack", lambda *given, **_: ((t, *truth[t]) for t in given[-1])
+    )
     assert [one.rles for _, (one,) in model.start(clip, [("the car",) * 2])] == truth
 
 

@@ -48,6 +48,8 @@ def test_a_window_holds_all_objects_and_maps_back_to_the_frame(params):
 
 def test_only_a_lost_object_is_prompted_again(params, monkeypatch):
     class Forgetful:
+        confidence = 1.0
+
         def __init__(self, sam, frame, prompt, length):
             self.mask, self.later = prompt.mask, iter([prompt.mask])
 

@@ -41,6 +41,8 @@ class Candidate:
     """What was detected of it in key frames, the clearest first. Not stored."""
     prompts: tuple[Prompt, ...] = ()
     """Where SAM 2 starts to follow it. Empty if `masks` is its whole track. Not stored."""
+    confidences: dict[int, float] = field(default_factory=dict, compare=False, repr=False)
+    """By frame, 0 to 1: SAM 2's confidence in the masks that it has followed. Not stored."""
 
     @classmethod
     def of(cls, regions: Sequence[Region], count: int) -> Candidate:
@@ -150,6 +152,8 @@ class FoundObject:
     score: float
     rles: list[Rle]
     """One, or several whose union is the object; empty where nothing is found."""
+    priority: float | None = None
+    """Decides overlaps in place of `score`, so that they do not flicker: the chooser's score."""
 
     @classmethod
     def of(cls, score: float, mask: Rle | None) -> FoundObject:
@@ -160,10 +164,14 @@ class FoundObject:
     def in_frame(cls, candidates: Sequence[Candidate], t: int) -> FoundObject:
         """Return the union of candidates in frame `t`, with the highest of their scores.
 
-        A candidate that SAM 2 follows from prompts has no score where it is lost.
+        A candidate that SAM 2 follows from prompts has SAM 2's confidence, and 0 where it is lost.
         """
-        scores = [one.score for one in candidates if one.masks[t] or not one.prompts]
-        return cls(max(scores, default=0.0), [rle for one in candidates if (rle := one.masks[t])])
+        seen = [one for one in candidates if one.masks[t] or not one.prompts]
+        return cls(
+            max((one.confidences.get(t, one.score) for one in seen), default=0.0),
+            [rle for one in candidates if (rle := one.masks[t])],
+            max((one.score for one in seen if one.confidences), default=None),
+        )
 
     def mask(self, size: Size) -> np.ndarray:
         """Return the mask at any size: bool [H, W]."""
@@ -174,7 +182,8 @@ class FoundObject:
 
     def probability(self, size: Size) -> np.ndarray:
         """Return 0 outside and above 0.5 inside: where objects overlap, the higher score wins."""
-        return self.mask(size) * np.float32(0.5 + self.score / 2)
+        rank = self.score if self.priority is None else self.priority
+        return self.mask(size) * np.float32(0.5 + rank / 2)
 
     def stream_masks(self, size: Size) -> np.ndarray:
         """Return the mask as the one of a single stream: bool [1, H, W]."""

@@ -1,5 +1,6 @@
 """The frames in which objects are looked for, with their motion relative to the camera."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 import cv2
@@ -32,12 +33,24 @@ KeyFrames = dict[int, KeyFrame]
 """By their numbers in the video."""
 
 
-def read_key_frames(video: Video, least: int) -> KeyFrames:
-    """Return evenly spaced frames by their number, the first and the last among them."""
+def read_key_frames(video: Video, least: int, shots: Sequence[range] = ()) -> KeyFrames:
+    """Return evenly spaced frames by their number, the first and the last among them.
+
+    Args:
+        shots: the frames between cuts. The longest MOST of those that are passed over add their
+            middle frame, and no motion is measured across a cut.
+    """
     last, size = video.count - 1, video.size
     count = max(least, min(video.count // GAP, MOST))
     numbers = np.linspace(0, last, count).round().astype(int).tolist()
-    beside = {t: t + 1 if t < last else max(t - 1, 0) for t in numbers}
+    missed = [shot for shot in shots if not any(t in shot for t in numbers)]
+    numbers += [shot[len(shot) // 2] for shot in sorted(missed, key=len, reverse=True)[:MOST]]
+    beside = {
+        t: t + 1 if t + 1 in shot else max(t - 1, shot.start)
+        for shot in shots or [range(video.count)]
+        for t in sorted(numbers)
+        if t in shot
+    }
     images, small = {}, {}
     for t, frame in enumerate(video.frames()):
         if t in beside:

@@ -7,6 +7,7 @@ from pydantic import Field
 from losh.params.section import Fraction, Section
 
 NEVER_ABSENT = -1000
+Sam2Side = Annotated[int, Field(ge=64, le=2048, multiple_of=32)]
 
 
 class ZeroShotParams(Section):
@@ -32,8 +33,21 @@ class ZeroShotParams(Section):
     """Score above which a box is an object, and with clipseg a pixel belongs to it."""
     max_objects: int = Field(default=10, ge=1, le=1000)
     """Largest number of objects per prompt."""
-    sam2_side: Annotated[int, Field(ge=64, le=2048, multiple_of=32)] | None = None
+    quality: Literal["fast", "best", "auto"] | None = None
+    """best: SAM 2 as published, at 1024 px with 6 memories in every frame. fast: as the sam2_ keys
+    say. auto: best on CUDA. null: fast in the stages; auto in losh predict unless a sam2_ key is
+    changed."""
+    precision: Literal["fp32", "bf16", "auto"] | None = None
+    """Type that losh_sam2 and SAM 2 compute in. auto: bf16 where the GPU or CPU has it natively.
+    null: fp32 in the stages, auto in losh predict."""
+    cuts: bool | None = None
+    """losh_sam2, boxes and points: detect cuts, and track each shot by itself. null: false in the
+    stages, true in losh predict."""
+    sam2_side: Sam2Side | None = None
     """SAM 2's input side in px, a multiple of 32; null: 448, for grounded_sam2 1024."""
+    sam2_track_side: Sam2Side | None = None
+    """Track at this smaller side in px, in a tighter window; key frames keep sam2_side. null: off
+    in the stages; 384 in losh predict unless a sam2_ key is changed."""
     sam2_memory: Annotated[int, Field(ge=1, le=6)] | None = None
     """Recent frames that SAM 2 attends to; null: 2, for grounded_sam2 6."""
     sam2_step: int = Field(default=4, ge=1, le=16)

@@ -62,7 +62,10 @@ class Model:
         else:
             # The other settings are a network's.
             self.settings = Settings(
-                mode=settings.mode, refine=settings.refine, zero_shot=settings.zero_shot
+                mode=settings.mode,
+                refine=settings.refine,
+                zero_shot=settings.zero_shot,
+                quality=settings.quality,
             )
 
     @overload

@@ -29,6 +29,12 @@ WORD = re.compile(r"[^\W\d_]+")
 Rule = Literal["long", "product", "intersection", "mean"]
 Mode = Literal["subject", "subject_with_position"]
 Refine = Literal["sam2"]
+Quality = Literal["fast", "best"]
+FOR_OWN_VIDEO: dict[str, Any] = {"precision": "auto", "cuts": True}
+"""What null means in the section zero_shot, outside the stages."""
+UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 384}
+"""The same, if the keys of `TUNING` have their defaults."""
+TUNING = {"sam2_side", "sam2_track_side", "sam2_memory", "sam2_step"}
 
 
 @dataclass(frozen=True)
@@ -47,6 +53,8 @@ class Settings:
     """sam2: the most confident masks prompt SAM 2, as evaluate.refine."""
     zero_shot: Mapping[str, Any] = field(default_factory=dict, hash=False)
     """Keys of the section zero_shot, which override those of ./params.yaml."""
+    quality: Quality | None = None
+    """best: SAM 2 as published. None: as zero_shot.quality, by default best on CUDA only."""
 
     def __post_init__(self) -> None:
         for name, value, choices in (("rule", self.rule, Rule), ("mode", self.mode, Mode)):
@@ -54,6 +62,8 @@ class Settings:
                 raise UserError(f"{name} is {value!r}", f"Use {' or '.join(get_args(choices))}")
         if self.refine not in (None, *get_args(Refine)):
             raise UserError(f"refine is {self.refine!r}", "Use sam2 or None")
+        if self.quality not in (None, *get_args(Quality)):
+            raise UserError(f"quality is {self.quality!r}", "Use fast, best or None")
         if not 0 <= self.threshold <= 1:
             raise UserError(f"threshold is {self.threshold}", "Give a number from 0 to 1")
         if self.chunk is not None and self.chunk < 1:
@@ -64,7 +74,7 @@ class Settings:
     def zero_shot_params(self) -> ZeroShotParams:
         """Return the section zero_shot of ./params.yaml, overridden by `zero_shot`.
 
-        What neither gives has its default. The file's other sections are not read.
+        What neither gives has its default for a user's own video. Other sections are not read.
 
         Raises:
             UserError: the file names the section and is not YAML, or a key or value is wrong.
@@ -77,7 +87,13 @@ class Settings:
             values = read_yaml(PARAMS)
             section = values.get("zero_shot") if isinstance(values, dict) else None
         saved = _check_zero_shot({} if section is None else section, str(PARAMS))
-        return _check_zero_shot(saved.model_dump() | dict(self.zero_shot), "settings")
+        given = dict(self.zero_shot) | ({"quality": self.quality} if self.quality else {})
+        params = _check_zero_shot(saved.model_dump() | given, "settings")
+        is_tuned = params.model_dump(include=TUNING, exclude_defaults=True)
+        defaults = FOR_OWN_VIDEO | ({} if is_tuned else UNLESS_TUNED)
+        return params.model_copy(
+            update={key: value for key, value in defaults.items() if getattr(params, key) is None}
+        )
 
 
 def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:

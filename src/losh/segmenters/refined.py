@@ -16,7 +16,7 @@ from losh.pretrained.prompts import Prompt
 from losh.pretrained.sam2 import load_sam2
 from losh.segmenters.network import NetworkSegmenter
 from losh.segmenters.segmenter import SampleSet, Segmenter, frame_of
-from losh.tracking.track import track
+from losh.tracking.follower import Follower
 from losh.zero_shot.model import download_size
 
 NEARLY = 0.9
@@ -35,7 +35,8 @@ class RefiningTracker:
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker. An object that the inner model never sees stays empty."""
-        sam, size = load_sam2(self.params, self.device), video.size
+        follower, size = Follower(video, self.params, self.device), video.size
+        load_sam2(self.params, self.device)  # wrong weights are refused before the inner model runs
         rough: list[list[Rle | None]] = [[] for _ in sentences]
         scores: list[list[float]] = [[] for _ in sentences]
         for _, objects in self.inner.start(video, sentences):
@@ -43,9 +44,7 @@ class RefiningTracker:
                 rough[i].append(encode(found.mask(size)))
                 scores[i].append(found.score)
         prompts = list(map(confident_prompts, rough, scores))
-        tracked = iter(
-            track(sam, video, [given for given in prompts if given], self.params.sam2_step)
-        )
+        tracked = iter(follower.track([given for given in prompts if given], mends=False))
         masks = [next(tracked) if given else [None] * video.count for given in prompts]
         for t, frame in enumerate(video.frames()):
             yield frame, [FoundObject.of(s[t], m[t]) for s, m in zip(scores, masks, strict=True)]
@@ -93,7 +92,7 @@ class RefinedSegmenter(Segmenter):
             best = FoundObject.of(float(one.scores[one.best]), encode(one.masks[one.best]))
             found.setdefault(frame_of(sample), {})[sample.long, sample.short] = best
         video = _SomeFrames(wanted.store, samples[0].video, sorted(found))
-        every = self.refiner.params.model_copy(update={"sam2_step": 1})
+        every = self.refiner.params.model_copy(update={"sam2_step": 1, "cuts": False})
         replay = _Replay([found[t] for t in video.indices])
         return replace(self.refiner, inner=replay, params=every), video
 

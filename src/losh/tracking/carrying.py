@@ -7,13 +7,13 @@ import cv2
 import numpy as np
 import torch
 
-from losh.media.masks import Rle, decode
+from losh.media.masks import Rle, areas_of, decode, iou
 from losh.media.videos import Size
 from losh.pretrained.sam2 import Window, paste
 from losh.tracking.pictures import cut_square, quick_flow
 
 SIDE = 448
-"""Of the square to which a window is resized."""
+"""Of the square to which a window is resized, by default."""
 EXPLAINED = 0.3
 """Error up to which a carried mask is used. On DAVIS, J&F falls quickly beyond it."""
 NOISE = 5.0
@@ -25,7 +25,7 @@ class Carried:
     """An object's mask in a window of another frame."""
 
     cover: np.ndarray
-    """float32 [SIDE, SIDE], 0 to 1."""
+    """float32 [side, side], 0 to 1."""
     error: float
     """Mean grey difference that the flow leaves on the object, as a share of its contrast."""
 
@@ -35,7 +35,7 @@ class Skipped:
     """A frame that SAM 2 need not see, if flow explains how all objects got there."""
 
     grey: np.ndarray
-    """uint8 [SIDE, SIDE], of the window."""
+    """uint8 [side, side], of the window."""
     window: Window
     size: Size
     before: dict[int, Carried]
@@ -43,32 +43,47 @@ class Skipped:
 
     @classmethod
     def attempt(
-        cls, image: np.ndarray, tracked: np.ndarray, masks: Mapping[int, Rle], window: Window
+        cls,
+        image: np.ndarray,
+        tracked: np.ndarray,
+        masks: Mapping[int, Rle],
+        window: Window,
+        side: int = SIDE,
     ) -> "Skipped | None":
         """Carry the masks of a tracked frame to `image`; None if any is not explained.
 
         Both frames are uint8 [H, W, 3] RGB.
         """
-        grey = _grey(image, window)
+        grey = _grey(image, window, side)
         before = _carry(tracked, masks, grey, window)
         if any(one.error > EXPLAINED for one in before.values()):
             return None
         return cls(grey, window, (image.shape[0], image.shape[1]), before)
 
-    def masks(self, tracked: np.ndarray, masks: Mapping[int, Rle]) -> dict[int, Rle | None]:
-        """Blend in the masks of the next tracked frame; the better explained side counts more."""
+    def blend(
+        self, tracked: np.ndarray, masks: Mapping[int, Rle]
+    ) -> dict[int, tuple[Rle | None, float]]:
+        """Blend in the masks of the next tracked frame; the better explained side counts more.
+
+        Each mask comes with the IoU of its two sides, which is 0 if the object is lost there.
+        """
         after, blended = _carry(tracked, masks, self.grey, self.window), {}
         for i, one in self.before.items():
             sides = one, after.get(i, one)
             votes = sum((side.cover - 0.5) / (side.error + 0.01) ** 2 for side in sides)
-            blended[i] = paste(torch.as_tensor(votes), self.window, self.size)
+            agreement = iou(*areas_of(one.cover > 0.5, sides[1].cover > 0.5)) * (i in after)
+            blended[i] = paste(torch.as_tensor(votes), self.window, self.size), float(agreement)
         return blended
+
+    def masks(self, tracked: np.ndarray, masks: Mapping[int, Rle]) -> dict[int, Rle | None]:
+        """Return the masks of `blend` alone."""
+        return {i: mask for i, (mask, _) in self.blend(tracked, masks).items()}
 
 
 def _carry(
     image: np.ndarray, masks: Mapping[int, Rle], target: np.ndarray, window: Window
 ) -> dict[int, Carried]:
-    source = _grey(image, window)
+    source = _grey(image, window, len(target))
     flow = quick_flow(target, source)
     y, x = np.indices(source.shape, np.float32) + flow.transpose(2, 0, 1)[::-1]
 
@@ -77,7 +92,7 @@ def _carry(
 
     difference, carried = cv2.absdiff(moved(source), target), {}
     for i, mask in masks.items():
-        sharp = cut_square(decode(mask).astype(np.float32), window, SIDE)
+        sharp = cut_square(decode(mask).astype(np.float32), window, len(target))
         # Soft edges, so that two sides blend to an outline between theirs.
         old = cv2.GaussianBlur(sharp, (0, 0), 1.5)
         new = moved(old)
@@ -88,5 +103,5 @@ def _carry(
     return carried
 
 
-def _grey(image: np.ndarray, window: Window) -> np.ndarray:
-    return cv2.cvtColor(cut_square(image, window, SIDE), cv2.COLOR_RGB2GRAY)
+def _grey(image: np.ndarray, window: Window, side: int) -> np.ndarray:
+    return cv2.cvtColor(cut_square(image, window, side), cv2.COLOR_RGB2GRAY)

@@ -47,7 +47,7 @@ class FinderModel(CandidateModel):
     def find(self, video: Video, sentences: Expressions) -> Candidates:
         """See CandidateModel. Where a prompt has several, GroundingDINO sets their `fits`."""
         params, device = self.params, self.device
-        dtype = pick_precision("auto", device)
+        dtype = pick_precision(params.precision or "auto", device)
         prompts = sorted({prompt_of(pair, params.prompt) for pair in sentences})
         wanted = np.linspace(0, video.count - 1, params.sampled_frames).round().astype(int).tolist()
         images = {t: frame.image for t, frame in enumerate(video.frames()) if t in wanted}

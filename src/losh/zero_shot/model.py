@@ -4,7 +4,6 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import Any, ClassVar
 
 import torch
@@ -18,20 +17,19 @@ from losh.candidates.candidate import (
     Ranking,
     Target,
 )
-from losh.candidates.key_frames import KeyFrames
+from losh.candidates.key_frames import KeyFrames, read_key_frames
 from losh.candidates.rules import ChoiceRule
 from losh.errors import UserError
 from losh.media.masks import Rle
 from losh.media.videos import F, Video
 from losh.params import ZeroShotParams
+from losh.pretrained.computing import autocast, precision_of
 from losh.pretrained.prompts import Prompt
-from losh.pretrained.sam2 import load_sam2
 from losh.pretrained.weights import is_at_hand
 from losh.runtime.hub import model_size
-from losh.tracking.clicks import apply_clicks
-from losh.tracking.correcting import correct, share_out
-from losh.tracking.mending import mend
-from losh.tracking.track import images_of, retrack, track
+from losh.tracking.correcting import share_out
+from losh.tracking.cuts import find_shots
+from losh.tracking.follower import Follower
 from losh.zero_shot import MODELS
 
 
@@ -68,9 +66,15 @@ class CandidateModel(ABC):
 
     def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
         """Propose each sentence's candidates, and let the chooser rank them."""
-        proposed, frames = self.proposals(video, sentences)
         chooser = self.chooser or self.own_chooser
-        return [chooser.choose(*pair, frames) for pair in zip(sentences, proposed, strict=True)]
+        with autocast(self.device, precision_of(self.params, self.device)):
+            proposed, frames = self.proposals(video, sentences)
+            return [chooser.choose(*pair, frames) for pair in zip(sentences, proposed, strict=True)]
+
+    def key_frames(self, video: Video) -> KeyFrames:
+        """Return the frames in which to look for objects; with `cuts`, each shot has one."""
+        shots = find_shots(video) if self.params.cuts else []
+        return read_key_frames(video, self.params.key_frames, shots)
 
     def follow(
         self, video: Video[F], targets: Sequence[Target]
@@ -81,51 +85,17 @@ class CandidateModel(ABC):
             UserError: a prompt lies outside the video, or a target's prompts all exclude.
         """
         parts = [_parts_of(target, video) for target in targets]
-        groups = [candidates for candidates, _ in parts]
-        tracked = iter(self.tracked(video, [one for group in groups for one in group]))
+        follower = Follower(video, self.params, self.device)
+        tracked = iter(_tracked(follower, [one for group, _ in parts for one in group]))
         groups = [
-            self._corrected(video, [next(tracked) for _ in group], clicks)
-            for group, clicks in parts
+            _corrected(follower, [next(tracked) for _ in group], clicks) for group, clicks in parts
         ]
         for t, frame in enumerate(video.frames()):
             yield frame, [FoundObject.in_frame(group, t) for group in groups]
 
     def tracked(self, video: Video, candidates: Sequence[Candidate]) -> list[Candidate]:
         """Return copies of candidates with their masks in every frame; all share one pass."""
-        objects = [one.prompts for one in candidates if one.prompts]
-        objects = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
-        for prompts in objects:
-            prompts[0].check(video)
-        given = [{prompt.frame: prompt.mask for prompt in prompts} for prompts in objects]
-        masks = [[*map(of_object.get, range(video.count))] for of_object in given]
-        if missing := [i for i, of_object in enumerate(masks) if not all(of_object)]:
-            sam, step = load_sam2(self.params, self.device), self.params.sam2_step
-            tracks = track(sam, video, [objects[i] for i in missing], step)
-            for i, rough in zip(missing, tracks, strict=True):
-                masks[i] = mend(rough, objects[i], partial(retrack, sam, video, step))
-        return [
-            replace(one, masks=masks[objects.index(one.prompts)]) if one.prompts else one
-            for one in candidates
-        ]
-
-    def _corrected(
-        self, video: Video, candidates: list[Candidate], clicks: Sequence[Prompt]
-    ) -> list[Candidate]:
-        """Return tracked candidates after a user's prompts."""
-        if not clicks:
-            return candidates
-        sam = load_sam2(self.params, self.device)
-        follow = partial(retrack, sam, video, self.params.sam2_step)
-
-        def apply(mask: Rle | None, given: Sequence[Prompt]) -> Rle | None:
-            (image,) = images_of(video, range(given[0].frame, given[0].frame + 1))
-            return apply_clicks(sam, image, mask, given)
-
-        shares = share_out(clicks, [one.masks for one in candidates])
-        return [
-            replace(one, masks=correct(one.masks, share, apply, follow, one.prompts))
-            for one, share in zip(candidates, shares, strict=True)
-        ]
+        return _tracked(Follower(video, self.params, self.device), candidates)
 
     @abstractmethod
     def proposals(
@@ -196,3 +166,33 @@ def _parts_of(target: Target, video: Video) -> tuple[list[Candidate], list[Promp
     if first is None:
         raise UserError("all points exclude", "Also give an option, a box or a point on the object")
     return [Candidate(1.0, [], prompts=(first,))], clicks if len(clicks) > 1 else []
+
+
+def _tracked(follower: Follower, candidates: Sequence[Candidate]) -> list[Candidate]:
+    objects = [one.prompts for one in candidates if one.prompts]
+    objects = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
+    for prompts in objects:
+        prompts[0].check(follower.video)
+    given = [{prompt.frame: prompt.mask for prompt in prompts} for prompts in objects]
+    masks = [[*map(of_object.get, range(follower.video.count))] for of_object in given]
+    if missing := [i for i, of_object in enumerate(masks) if not all(of_object)]:
+        for i, found in zip(missing, follower.track([objects[i] for i in missing]), strict=True):
+            masks[i] = found
+    return [
+        _with_masks(one, masks[objects.index(one.prompts)], follower) if one.prompts else one
+        for one in candidates
+    ]
+
+
+def _corrected(
+    follower: Follower, candidates: list[Candidate], clicks: Sequence[Prompt]
+) -> list[Candidate]:
+    shares = share_out(clicks, [one.masks for one in candidates])
+    return [
+        _with_masks(one, follower.correct(one.masks, own, one.prompts), follower) if own else one
+        for one, own in zip(candidates, shares, strict=True)
+    ]
+
+
+def _with_masks(candidate: Candidate, masks: list[Rle | None], follower: Follower) -> Candidate:
+    return replace(candidate, masks=masks, confidences=follower.confidences(masks))
