@@ -70,7 +70,7 @@ def find_candidates(
     # At a window of 1, the frames beside the annotated ones are stored for flow alone.
     is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
     code, skips = stage_digest("find_candidates"), is_sparse and not finder.needs_neighbours
-    recipe = [code, libraries, model, weights, params.model_dump(), skips]
+    recipe = [code, libraries, model, weights, params.model_dump(), skips, finder.index]
     tasks = []
     for video, rows in table.groupby("video"):
         expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
