@@ -83,8 +83,9 @@ def test_a_given_mask_has_the_confidence_of_its_outline(params, monkeypatch):
 
 
 def ours(gpu):
-    """Return the waits for masks and scores."""
-    return sum(n for line, n in gpu.waits.items() if line.startswith(("tracking", "pretrained")))
+    """Return the waits in SAM 2 and in tracking."""
+    files = "tracking", "pretrained/sam2"
+    return sum(n for line, n in gpu.waits.items() if line.startswith(files))
 
 
 def test_a_gpu_tracks_in_batches_and_finds_the_same(params):
