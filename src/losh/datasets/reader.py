@@ -165,7 +165,7 @@ class DatasetReader(ABC):
     layout: ClassVar[Layout]
     files: ClassVar[tuple[PublishedFile, ...]] = ()
     page: ClassVar[str] = ""
-    """The page in docs/datasets/, without suffix."""
+    """The anchor of its section in docs/datasets.md, with _ for -."""
 
     @property
     @abstractmethod

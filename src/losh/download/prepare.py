@@ -117,7 +117,8 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
     manual = (
         f"{name} lacks {', '.join(missing)}{f' in {folder}' if folder.is_dir() else ''}; "
         f"put these files, packed or unpacked, into {source or ours}, or name the folder that has "
-        f"them in {variable_of(name)}:\n{listed}docs/datasets/{reader.page}.md says more."
+        f"them in {variable_of(name)}:\n{listed}"
+        f"docs/datasets.md#{reader.page.replace('_', '-')} says more."
     )
     required = [file for file in wanted if not file.optional]
     # We write into our own folder only, start no long transfer while a file is still to be fetched

@@ -38,12 +38,12 @@ class MovingShapesParams(Section):
     width: int = Field(ge=64, le=576, multiple_of=8)
     """Pixels."""
     ambiguous: float = Field(default=0.33, ge=0, le=0.5)
-    """Share of sentences whose looks fit two objects."""
+    """Share of sentences whose described appearance fits two objects."""
     misleading: Fraction = 0.33
     """Share of training sentences that mention another object or a shared action."""
     training_actions: Fraction = 0.0
-    """Share of training clips whose objects all move differently, and every sentence says how: a
-    shortcut that test clips lack."""
+    """Share of training clips in which the action alone identifies the object. Test clips lack this
+    shortcut."""
 
     @model_validator(mode="after")
     def shares_fit(self) -> MovingShapesParams:
@@ -64,12 +64,12 @@ class PublishedParams(Section):
     """Folder, archive or folder of archives, or hf://datasets/OWNER/NAME; null: $LOSH_NAME, else
     data/sources/NAME."""
     seed: Seed = 0
-    """Seed of draws that the publication leaves open (JHMDB's three frames per video)."""
+    """Seed for choices that the publication leaves open, such as JHMDB's three scored frames."""
     verify: Literal["names", "decode"] = "names"
     """names: check names and sizes; decode: decode every file."""
     require_sample_list: bool = False
-    """JHMDB-Sentences: fail without the published list of scored frames instead of drawing frames.
-    Published: true"""
+    """JHMDB-Sentences: stop if the published list of scored frames is missing; false draws frames
+    instead. Published: true"""
     split: Literal["published", "halves", "dev"] = "published"
     """JHMDB-Sentences. published: all clips are scored; halves: train on the dev half, score the
     test half (ours); dev: train on 3/4 of the dev half, score the rest. Published: published"""
@@ -77,8 +77,8 @@ class PublishedParams(Section):
     """JHMDB-Sentences: annotated frames of a training clip, evenly spaced."""
 
     without_picture: Literal["skip", "boxes"] = "skip"
-    """RefCOCO/+/g: images whose picture is missing. boxes: the base objects trains on their true
-    boxes, and is scored on them."""
+    """RefCOCO/+/g: what to do with an image whose file is missing. boxes: the base objects trains
+    and is scored on its true boxes."""
 
     @model_validator(mode="after")
     def only_refcoco_has_boxes(self) -> PublishedParams:
@@ -96,7 +96,7 @@ class PublishedParams(Section):
 
 
 class PairsParams(Section):
-    """Two clips of JHMDB-Sentences side by side (docs/datasets/jhmdb_pairs.md)."""
+    """Two clips of JHMDB-Sentences side by side (docs/datasets.md)."""
 
     kind: Literal["jhmdb_pairs"]
     """Pairs of JHMDB's clips."""
@@ -108,9 +108,9 @@ class PairsParams(Section):
     """halves: train on the dev half, score the test half; dev: train on 3/4 of the dev half, score
     the rest."""
     train_pairs: int = Field(default=240, ge=0, le=10_000)
-    """Training pairs of the whole dev half."""
+    """Number of training pairs drawn from the whole dev half."""
     same_action: Fraction = 0.0
-    """Share of training pairs whose people do the same."""
+    """Share of training pairs in which both people do the same action."""
     test_pairs: int = Field(default=160, ge=1, le=10_000)
     """Scored pairs, half of each kind."""
     frames: int = Field(default=1, ge=1, le=40)
@@ -137,16 +137,16 @@ class FramesParams(Section):
     window: int = Field(ge=1, le=64)
     """Frames that the model sees at once. Published: 10"""
     short_side: Side | None
-    """px; decoded frames are shrunk to this, null keeps them. Published JPEGs are packed as they
-    are."""
+    """Shrink decoded frames to this short side in px; null keeps their size. Published JPEGs are
+    never resized."""
     jpeg_quality: JpegQuality
-    """Of decoded frames. lossless stores PNG, about five times larger. Published: raw frames, equal
-    to lossless"""
+    """JPEG quality of decoded frames. lossless stores PNGs, which are about five times larger.
+    Published: raw frames, equal to lossless"""
     keep: Literal["windows", "all"] = "windows"
-    """Stored frames of sparsely annotated training videos: those in windows, or all, which sparse
-    clips need."""
+    """Which frames of a sparsely annotated training video to store. windows: those near an
+    annotation. Sparse clips need all."""
     on_error: OnError
-    """For an unreadable video or mask; skipped ones are counted in the index."""
+    """What to do with an unreadable video or mask. The index lists those that were skipped."""
 
 
 class FlowParams(Section):
@@ -157,15 +157,15 @@ class FlowParams(Section):
     checkpoint: str
     """embedded (our RAFT-small), a ptlflow checkpoint name (things, sintel, kitti), or a path."""
     short_side: int = Field(ge=64, le=1080)
-    """px at which RAFT runs; smaller frames are enlarged."""
+    """Short side in px at which RAFT runs; smaller frames are enlarged."""
     iterations: int = Field(ge=1, le=64)
     """RAFT's refinement steps."""
     stored_stride: int = Field(ge=1, le=8)
     """Flow is stored at 1/stride of the size at which RAFT runs."""
     batch_size: BatchSize
-    """Frame pairs at once."""
+    """Frame pairs per batch."""
     on_error: OnError
-    """For a flow field with NaN."""
+    """What to do with a flow field that holds NaN."""
 
     @model_validator(mode="after")
     def the_model_has_the_checkpoint(self) -> FlowParams:
@@ -180,10 +180,11 @@ class ShortTextParams(Section):
     """How the short expression is derived from the long one."""
 
     mode: Literal["subject", "subject_with_position"]
-    """subject: appearance only. Published: subject_with_position"""
+    """subject keeps the subject and its appearance; subject_with_position also keeps its place.
+    Published: subject_with_position"""
     prefer_published: bool
     """Use the annotation's own short text where the dataset has one."""
     overrides: str | None
     """CSV with columns long,short that overrides the rule; null: none."""
     on_error: OnError
-    """For an empty expression."""
+    """What to do with an empty expression."""

@@ -22,8 +22,8 @@ class BackboneParams(Section):
     """embedded (our video_swin), torchvision (its ImageNet or Kinetics weights), timm, a path, or
     null (random); dinov2, siglip: a hub name@commit or a folder."""
     embed_dim: int = Field(default=96, ge=1, le=4096)
-    """Channels of the first stage; each further one has twice as many (video_swin); of the
-    adapter (dinov2, siglip)."""
+    """video_swin: channels of the first stage, doubled in each further one. dinov2, siglip:
+    channels of the adapter."""
     depths: list[Blocks] = Field(default=[2, 2, 6])
     """Blocks per stage (video_swin)."""
     num_heads: list[Heads] = Field(default=[3, 6, 12])
@@ -38,9 +38,10 @@ class BackboneParams(Section):
     feature_dropout: Fraction = 0.0
     """Share of the frozen channels that training drops in each clip (dinov2, siglip)."""
     aligned: str | None = None
-    """SigLIP whose text-aligned embeddings the base light reads: a hub name@commit or a folder."""
+    """The SigLIP model that gives the base light its text-aligned embeddings: a hub name@commit or
+    a folder."""
     aligned_side: Side = 192
-    """px; the short side at which it sees a frame."""
+    """Short side in px of that model's input."""
 
     @property
     def is_frozen(self) -> bool:
@@ -76,18 +77,21 @@ class ModelParams(Section):
     """embedded (our small RoBERTa), or a Hugging Face encoder's name or path; SigLIP's name needs
     @commit. Published: roberta-base"""
     short_stream: bool
-    """false: the base pipeline alone, on the long expression. Published: true"""
+    """Also run the short expression through the network; false trains the base pipeline alone.
+    Published: true"""
     cross_attention: bool
     """Long-short cross-attention; needs short_stream. Published: true"""
     cross_attention_blocks: Count
-    """How many shared encoder layers a cross-attention block follows (ours); at most encoder_layers
-    of the base."""
+    """Number of encoder layers that are followed by a cross-attention block (ours); at most the
+    base's encoder_layers."""
     cross_attention_place: Literal["inside", "after"]
-    """inside: between encoder layers (the paper's figure); after: once, on the memory (ours)."""
+    """inside: between encoder layers (the paper's figure); after: once, on the encoder's output
+    (ours)."""
     cross_attention_levels: list[Annotated[int, Field(ge=0, le=7)]] | None = Field(
         default=None, min_length=1
     )
-    """Encoder levels whose tokens take part, 0 the finest (ours); null: all. Words always do."""
+    """Encoder levels that take part in cross-attention, 0 the finest (ours); null: all. Words
+    always take part."""
 
     @property
     def blocks_inside(self) -> int:
@@ -126,7 +130,7 @@ class PipelineParams(Section):
     num_queries: int = Field(ge=1, le=10000)
     """Object queries. Published: 50"""
     epochs: Epochs | None = None
-    """Epochs of a training whose train.epochs is null."""
+    """Number of epochs, used if train.epochs is null."""
 
     @property
     def encoder_levels(self) -> int:
@@ -161,7 +165,7 @@ class OneObjectLosses(Section):
     encoder_reference: NotNegative = 0.0
     """Reference loss on the encoder's visual cells (ours). Published: 0"""
     encoder_reference_streams: Literal["long", "both"] = "long"
-    """Streams with that loss; a short text then takes the long one's object."""
+    """Streams that get this loss. With both, they share the long expression's target."""
 
 
 class DeformableParams(PipelineParams):

@@ -29,10 +29,10 @@ class LossParams(Section):
     intersection: NotNegative
     """Long-short intersection; needs model.short_stream. Published: 0.8"""
     intersection_form: Literal["hard", "soft"]
-    """hard: no gradient at or under 0.5, as released; soft (ours)."""
+    """hard: probabilities up to 0.5 get no gradient, as released; soft: all do (ours)."""
     ambiguous_short: Literal["released", "union", "skip"] = "released"
-    """Target of a short text that fits several objects: that of the long text (released), all of
-    them (union, ours), or none (skip, ours)."""
+    """Target of a short text that fits several objects. released: the long text's object; union:
+    all of them (ours); skip: no loss (ours)."""
     consistency: NotNegative
     """Forward-backward visual consistency; the published weight is unknown."""
     auxiliary: bool
@@ -49,20 +49,21 @@ class ConsistencyParams(Section):
     occlusion: bool
     """Count only pixels that the forward-backward check finds visible."""
     stop_gradient: Literal["none", "target", "neighbour"]
-    """Side without a gradient."""
+    """Which frame's features get no gradient."""
 
 
 class ColourParams(Section):
     """Photometric distortion (losh.clips.transform)."""
 
     probability: Fraction = 0.0
-    """Of each of brightness, contrast, saturation and hue. Published: 0.5"""
+    """Probability of each change: brightness, contrast, saturation and hue. Published: 0.5"""
     brightness: float = Field(default=32.0, ge=0, le=255)
     """Largest value added or subtracted, of 255. Published: 32"""
     contrast: Fraction = 0.5
-    """Factor 1 - contrast to 1 + contrast. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
+    """Contrast is scaled by a factor between 1 minus and 1 plus this value. Published: 0.5
+    (ReferFormer), 0.2 (SgMg)"""
     saturation: Fraction = 0.5
-    """Factor, as contrast. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
+    """The same for saturation. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
     hue: float = Field(default=18.0, ge=0, le=180)
     """Largest change in degrees. Published: 18 (ReferFormer), 0 (SgMg)"""
     drawn_for: Literal["frame", "clip"] = "frame"
@@ -70,10 +71,11 @@ class ColourParams(Section):
     permutation: Fraction = 0.0
     """Probability that the channels are permuted. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
     clip: Literal["never", "after_brightness", "always"] = "never"
-    """When values are clipped to 0 to 255; never lets them wrap round. Published: never
+    """When to clip pixel values to 0 to 255. With never they wrap around. Published: never
     (ReferFormer), after_brightness (SgMg)"""
     when: Literal["before_resizing", "after_resizing"] = "before_resizing"
-    """after_resizing is faster. Published: after_resizing for SgMg on Refer-YouTube-VOS"""
+    """When to distort; after_resizing is faster. Published: after_resizing for SgMg on
+    Refer-YouTube-VOS"""
 
     @property
     def is_on(self) -> bool:
@@ -85,19 +87,20 @@ class CropParams(Section):
     """A resize, a crop and another resize, drawn for each clip (losh.clips.augmentation)."""
 
     probability: Fraction = 0.0
-    """Per clip. Published: 0.5"""
+    """Probability that a clip is cropped. Published: 0.5"""
     short_sides: list[Side] = Field(default=[400, 500, 600], min_length=1)
-    """px; one is drawn before the crop, without a limit of the long side. Published: [400, 500,
-    600]"""
+    """Short sides in px, of which one is drawn before the crop. The long side has no limit.
+    Published: [400, 500, 600]"""
     sides: list[Side] = Field(default=[384, 600], min_length=2, max_length=2)
-    """px; smallest and largest side of the crop. Published: [384, 600]"""
+    """Smallest and largest side of the crop, in px. Published: [384, 600]"""
     keeps: Literal["some", "whole"] = "some"
-    """some: a clip whose crop misses the object is replaced; whole: keeps its box if it can (ours).
-    Published: some"""
+    """some: replace a clip whose crop misses the object; whole: keep the object's whole box if
+    possible (ours). Published: some"""
     final_short_sides: list[Side] = Field(default=[])
-    """px; one is drawn after the crop; []: as short_sides above."""
+    """Short sides in px, of which one is drawn after the crop; []:
+    train.augmentation.short_sides."""
     final_long_side: Side | None = None
-    """px; null: as long_side above."""
+    """Largest long side in px after the crop; null: train.augmentation.long_side."""
 
     @model_validator(mode="after")
     def crops_fit(self) -> CropParams:
@@ -115,18 +118,18 @@ class AugmentationParams(Section):
     """What training changes in a clip besides `flip`; all off unless switched on."""
 
     clips: Literal["windows", "sparse"] = "windows"
-    """windows: consecutive frames; sparse: a frame, both neighbours, and others of the video.
-    Published: sparse"""
+    """windows: consecutive frames; sparse: a frame, a neighbour on each side, and other frames of
+    the video. Published: sparse"""
     reach: int = Field(default=3, ge=1, le=64)
-    """Largest distance of a sparse clip's neighbours, in frames; flow needs 1 (ours). Published: 3
-    """
+    """Largest distance in frames from a sparse clip's frame to its neighbours. The consistency loss
+    needs 1 (ours). Published: 3"""
     reverse: Fraction = 0.0
     """Probability that a clip runs backwards. Published: 0.3 (SgMg on Refer-YouTube-VOS)"""
     short_sides: list[Side] = Field(default=[])
-    """px; one is drawn per clip instead of train.short_side. Published: [288, 320, 352, 392, 416,
-    448, 480, 512]"""
+    """Short sides in px, of which one is drawn per clip; []: train.short_side. Published: [288,
+    320, 352, 392, 416, 448, 480, 512]"""
     long_side: Side | None = None
-    """px; limit of the long side with short_sides; null: train.long_side. Published: 640"""
+    """Largest long side in px where short_sides is used; null: train.long_side. Published: 640"""
     crop: CropParams = CropParams()
     """A resize, a crop and a resize, drawn once per clip."""
     colour: ColourParams = ColourParams()
@@ -148,43 +151,49 @@ class TrainParams(Section):
     """The training."""
 
     start_from: str | None = None
-    """Model file or released checkpoint; clipseg, grounded_sam2, losh_sam2, sam3: as they are;
-    null: none. Published: their pretraining (ReferFormer, SgMg)"""
+    """A model file or released checkpoint to start from; null: none. A zero-shot name (losh_sam2,
+    grounded_sam2, sam3, clipseg) skips training. Published: their pretraining (ReferFormer,
+    SgMg)"""
     start_without: list[str] = Field(default=[])
-    """Name prefixes of its weights to leave out. Published:
+    """Leave out the weights of start_from whose names have these prefixes. Published:
     [base.class_heads] (ReferFormer, SgMg)"""
     datasets: list[str] = Field(min_length=1)
     """Names from the section datasets."""
     sampling_weights: list[Positive] | None
-    """One number per training dataset; null: in proportion to their sizes."""
+    """How often each training dataset is sampled, one weight each; null: in proportion to their
+    sizes."""
     epochs: int = Field(ge=0, le=100_000)
-    """null: that of the base pipeline, such as mttr.epochs; 0: take start_from's model as it is."""
+    """Number of epochs; null: the base pipeline's, such as mttr.epochs; 0: use start_from's model
+    without training."""
     batch_size: BatchSize
     """Windows per step over all devices. Published: 12 (LoSh on A2D), 6 (MTTR)"""
     last_batch: Literal["keep", "drop"]
-    """An epoch's incomplete last batch. Published: keep (MTTR, LoSh), drop (ReferFormer, SgMg)"""
+    """What to do with an epoch's incomplete last batch. Published: keep (MTTR, LoSh), drop
+    (ReferFormer, SgMg)"""
     expressions_per_window: int = Field(ge=1, le=1024)
     """Expressions of a window that share its visual features in a step (ours). Published: 1"""
     short_side: Side
-    """px of the network's input. Published: 320"""
+    """Short side in px of the network's input. Published: 320"""
     long_side: Side
-    """px; the long side is at most this; at least short_side. Published: 576"""
+    """Largest long side in px; at least short_side. Published: 576"""
     resize_filter: Literal["area", "pil_bilinear"]
-    """Of frames, in training and evaluation; area is faster (ours). Published: pil_bilinear"""
+    """How frames are resized in training and evaluation; area is faster (ours). Published:
+    pil_bilinear"""
     flip: Fraction
     """Probability of a horizontal flip. Published: 0.5"""
     augmentation: AugmentationParams = AugmentationParams()
     """Off in MTTR and LoSh; the published values below are those of ReferFormer and SgMg."""
     learning_rate: Positive
-    """Peak rate of all weights without their own. Published: 1.0e-4"""
+    """Peak learning rate of all but the backbone and the text encoder. Published: 1.0e-4"""
     backbone_learning_rate: NotNegative
-    """0 freezes the backbone. Published: 1.0e-5"""
+    """Peak learning rate of the backbone; 0 freezes it. Published: 1.0e-5"""
     backbone_frozen_stages: int = Field(ge=0)
     """Number of first backbone stages that are frozen (ours). Published: 0"""
     text_encoder_learning_rate: NotNegative
-    """0 freezes it; its features are then computed once per sentence. Published: 0"""
+    """Peak learning rate of the text encoder; 0 freezes it, and each sentence is then encoded once.
+    Published: 0"""
     weight_decay: NotNegative
-    """Of AdamW. Published: 1.0e-4"""
+    """AdamW's weight decay. Published: 1.0e-4"""
     clip_norm: Positive
     """Largest norm of the gradient. Published: 0.1"""
     warmup_steps: int = Field(ge=0)
@@ -204,11 +213,12 @@ class TrainParams(Section):
     seed: Seed
     """Seed of weights, order, augmentation and dropout."""
     validation_fraction: float = Field(ge=0, le=0.5)
-    """Of the training videos, held out to choose the best epoch; 0: keep the last. Published: 0"""
+    """Share of the training videos held out to choose the best epoch; 0: keep the last epoch.
+    Published: 0"""
     validation_every: Epochs
     """Epochs between validations; the last epoch always has one."""
     on_error: OnError
-    """For a loss that is not finite; skipped steps are counted."""
+    """What to do when a loss is not finite. Skipped steps are counted."""
     losses: LossParams
     """Weights of LoSh's losses; 0 switches a loss off."""
     consistency: ConsistencyParams

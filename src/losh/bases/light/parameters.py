@@ -43,6 +43,6 @@ class Parameters(PipelineParams):
     kernel_dim: int = Field(ge=1, le=1024)
     """Channels of the pixel features and of a mask kernel."""
     alignment: NotNegative
-    """Factor of SigLIP's cosine between an object and the sentence in a query's score."""
+    """Weight, in a query's score, of SigLIP's cosine between the object and the sentence."""
     losses: Losses
     """Weights of one stream's losses; 0 switches a loss off."""

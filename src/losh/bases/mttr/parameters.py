@@ -21,7 +21,7 @@ class Losses(Section):
     encoder_reference: NotNegative
     """Reference loss on the encoder's visual cells (ours). Published: 0"""
     encoder_reference_streams: Literal["long", "both"] = "both"
-    """Streams with that loss; a short text then takes the long one's object."""
+    """Streams that get this loss. With both, they share the long expression's target."""
     mask_stride: Literal[1, 2, 4]
     """Masks are compared at 1/stride of the input's size; larger is faster (ours). Published: 1"""
 

@@ -1,4 +1,4 @@
-"""RefCOCOg: longer expressions, split by UMD; see docs/datasets/refcoco.md."""
+"""RefCOCOg: longer expressions, split by UMD; see docs/datasets.md."""
 
 from typing import ClassVar
 
