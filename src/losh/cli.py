@@ -53,6 +53,13 @@ Refine = Annotated[
     settings.Refine | None, Network(help="let SAM 2 track the model's most confident masks")
 ]
 Threshold = Annotated[float, Network(help="probability above which a pixel belongs to the mask")]
+Quality = Annotated[
+    settings.Quality | None,
+    Network(
+        help="fast: SAM 2 at a lower resolution, with optical flow between frames; best: SAM 2 as "
+        "published (default: best on an NVIDIA GPU, else fast)"
+    ),
+]
 Chunk = Annotated[int | None, Network(help="frames at once")]
 
 
@@ -182,6 +189,11 @@ def predict(
     exclude: Annotated[
         list[str] | None, Correct(metavar="FRAME:X,Y", help="a point that is not on the object")
     ] = None,
+    quality: Quality = None,
+    chooser: Annotated[
+        str | None,
+        Network(metavar="FILE|embedded|rules", help="what chooses among losh_sam2's candidates"),
+    ] = None,
     short: Annotated[
         list[str] | None,
         Network(help="short expression, once per sentence (default: made by the rule)"),
@@ -196,12 +208,15 @@ def predict(
         typer.Option("--help-all", callback=show_all, is_eager=True, help="explain all options"),
     ] = False,
 ) -> None:
-    """Mask what sentences refer to in your own video.
+    """Mask what sentences refer to in a video, a picture, or a folder of them.
 
-    The clip is a video, a picture, or a folder of images or of videos. Example:
-    losh predict walk.mp4 "the man in white" --cutout man.mov
+    Example: losh predict walk.mp4 "the man in white" --cutout man.mov
     """
-    chosen = Settings(rule, threshold, chunk, mode, refine)
+    zero_shot = {"chooser": chooser} if chooser else {}
+    chosen = Settings(rule, threshold, chunk, mode, refine, zero_shot, quality)
+    if chooser and model not in (None, settings.READY_MODEL):
+        raise UserError(f"--chooser is for losh_sam2, not for {model}", "Leave one of them out")
+    model = settings.READY_MODEL if chooser else model
     from losh.commands.predict import run_predict
     from losh.predict.corrections import parse_corrections
     from losh.predict.outputs import OutputPaths
@@ -245,9 +260,10 @@ def demo(
         int | None, typer.Option(min=1, help="longest side of a frame, in px")
     ] = None,
     refine: Refine = None,
+    quality: Quality = None,
 ) -> None:
     """Try a model in the browser: a clip, a sentence, masks."""
-    chosen = Settings(rule, threshold, chunk, mode, refine)
+    chosen = Settings(rule, threshold, chunk, mode, refine, quality=quality)
     model = model or settings.default_model()
     check_model_file(model)
     from losh.demo.server import serve

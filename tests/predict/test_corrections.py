@@ -140,6 +140,13 @@ def test_the_background_is_all_but_the_sure_people_and_animals(run, tracker, mon
     assert (masks("m") == LEFT).all()
 
 
+def test_a_close_call_is_named_unless_the_user_picked(run, monkeypatch):
+    assert "is close" not in run("--masks m")
+    monkeypatch.setattr("losh.predict.corrections.CLOSE", 0.4)  # the scores are 0.7 and 0.3
+    assert "candidate 2 is close (0.30): see --candidates" in run("--masks m")
+    assert "is close" not in run("--masks m --pick 1")
+
+
 def test_what_nothing_fits_is_said_and_has_empty_masks(run):
     printed = run("--masks m --candidates c.png", ["a unicorn", "a ghost", "a dog"])
     assert printed.count("nothing fits") == 2 and printed.count("no object was found") == 1

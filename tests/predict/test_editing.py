@@ -128,6 +128,12 @@ def test_inverses(command, scripted, words, asked, wanted):
     assert len(json.loads(Path("s.json").read_text())["expressions"]) == len(wanted)
 
 
+def test_quality_and_chooser_reach_the_model(command, scripted):
+    command("in.mkv ring --masks m --quality best --chooser rules")
+    params = scripted.settings.zero_shot_params()
+    assert (params.quality, params.chooser) == ("best", "rules")
+
+
 def test_a_model_that_knows_no_foreground_names_the_option(command, scripted):
     said = command("in.mkv 'the background' --masks m --model hf://our/shapes")
     assert "--invert" in said.out and scripted.asked == ["the background"]
@@ -144,6 +150,7 @@ def test_a_model_that_knows_no_foreground_names_the_option(command, scripted):
         ("--masks m --start 4", "ends with frame 3"),
         ("--masks m --start 0.1s --end 2", "no frame"),
         ("--masks m --start 2 --box 1:0,0,9,9", "2 to 3"),
+        ("--masks m --chooser rules --model sam3", "losh_sam2"),
         ("--yolo .", "overwrite the clip"),
         ("--dataset d --invert", "everything except"),
     ],

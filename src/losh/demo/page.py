@@ -71,7 +71,8 @@ def build_page(
             if time.time() - folder.stat().st_mtime > MAX_AGE:
                 shutil.rmtree(folder, ignore_errors=True)
         folder = Path(tempfile.mkdtemp(dir=results))
-        choice = Choice.of(search.ranking, parts) if search.ranking else None
+        correction = parts if search.results else None  # the first result is the model's own
+        choice = Choice.of(search.ranking, correction) if search.ranking else None
         given = Path(search.path), search.sentence, search.short, folder, max_seconds
         with listening(progress):
             notes, table = mask_clip(model, *given, max_side=max_side, choice=choice)

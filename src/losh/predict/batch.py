@@ -198,10 +198,11 @@ class Receipt:
         self.path = self.outputs[0].with_name(f".{self.outputs[0].name}.done")
         # Where the files lie, and --overwrite, change no mask; a table's split may be left empty.
         asked = replace(request, path=Path(), files=OutputPaths(), split=request.split or "train")
-        inputs = [session.model, request.path, *visible(request.path)]
-        stamps = [(p.name, p.stat().st_size, p.stat().st_mtime_ns) for p in inputs if p.is_file()]
         settings = session.settings
         params = settings.zero_shot_params() if session.is_zero_shot or settings.refine else None
+        chooser = Path(params.chooser or "") if params else Path()
+        inputs = [session.model, chooser, request.path, *visible(request.path)]
+        stamps = [(p.name, p.stat().st_size, p.stat().st_mtime_ns) for p in inputs if p.is_file()]
         facts = asked, session.model.name, settings, params, stamps, [p.name for p in self.outputs]
         self.digest = hashlib.sha256(ascii(facts).encode()).hexdigest().encode()
 

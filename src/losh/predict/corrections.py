@@ -21,6 +21,8 @@ BOX = re.compile(FRAME + ",".join([NUMBER] * 4))
 POINT = re.compile(FRAME + ",".join([NUMBER] * 2))
 SENTENCE = re.compile(r"(\d{1,9})=(.*)", re.DOTALL)
 """A value for one of several sentences."""
+CLOSE = 0.5
+"""The share of the best candidate's score above which the second is named (our choice)."""
 Part = int | Prompt
 """A candidate's number from 1, a box or a point."""
 Correction = Part | tuple[Part, ...] | None
@@ -68,6 +70,7 @@ class Choice:
     """Its prompts count frames as the user does, from the whole clip's first."""
     ranking: Ranking | None = None
     """None where boxes or points made the search needless."""
+    is_corrected: bool = False
 
     @classmethod
     def of(cls, ranking: Ranking | None, correction: Correction = None) -> Choice:
@@ -88,13 +91,20 @@ class Choice:
                 return cls(None, ranking)
         prompts = [part for part in parts if isinstance(part, Prompt)]
         target: list[Candidate | Prompt] = [*chosen, *prompts]
-        return cls(target if len(target) > 1 else target[0], ranking)
+        return cls(target if len(target) > 1 else target[0], ranking, bool(parts))
 
     @property
     def _parts(self) -> Sequence[Candidate | Prompt]:
         if isinstance(self.target, Sequence):
             return self.target
         return [] if self.target is None else [self.target]
+
+    @property
+    def is_close(self) -> bool:
+        """Whether the model chose one candidate by itself, and the next has a similar score."""
+        options = self.ranking.options if self.ranking else []
+        is_alone = not self.is_corrected and len(options) > 1 and self.target is options[0]
+        return is_alone and options[1].score > CLOSE * options[0].score
 
     def target_in(self, clip: Clip) -> Target:
         """Return the target for `Model.track` on a clip, which may be a part of a longer one."""
@@ -114,6 +124,8 @@ class Choice:
         numbers = ", ".join(str(options.index(one) + 1) for one in chosen)
         scores, s = ", ".join(f"{one.score:.2f}" for one in chosen), "s" * (len(chosen) > 1)
         line = f'"{sentence}": candidate{s} {numbers} of {len(options)}, score{s} {scores}'
+        if self.is_close:
+            return f"{line}; candidate 2 is close ({options[1].score:.2f})"
         return f"{line}, corrected by {prompts}" if prompts else line
 
 

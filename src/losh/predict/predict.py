@@ -130,7 +130,7 @@ class Session:
             rankings = rank(model, clip, expressions) if search else repeat(None, len(expressions))
             choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
             for sentence, choice in zip(subjects.searched, choices, strict=True):
-                self.say(choice.describe(sentence))
+                self.say(choice.describe(sentence) + ": see --candidates" * choice.is_close)
             if files.candidates:  # first, so that it can be looked at during the tracking
                 with atomic_write(files.candidates) as part:
                     part.write_bytes(marked_png(draw_candidates(clip, choices)[..., ::-1]))
@@ -170,6 +170,8 @@ class Session:
                 )
             if not model.reads_short and model.settings.rule != "long":
                 self.say("this model has no short stream: --rule changes nothing")
+            if self.settings.quality and not (model.correctable or self.settings.refine):
+                self.say("this model runs no SAM 2 without --refine: --quality changes nothing")
             if model.correctable and not is_corrected:
                 self.say(CORRECT_IT)
             self.loaded = model

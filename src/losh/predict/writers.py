@@ -25,8 +25,9 @@ from losh.predict.video import COLOURS, CUTOUTS, MATTES, OVERLAY, Encoding, enco
 from losh.runtime.files import atomic_write
 
 UNCALIBRATED = (
-    "the network's score of the chosen query, 0 to 1; not calibrated: it may be high where the "
-    "object is absent"
+    "0 to 1, not calibrated. losh_sam2, boxes and points: SAM 2's confidence that the object is in "
+    "the frame, times the IoU that it expects of the mask; 0 for an empty mask. Other models: the "
+    "score of the chosen object, which may be high where it is absent"
 )
 Writer = Callable[[Path, Job], AbstractContextManager[Write]]
 """Fills a file or an empty folder, which is complete when the block ends."""
