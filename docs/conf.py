@@ -8,14 +8,13 @@ import re
 from pathlib import Path
 
 project = "LoSh"
-root_doc = "docs/index"
+root_doc = "README"
 extensions = ["myst_parser"]
 include_patterns = [
     "README.md",
     "CHANGELOG.md",
     "CONTRIBUTING.md",
     "docs/*.md",
-    "docs/*/*.md",
     "tests/README.md",
 ]
 # Folders that Sphinx need not walk through.
@@ -40,31 +39,28 @@ html_copy_source = False
 html_show_copyright = False
 html_theme_options = {"footer_icons": []}
 
-SECTION = re.compile(r"^## (.+)$", re.MULTILINE)
+TOPIC = re.compile(r"^\| (.+?) \| (\[.+) \|$", re.MULTILINE)  # a row of the README's table of pages
 PAGE = re.compile(r"\]\(([\w./]+)\.md[)#]")  # a link, with or without an anchor
 
 
 def setup(app):
-    """Add to the build: pages of the index are the side bar, and site/index.html leads there."""
+    """Add to the build: the README's table of pages is the side bar; site/index.html opens it."""
     app.connect("source-read", add_side_bar)
     app.connect("build-finished", add_front_door)
 
 
 def add_side_bar(app, page, source):
-    """Add a hidden list of the pages of each section to the index, where they are once already."""
+    """Add a hidden list of each topic's pages to the README."""
     if page != root_doc:
         return
-    seen = {root_doc}
-    _, *parts = SECTION.split(source[0])
-    for title, text in zip(parts[::2], parts[1::2], strict=True):
-        pages = [one for one in dict.fromkeys(PAGE.findall(text)) if one not in seen]
-        seen.update(pages)
+    for title, links in TOPIC.findall(source[0].partition("\n## Documentation\n")[2]):
+        pages = PAGE.findall(links)
         listed = "\n".join([":hidden:", f":caption: {title}", "", *pages])
         source[0] += f"\n```{{toctree}}\n{listed}\n```\n"
 
 
 def add_front_door(app, error):
-    """Let the site's folder open at its index."""
+    """Let the site's folder open at the README."""
     if error is None and app.builder.format == "html":
-        front = '<!doctype html><meta http-equiv="refresh" content="0; url=docs/index.html">'
+        front = '<!doctype html><meta http-equiv="refresh" content="0; url=README.html">'
         Path(app.outdir, "index.html").write_text(front + "\n", encoding="utf-8")

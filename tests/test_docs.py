@@ -1,16 +1,19 @@
 """The pages: every link and anchor leads somewhere, every file and parameter that they name exists,
-and the index lists every page.
+and the README lists every page.
 """
 
 import re
 from collections import Counter
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 import yaml
 
+from losh.datasets import published
+
 ROOT = Path(__file__).parents[1]
-INDEX = ROOT / "docs" / "index.md"
+README = ROOT / "README.md"
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
 FOLDER_NOTES = [ROOT / "data" / "README.md", ROOT / "metrics" / "README.md"]
 # The changelog may name what has gone since.
@@ -76,10 +79,31 @@ def test_pages_name_what_exists(page):
     assert unknown_parameters(text) == []
 
 
-def test_the_index_lists_every_page():
-    links = LINK.findall(INDEX.read_text(encoding="utf-8"))
-    listed = {(INDEX.parent / link.partition("#")[0]).resolve() for link in links}
-    assert set(PAGES) - {INDEX} <= listed
+def test_the_readme_lists_every_page():
+    table = README.read_text(encoding="utf-8").partition("\n## Documentation\n")[2]
+    assert set(PAGES) - {README} <= {ROOT / link for link in LINK.findall(table)}
+
+
+def test_code_and_recipes_name_pages_that_exist():
+    files = [
+        *(ROOT / "src").rglob("*.py"),
+        *(ROOT / "recipes").glob("*.yaml"),
+        *(ROOT / "scripts").glob("*.py"),
+    ]
+    named = {
+        page
+        for file in files
+        for page in re.findall(r"docs/[\w/]+\.md", file.read_text(encoding="utf-8"))
+    }
+    assert named
+    assert [page for page in sorted(named) if not (ROOT / page).is_file()] == []
+
+
+@pytest.mark.parametrize("kind", published.kinds())
+def test_a_published_dataset_has_the_section_that_its_errors_name(kind):
+    reader = import_module(f"{published.__name__}.{kind}").Reader
+    sections = anchors((ROOT / "docs" / "datasets.md").read_text(encoding="utf-8"))
+    assert reader.page.replace("_", "-") in sections
 
 
 def test_the_design_shows_every_stage_and_package():

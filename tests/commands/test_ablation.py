@@ -212,7 +212,7 @@ def test_more_than_chance_means_other_seeds_and_other_clips(p_value, interval, b
 
 
 def test_the_recorded_effect_is_that_of_the_shipped_parameters():
-    """Else `make run` does not say what LoSh adds: record it anew (docs/ablation.md)."""
+    """Else `make run` does not say what LoSh adds: record it anew (docs/experiments.md)."""
     effects = json.loads((ROOT / "metrics/losh_effect.json").read_text())["moving_shapes"]
     text = (ROOT / "params.yaml").read_text()
     assert {base: effect["settings"] for base, effect in effects.items()} == {
