@@ -53,6 +53,7 @@ def test_auto_takes_bfloat16_only_where_it_is_native(monkeypatch, is_native):
 
 
 def test_all_networks_compute_in_bfloat16_and_the_caller_does_not(params, tmp_path):
+    params = changed(params, sam2_side=96, sam2_track_side=64)
     params = changed(params, precision="bf16", key_frames=1, **save_losh_sam2_models(tmp_path))
     types, model = set(), make_model("losh_sam2", params)
 

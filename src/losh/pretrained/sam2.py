@@ -105,14 +105,15 @@ class Sam2:
             set_existing(self.model, num_maskmem=min(memory + 1, config.num_maskmem))
         self.processor = weights.load(transformers.Sam2VideoProcessor)
         set_existing(self.processor, target_size=self.side)
-        self._another = partial(Sam2, name, memory=memory, fast=fast, device=device, dtype=dtype)
+        self._another = partial(Sam2, name, memory=memory, fast=fast, device=device)
         self._smaller: dict[int, Sam2] = {}
 
     def at_most(self, side: int) -> "Sam2":
         """Return SAM 2 with an input of at most `side` px; it shares these weights."""
         if side < self.side and side not in self._smaller:
-            self._smaller[side] = self._another(side)
-            self._smaller[side].model.load_state_dict(self.model.state_dict(), assign=True)
+            smaller = self._another(side)  # in float32: converting would read all its weights
+            smaller.model.load_state_dict(self.model.state_dict(), assign=True)
+            smaller.dtype, self._smaller[side] = self.dtype, smaller
         return self._smaller.get(side, self)
 
     def computing(self) -> AbstractContextManager[object]:

@@ -137,8 +137,8 @@ def _follow(
         if passed:
             ends = {i: one.mask for i, one in tracks.items() if i not in new}
             yield from _look_back(encoder.sam, frame, ends, passed)
-        for number, one in waiting.items():
-            yield number, _between(one.blend(tracked, seen), before, latest)
+        for number, carried in waiting.items():
+            yield number, _between(carried.blend(tracked, seen), before, latest)
         yield t, latest
         waiting.clear()
         passed.clear()
