@@ -209,7 +209,8 @@ class TrainParams(Section):
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
     checkpoint_blocks: bool = False
-    """Recompute the backbone's blocks in the backward pass: less memory, more time, same result."""
+    """Recompute the backbone's and the encoder's blocks in the backward pass: less memory, more
+    time, same result."""
     seed: Seed
     """Seed of weights, order, augmentation and dropout."""
     validation_fraction: float = Field(ge=0, le=0.5)
