@@ -23,19 +23,18 @@ model:
   cross_attention_blocks: 1
 objects:
   d_model: 96
-  num_heads: 4
-  ffn_dim: 192
+  num_heads: 3
+  ffn_dim: 128
   dropout: 0.0
   encoder_layers: 3
   decoder_layers: 2
   num_queries: 10
   crop_side: 160
-  feature_precision: bf16
   pictures: 1.0
   picture_repeats: 3
   layouts: 1.0
   generated: 0.5
-  absent: 0.06
+  absent: 0.08
   noise: 0.6
   epochs: 2
   losses:
@@ -43,13 +42,14 @@ objects:
     count: 0.5
 train:
   datasets: [refcoco, refcoco_plus, refcocog]
-  batch_size: 192
+  batch_size: 256
   flip: 0.5
   learning_rate: 2.0e-3
   weight_decay: 0.05
   clip_norm: 1.0
   warmup_steps: 100
   precision: fp32
+  cache_precision: bf16 # on a CPU without bfloat16, fp32 is faster
   validation_fraction: 0.01
   validation_every: 1
   losses:

@@ -24,7 +24,9 @@ PUBLISHED = {
 }
 NAMES = sorted(path.stem for path in RECIPES.glob("*.yaml") if path.stem != DEFAULT)
 TRAINED = [
-    name for name in NAMES if not name.startswith(("zero_shot", "my_", "losh_jhmdb", "losh_sam2"))
+    name
+    for name in NAMES
+    if not name.startswith(("zero_shot", "my_", "losh_jhmdb", "losh_sam2", "losh_objects"))
 ]
 
 # Parameters that a recipe need not set: they change no published value, or have no effect where the
@@ -35,7 +37,7 @@ FREE = (
     *("model.cross_attention_", "train.consistency.", "train.augmentation.reach"),
     *("train.augmentation.crop.", "train.augmentation.colour.", "train.sampling_weights"),
     *("train.checkpoint_blocks", "train.validation_every", "evaluate.trivial"),
-    *("model.backbone.aligned", "model.backbone.feature_dropout", "train.cache_features"),
+    *("model.backbone.aligned", "model.backbone.feature_dropout", "train.cache_"),
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
 )
 

@@ -10,12 +10,15 @@ import pytest
 import torch
 import transformers
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.frozen_encoders import SIZES, save_frozen_encoders
 from fixtures.launched_training import finished, start_training, stopped_at, train_each
 from fixtures.own_folder_fixture import make_own_folder
+from fixtures.pretend_gpu import pretend_gpu
 from fixtures.tiny_training import ROOT, constant_flow, store_dataset, tiny_params
 from safetensors.torch import load_file
 
 import losh
+from losh.backbones.frozen import FrozenBackbone
 from losh.bases.light.proposals import link_frames, redundancy
 from losh.commands.recipe import use_recipe
 from losh.evaluate.evaluation import evaluate
@@ -26,36 +29,15 @@ from losh.frozen.weights import Weights
 from losh.inference.predictor import Predictor, TextCache
 from losh.media.resizing import InputSize
 from losh.model.checkpoint import build_model, load_model, save_model
-from losh.model.text_encoder import EMBEDDED
 from losh.params import check_params, parse_yaml
 from losh.train.inputs import load_train_samples, validation_videos, without_held_out
 from losh.train.training import train
 from losh.train_data import describe_train_data
 
-SIZES = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
-
 
 @pytest.fixture(scope="module")
 def light(tmp_path_factory):
-    """Changes to `tiny_params` for the light base on encoders in folders."""
-    root, sizes = tmp_path_factory.mktemp("encoders"), SIZES | {"intermediate_size": 16}
-    torch.manual_seed(0)
-    transformers.Dinov2Model(transformers.Dinov2Config(**SIZES)).save_pretrained(root / "a")
-    config = transformers.SiglipConfig(text_config=sizes, vision_config=sizes)
-    transformers.SiglipModel(config).save_pretrained(root / "b")
-    for path in EMBEDDED.glob("tokenizer*"):
-        shutil.copy(path, root / "b")
-    return {
-        "model__base": "light",
-        "model__backbone__name": "dinov2",
-        "model__backbone__checkpoint": str(root / "a"),
-        "model__backbone__aligned": str(root / "b"),
-        "model__backbone__aligned_side": 48,
-        "model__text_encoder": str(root / "b"),
-        "train__consistency__levels": [0],
-        "train__flip": 0.0,
-        "train__epochs": 2,
-    }
+    return save_frozen_encoders(tmp_path_factory.mktemp("encoders"))
 
 
 @pytest.fixture(scope="module")
@@ -102,7 +84,7 @@ def test_siglip_is_a_backbone_too(light):
 def test_only_what_is_missing_or_damaged_is_computed(light, cached, tmp_path, monkeypatch):
     root = shutil.copytree(cached.parent, tmp_path / "copy")
     calls, encode = [], FrameEncoders.encode
-    monkeypatch.setattr(FrameEncoders, "encode", lambda *a: calls.append(1) or encode(*a))
+    monkeypatch.setattr(FrameEncoders, "encode", lambda *a: calls.extend(a[1]) or encode(*a))
     params = tiny_params(**light, train__losses__consistency=0.0, light__d_model=8)
     index = compute_features("tiny", params, root / "data", root / "scratch")
     assert not calls and index == json.loads((cached / "features/tiny/index.json").read_text())
@@ -114,6 +96,58 @@ def test_only_what_is_missing_or_damaged_is_computed(light, cached, tmp_path, mo
         compute_features("tiny", params, root / "data", root / "scratch")
     assert compute_features("tiny", params, root / "data", root / "scratch") == index
     assert len(calls) == frames
+
+
+@pytest.fixture
+def batches(monkeypatch):
+    """The number of frames in each call of DINOv2."""
+    sizes, forward = [], transformers.Dinov2Model.forward
+    monkeypatch.setattr(
+        transformers.Dinov2Model, "forward", lambda m, x: sizes.append(len(x)) or forward(m, x)
+    )
+    return sizes
+
+
+def stored(data):
+    files = sorted(data.glob("features/tiny/videos/*"))
+    return {f"{file.stem}/{key}": x for file in files for key, x in load_file(file).items()}
+
+
+def test_a_gpu_gets_a_video_s_frames_in_batches(light, cached, copied_data, tmp_path, batches):
+    with pretend_gpu("cuda") as gpu:
+        videos = compute_features("tiny", tiny_params(**light), copied_data, tmp_path)["videos"]
+    waits = sum(count for line, count in gpu.waits.items() if "text.py" not in line)
+    # 5 videos of 3 annotated frames and 6 neighbours, 2 of 3 annotated frames: 51 frames.
+    assert len(videos) == 7 and sorted(batches) == [3] * 7 + [6] * 5
+    assert waits == len(batches) + len(videos), "one per call of an encoder"
+    torch.testing.assert_close(stored(copied_data), stored(cached), atol=2e-3, rtol=2e-3)
+
+
+def test_a_gpu_gets_clips_of_one_size_together_and_a_cpu_single_frames(light, batches):
+    backbone = FrozenBackbone(tiny_params(**light).model.backbone, 1)
+    frames, pad = torch.randn(3, 4, 3, 64, 96), torch.zeros(3, 4, 64, 96, dtype=torch.bool)
+    pad[2, :, :, 60:] = True
+    with torch.autocast("cpu", torch.bfloat16):  # it must change nothing
+        expected = backbone.frozen_features(frames, pad)
+    alone = backbone.encoders.encode(frames[2, 1, :, :, :60])
+    assert torch.equal(expected[0][2, 1, :, :4], alone[0]) and not expected[0][2, :, :, 4:].any()
+    assert batches == [1] * 13
+    batches.clear()
+    with pretend_gpu("cuda") as gpu:
+        found = backbone.frozen_features(frames.to(gpu.device), pad.to(gpu.device))
+    assert batches == [8, 4] and gpu.waits.total() == 1
+    torch.testing.assert_close(found, expected, atol=2e-3, rtol=2e-3)
+
+
+def test_a_cache_in_bfloat16_is_close_and_serves_the_same_models(light, cached, tmp_path):
+    root = shutil.copytree(cached.parent, tmp_path / "copy")
+    params = tiny_params(**light, train__cache_precision="bf16")
+    recipes = compute_features("tiny", params, root / "data", root / "scratch")["recipes"]
+    usual = json.loads((cached / "features/tiny/index.json").read_text())["recipes"]
+    assert recipes == usual | {"precision": "bf16"} and "precision" not in usual
+    rough, exact = stored(root / "data"), stored(cached)
+    assert not any(torch.equal(rough[key], exact[key]) for key in exact)
+    torch.testing.assert_close(rough, exact, atol=0.1, rtol=0.1)
 
 
 def test_other_models_cache_nothing(tmp_path):

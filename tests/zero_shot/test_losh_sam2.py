@@ -67,6 +67,14 @@ class Networks:
         x, y = np.reshape(where, (-1, 2)).mean(0).astype(int)
         return [(mask, 0.9) for mask in squares_in(frame.image) if decode(mask)[y, x]]
 
+    batch = 2
+
+    def encode_all(self, images):
+        return [*map(self.encode, images)]
+
+    def segment_all(self, frame, places, several):
+        return [self.segment(frame, where, several) for where in places]
+
     def region(self, image, mask):
         return torch.eye(3)[COLOURS.index(colour_of(image, mask))]
 

@@ -110,3 +110,12 @@ def test_a_gpu_outlines_boxes_together_and_finds_the_same(params):
     assert ours(gpu) == 2 and any(found)
     for (mask, quality), (other, same) in zip(chain(*found), chain(*expected), strict=True):
         assert mask_iou(mask, other) > 0.98 and quality == pytest.approx(same, abs=1e-4)
+
+
+def test_a_gpu_encodes_the_key_frames_together(params, tmp_path):
+    params, batches = changed(params, cuts=True, **save_losh_sam2_models(tmp_path)), []
+    with pretend_gpu("cuda") as gpu:
+        encoder = load_sam2(params, gpu.device).model.vision_encoder
+        with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
+            make_model("losh_sam2", params, gpu.device).proposals(CLIP, [("a person",) * 2])
+    assert batches == [params.key_frames] and ours(gpu) == 2 * params.key_frames, gpu.waits

@@ -12,7 +12,7 @@ import torch
 from torch import nn
 from torch.utils.data import Dataset
 
-from losh.model.losh import TwoStreams
+from losh.model.streams import TwoStreams
 from losh.params import Params
 from losh.runtime.distributed import Processes
 

@@ -1,9 +1,9 @@
 """The short text says what: regions of key frames that may show an expression's subject."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
-from itertools import product
+from itertools import groupby, product
 
 import numpy as np
 import torch
@@ -17,12 +17,14 @@ from losh.params import ZeroShotParams
 from losh.pretrained.detectors import SAME, Detection, load_class_detector, load_phrase_detector
 from losh.pretrained.sam2 import Encoded, load_sam2
 from losh.runtime.progress import Progress
-from losh.short_text.wording import class_of
+from losh.short_text.wording import WORN_OR_CARRIED, class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
 UNNAMED = 0.1
 """Confidence in a region that no detector takes for the subject."""
+WHOLE = 0.85
+"""IoU above which the region of a garment is the whole person."""
 GRID = 7
 """Points along each side of a frame that prompt class-free regions."""
 
@@ -46,17 +48,17 @@ class Proposer:
         for subject in subjects:
             named = _labelled(self.detected, class_of(subject, classes))
             if _highest(named) >= SURE_CLASS:
-                objects[subject] = link(_distinct(self._regions(named)), list(named))
+                objects[subject] = link(distinct(self._regions(named)), list(named))
         unknown = sorted(set(subjects) - set(objects))
         phrased = self._detect_phrases(unknown)
-        class_free = cache(self._without_class)
+        class_free = cache(self.without_class)
         for subject in unknown:
             named, searched = _labelled(phrased, subject), list(phrased)
             sure = max(_highest(named), SURE_PHRASE)
             regions = self._regions({t: _merge(named[t], self.detected[t], sure) for t in searched})
             if _highest(named) < SURE_PHRASE:
                 regions += class_free(searched[len(searched) // 2])
-            objects[subject] = link(_distinct(regions), searched)
+            objects[subject] = link(distinct(regions), searched)
         return objects
 
     def detect(self) -> list[str]:
@@ -69,11 +71,80 @@ class Proposer:
             )
         return list(detector.classes.values())
 
-    def classed(self, named: Collection[str] = ()) -> list[Region]:
+    def classed(self, named: Collection[str | None] = ()) -> list[Region]:
         """Return the most prominent regions of any class, and those of the named classes."""
         self.detect()
-        groups = [self.detected, *(_labelled(self.detected, name) for name in sorted(named))]
-        return _distinct([region for group in groups for region in self._regions(group)])
+        groups = [
+            self.detected,
+            *(_labelled(self.detected, name) for name in sorted(filter(None, named))),
+        ]
+        return distinct([region for group in groups for region in self._regions(group)])
+
+    def phrased(self, phrases: Sequence[str]) -> tuple[dict[str, list[Region]], list[int]]:
+        """Return the regions of each phrase, and the frames that were searched.
+
+        Confidences are shares of the phrase's highest score, or of `SURE_PHRASE` if that is higher.
+        What is not found in whole frames is looked for in close-ups of the people.
+        """
+        detected = self._detect_phrases(phrases)
+        if missed := [p for p in phrases if _highest(_labelled(detected, p)) < SURE_PHRASE]:
+            for t in detected:
+                detected[t] += self._detect_near_people(t, missed)
+        regions = {}
+        for phrase in phrases:
+            named = _labelled(detected, phrase)
+            sure = max(_highest(named), SURE_PHRASE)
+            shares = {
+                t: [
+                    replace(one, score=one.score / sure)
+                    for one in found
+                    if one.score > UNNAMED * sure
+                ]
+                for t, found in named.items()
+            }
+            is_part = phrase.rpartition(" ")[2] in WORN_OR_CARRIED
+            regions[phrase] = self._parts(shares) if is_part else self._regions(shares)
+        return regions, list(detected)
+
+    def _detect_near_people(self, t: int, phrases: Sequence[str]) -> list[Detection]:
+        """Search a square around the most prominent person, if that shows much more detail."""
+        image, people = self.frames[t].image, _labelled(self.detected, "person")[t]
+        if not people:
+            return []
+        left, top, right, bottom = max(people, key=_prominence).box
+        half = 0.75 * max(right - left, bottom - top)
+        x, y = (left + right) / 2, (top + bottom) / 2
+        left, top = int(max(x - half, 0)), int(max(y - half, 0))
+        close_up = image[top : int(y + half) + 1, left : int(x + half) + 1]
+        if not 0 < close_up.size < image.size / 2:
+            return []
+        detector = load_phrase_detector(self.params.phrase_detector, self.device)
+        return [
+            replace(one, box=tuple(np.add(one.box, (left, top, left, top)).tolist()))
+            for one in detector.detect(close_up.copy(), phrases, UNNAMED * SURE_PHRASE)
+        ]
+
+    def _parts(self, detected: dict[int, list[Detection]]) -> list[Region]:
+        """Outline things that are worn or carried: of SAM 2's readings, one that is no person."""
+        regions = []
+        for t, found in detected.items():
+            people = [
+                (t, one.box) for one in self._prominent(_labelled(self.detected, "person")[t])
+            ]
+            self._outline_all(people)
+            wholes = [mask for key in people if (mask := self.outlines[key])]
+            for one in self._prominent(found):
+                readings = [
+                    (quality + _overlap(one.box, box_of(mask)), i, mask)
+                    for i, (mask, quality) in enumerate(
+                        self.sam.segment(self._encode(t), one.box, True)
+                    )
+                    if all(mask_iou(mask, whole) <= WHOLE for whole in wholes)
+                ]
+                if readings:
+                    mask = max(readings)[2]
+                    regions.append(region_of(t, self.frames[t], mask, one.score, one.label))
+        return regions
 
     def _detect_phrases(self, phrases: Sequence[str]) -> dict[int, list[Detection]]:
         """Search every second key frame: this detector costs twice as much."""
@@ -106,9 +177,12 @@ class Proposer:
         least = self.params.least_prominence * max(map(_prominence, ranked), default=0)
         return [one for one in ranked if _prominence(one) >= least]
 
-    def _encode(self, t: int) -> Encoded:
+    def _encode(self, t: int, later: Sequence[int] = ()) -> Encoded:
+        """Return a frame's features. A GPU encodes frames that are needed `later` with it."""
         if t not in self.encoded:
-            self.encoded[t] = self.sam.encode(self.frames[t].image)
+            new = [n for n in dict.fromkeys([t, *later]) if n not in self.encoded][: self.sam.batch]
+            images = [self.frames[n].image for n in new]
+            self.encoded.update(zip(new, self.sam.encode_all(images), strict=True))
         return self.encoded[t]
 
     def _outline_all(self, boxes: list[tuple[int, Box]]) -> None:
@@ -117,17 +191,22 @@ class Proposer:
         if self.params.close_ups:
             masks = outline_close_ups(self.sam, [(self.frames[t].image, box) for t, box in new])
         else:
-            masks = (self._outline(t, box) for t, box in new)
+            masks = self._outline_in_frames(new)
         if new:
             shown = Progress(masks, "outline", len(new), unit="box", leave=False)
             self.outlines.update(zip(new, shown, strict=True))
 
-    def _outline(self, t: int, box: Box) -> Rle | None:
+    def _outline_in_frames(self, boxes: list[tuple[int, Box]]) -> Iterator[Rle | None]:
+        for t, group in groupby(boxes, key=lambda one: one[0]):
+            frame, own = self._encode(t, [n for n, _ in boxes]), [box for _, box in group]
+            yield from map(self._outline, own, self.sam.segment_all(frame, own, several=True))
+
+    @staticmethod
+    def _outline(box: Box, masks: list[tuple[Rle, float]]) -> Rle | None:
         """Return the mask of a box: of SAM 2's readings, a sure one that fills it.
 
         Readings that mostly agree with that one are added: each tends to miss another limb.
         """
-        masks = self.sam.segment(self._encode(t), box, several=True)
         if not masks:
             return None
         merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
@@ -147,13 +226,14 @@ class Proposer:
                 rest &= ~decode(rider)
         return encode_mask(rest) if rest.sum() > area(mask) / 2 else mask
 
-    def _without_class(self, t: int) -> list[Region]:
+    def without_class(self, t: int) -> list[Region]:
         """Return the regions under a grid of points, but for those that span the frame."""
         height, width = self._encode(t).size
         regions = []
-        for x, y in product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2):
-            point = x * width, y * height
-            for mask, quality in self.sam.segment(self._encode(t), point, several=True):
+        grid = product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2)
+        points = [(x * width, y * height) for x, y in grid]
+        for readings in self.sam.segment_all(self._encode(t), points, several=True):
+            for mask, quality in readings:
                 left, _, right, _ = box_of(mask)
                 if quality > 0.7 and right - left < 0.9 * width:
                     regions.append(region_of(t, self.frames[t], mask, UNNAMED * quality))
@@ -196,7 +276,7 @@ def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> l
     return list(merged.values())
 
 
-def _distinct(regions: list[Region]) -> list[Region]:
+def distinct(regions: list[Region]) -> list[Region]:
     """Keep the surest of regions that are nearly the same."""
     kept: list[Region] = []
     for region in sorted(regions, key=lambda region: -region.confidence):

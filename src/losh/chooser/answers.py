@@ -11,9 +11,8 @@ from losh.chooser.network import Chooser
 from losh.chooser.words import WordVectors
 
 BATCH = 256
-PRESENT = 0.2
-"""Nothing fits below this probability of presence. An empty mask for an object that is there is
-the worse mistake, so it is below one half."""
+PRESENT = 0.4
+"""Nothing fits below this probability of presence. It leaves 1 % of the val sentences empty."""
 JOINT_RULES = {
     "product": torch.mul,
     "intersection": torch.minimum,

@@ -1,22 +1,17 @@
 """The chooser's model file: our safetensors format, with the frozen encoders named in it."""
 
-import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from pydantic import ValidationError
-from safetensors.torch import save_file
+from torch import Tensor
 
-from losh.backbones.weights import misfits
 from losh.chooser.network import Chooser
 from losh.errors import UserError, first_line
-from losh.model.checkpoint import FORMAT, FROZEN, METADATA, read_model_file, sections_of
-from losh.runtime.files import atomic_write
+from losh.model.files import CHOOSES_FOR, FROZEN, read_stored, sections_of, write_stored
 
-CHOOSES_FOR = "chooses_for"
-"""The key of a chooser's configuration that names the model whose candidates it reads."""
-ADVICE = "Name a file that the recipe losh_objects has trained"
+ADVICE = "Give embedded, rules, or a model file of the recipe losh_objects"
 
 
 def save_chooser(path: Path, model: Chooser, config: dict[str, Any]) -> None:
@@ -26,10 +21,17 @@ def save_chooser(path: Path, model: Chooser, config: dict[str, Any]) -> None:
         config: `model` and `pipeline` (the sections of params.yaml), `frozen_encoders` (parameter
             -> version), and what it was trained on.
     """
-    whole = config | {"format": FORMAT, CHOOSES_FOR: "losh_sam2"}
-    state = {name: value.detach().cpu().contiguous() for name, value in model.state_dict().items()}
-    with atomic_write(path) as part:
-        save_file(state, part, {METADATA: json.dumps(whole, sort_keys=True)})
+    write_stored(path, model, config | {CHOOSES_FOR: "losh_sam2"})
+
+
+def read_chooser(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
+    """As `read_stored`, but refuse, by a UserError, a file that holds no chooser."""
+    if not path.is_file():
+        raise UserError(f"the chooser {path} is missing", ADVICE)
+    config, state = read_stored(path, weights)
+    if CHOOSES_FOR not in config:
+        raise UserError(f"{path} is a model that reads frames, not a chooser", ADVICE)
+    return config, state
 
 
 def load_chooser(path: Path) -> tuple[Chooser, dict[str, Any]]:
@@ -38,17 +40,13 @@ def load_chooser(path: Path) -> tuple[Chooser, dict[str, Any]]:
     Raises:
         UserError: the file is missing, or holds something else.
     """
-    config, state = read_model_file(path)
-    if CHOOSES_FOR not in config:
-        raise UserError(f"{path} is a model that reads frames, not a chooser", ADVICE)
+    config, state = read_chooser(path)
     try:
         widths = len(state["base.centre"]), state["base.probes"].shape[1]
         model = Chooser(*sections_of(config), *widths)
-    except (KeyError, ValidationError) as error:
-        raise UserError(f"{path} is not a chooser ({first_line(error)})", ADVICE) from None
-    if faults := misfits(model.state_dict(), state):
-        raise UserError(f"{path}: weights do not fit its configuration: {faults[0]}", ADVICE)
-    model.load_state_dict(state)
+        model.load_state_dict(state)
+    except (KeyError, RuntimeError, ValidationError) as error:
+        raise UserError(f"{path} is not a whole chooser ({first_line(error)})", ADVICE) from None
     return model.eval(), config
 
 

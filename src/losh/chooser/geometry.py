@@ -19,8 +19,13 @@ LAYOUT, NEIGHBOUR = 77, 7
 """Channels of `layout` and of `neighbour`."""
 
 
-def layout(batch: Batch) -> Tensor:
-    """Describe each object's box, its ranks and its motion: [B, N, LAYOUT]."""
+def layout(batch: Batch) -> tuple[Tensor, Tensor, Tensor]:
+    """Describe each object's box, its ranks and its motion.
+
+    Returns:
+        The description [B, N, LAYOUT]; how well each of `wording.PLACES` fits, [B, N, 7]; and the
+        number of rivals further left, right, up and down, [B, N, 4].
+    """
     left, top, right, bottom = batch.boxes.unbind(2)
     width, height = (right - left).clamp(min=1e-3), (bottom - top).clamp(min=1e-3)
     x, y, side = (left + right) / 2, (top + bottom) / 2, (width * height).sqrt()
@@ -69,7 +74,13 @@ def layout(batch: Batch) -> Tensor:
         (5 * batch.motion[..., 3:]).tanh(),
         batch.motion[..., 3:5].norm(dim=2, keepdim=True).mul(5).tanh(),
     ]
-    return torch.cat([part.float() for part in parts], 2)
+    sides, off_centre = [5, 0, 6, 1], (x - 0.5).abs()
+    within = torch.stack(
+        [0.5 - x, x - 0.5, 0.5 - y, y - 0.5, 0.2 - off_centre, side - 0.3, 0.3 - side], 2
+    )
+    outdone = torch.cat([outermost[..., sides], balance[..., :1] / 10, outermost[..., [2, 7]]], 2)
+    places = 2 * within - (8 * outdone).tanh()
+    return torch.cat([part.float() for part in parts], 2), places, ranks[..., sides]
 
 
 def neighbour(batch: Batch, mentioned: Tensor) -> Tensor:

@@ -12,10 +12,18 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from losh.chooser.appearance import CUES
+from losh.chooser.appearance import CLASSES, CUES, MOST_THINGS
 from losh.chooser.words import MOST_WORDS, WordVectors, words_of
 from losh.model.structures import Tensors
-from losh.short_text.wording import class_of, heading_of, is_negated, is_still, things_of
+from losh.short_text.wording import (
+    PLACES,
+    class_of,
+    heading_of,
+    is_negated,
+    is_still,
+    places_of,
+    things_of,
+)
 
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
@@ -23,8 +31,16 @@ UNLABELLED = "thing"
 """The label of a region that no detector has named."""
 FOUND = 0.35
 """Objects that the phrase detector finds with this confidence count as one class."""
-FLAGS = ("heading", "still", "negated", "plural", "several_things", "no_thing", "searched", "video")
+FLAGS = (
+    *("heading", "still", "negated", "ordinal", *PLACES),
+    *("plural", "several_things", "no_thing", "known_class", "searched", "video"),
+)
 """What is known of a sentence and its scene before the network reads it."""
+ORDINALS = {
+    word: number
+    for words in ("first second third fourth fifth sixth", "1st 2nd 3rd 4th 5th 6th")
+    for number, word in enumerate(words.split(), 1)
+}
 
 
 class Motion(NamedTuple):
@@ -44,6 +60,20 @@ class Motion(NamedTuple):
 
 
 PICTURE = Motion()
+
+
+def motion_of(boxes: np.ndarray, absence: float, speed: float, rightward: float) -> Motion:
+    """Describe an object's motion.
+
+    Args:
+        boxes: [K, 4], in the order of time.
+        speed, rightward: relative to the camera, in multiples of optical flow's noise.
+    """
+    first, last = boxes[0], boxes[-1]
+    across, down = (last[:2] + last[2:] - first[:2] - first[2:]) / 2
+    sides = [max(np.prod(box[2:] - box[:2]), 1e-6) ** 0.5 for box in (first, last)]
+    growth = np.clip(np.log(sides[1] / sides[0]), -1, 1)
+    return Motion(absence, min(np.log1p(speed), 3), rightward / (speed + 1), across, down, growth)
 
 
 @dataclass(slots=True, eq=False)
@@ -119,14 +149,24 @@ class _Reading(NamedTuple):
     flags: tuple[float, ...]
 
 
-@lru_cache(maxsize=2**16)
+@lru_cache(maxsize=2**18)
 def read(text: str) -> _Reading:
     """Return a text's words, the things that it asks for, and the `FLAGS` that the text decides."""
-    words, things = words_of(text)[:MOST_WORDS], tuple(things_of(text)[:3])
+    words, things = words_of(text)[:MOST_WORDS], tuple(things_of(text)[:MOST_THINGS])
     # Things are singular, so one that the text lacks stood there in the plural.
     plural = any(head not in words for thing in things for head in words_of(thing)[-1:])
-    flags = heading_of(text), is_still(text), is_negated(text), plural, len(things) > 1, not things
+    ordinal, places = next((ORDINALS[w] for w in words if w in ORDINALS), 0), places_of(text)
+    flags = (
+        *(heading_of(text), is_still(text), is_negated(text), ordinal),
+        *(place in places for place in PLACES),
+        *(plural, len(things) > 1, not things, any(map(_is_known, things))),
+    )
     return _Reading(words, things, flags)
+
+
+@lru_cache(maxsize=2**16)
+def _is_known(thing: str) -> bool:
+    return class_of(thing, ["person", *(name for name in CLASSES if name in thing)]) is not None
 
 
 def head_of(thing: str) -> str:
@@ -165,7 +205,7 @@ def collate(questions: Sequence[Question], vectors: WordVectors) -> tuple[Batch,
         flags = [(*r.flags, q.searched, any(any(o.motion) for o in q.objects)) for r, q in pairs]
         return Texts(
             torch.from_numpy(padded(words, max(1, *map(len, words)))),
-            torch.from_numpy(padded(things, 3)),
+            torch.from_numpy(padded(things, MOST_THINGS)),
             torch.from_numpy(padded(named, count)).float(),
             torch.tensor(flags, dtype=torch.float32),
         )

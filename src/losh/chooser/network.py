@@ -18,7 +18,7 @@ from losh.chooser.appearance import CUES, PROBES
 from losh.chooser.inputs import FLAGS, Batch, Texts
 from losh.chooser.words import MOST_WORDS
 from losh.model.layers import MLP, EncoderLayer
-from losh.model.losh import TwoStreams
+from losh.model.streams import TwoStreams
 from losh.model.structures import Tensors, Tokens
 from losh.params import ModelParams, PipelineParams
 
@@ -73,7 +73,7 @@ class Base(nn.Module):
         self.word_facts = nn.Linear(2, width)
         self.sentence = nn.Linear(len(FLAGS), width)
         self.layout = nn.Linear(geometry.LAYOUT, width)
-        self.relations = nn.Linear(geometry.NEIGHBOUR + 9, width)
+        self.relations = nn.Linear(geometry.NEIGHBOUR + 12, width)
         self.norm = nn.LayerNorm(width)
         self.encoder_layers = nn.ModuleList(
             EncoderLayer(params) for _ in range(params.encoder_layers)
@@ -93,10 +93,11 @@ class Base(nn.Module):
         as_word, as_previous, as_label = self.vocabulary(
             F.normalize(centred) * centred.shape[1] ** 0.5
         ).chunk(3, 1)
-        objects = self.layout(geometry.layout(batch)) + F.embedding(batch.labels, as_label)
+        layout, places, ranks = geometry.layout(batch)
+        objects = self.layout(layout) + F.embedding(batch.labels, as_label)
         rows, pads = [], []
         for texts in streams:
-            of_objects, of_words = self._likeness(batch, texts)
+            of_objects, of_words = self._likeness(batch, texts, places, ranks)
             words = F.embedding(texts.words, as_word) + self.word_facts(of_words)
             words = words + F.embedding(F.pad(texts.words, (1, -1)), as_previous)
             words = words + self.order[: words.shape[1]]
@@ -112,14 +113,21 @@ class Base(nn.Module):
         return Tokens(x, x.new_zeros(len(x), 1, 1).expand_as(x), torch.cat(pads), [(1, x.shape[1])])
 
     @staticmethod
-    def _likeness(batch: Batch, texts: Texts) -> tuple[Tensor, Tensor]:
-        """Return what ties words to objects: features of the objects, and of the words."""
+    def _likeness(
+        batch: Batch, texts: Texts, places: Tensor, ranks: Tensor
+    ) -> tuple[Tensor, Tensor]:
+        """Return what ties words to objects: features of the objects, and of the words.
+
+        They include what the rules read outright: places, headings and rest.
+        """
         labels, words, things = (
             F.embedding(rows, batch.vectors) for rows in (batch.labels, texts.words, texts.things)
         )
         said, asked = labels @ words.mT, labels @ things.mT  # [B, N, S], [B, N, 3]
         best = asked.amax(2)
-        heading, still, negated = texts.flags[:, :3, None].unbind(1)
+        heading, still, negated, ordinal = texts.flags[:, :4, None].unbind(1)
+        stated = texts.flags[:, None, 4 : 4 + places.shape[2]]
+        placed = 1.5 * (stated * places).sum(2)
         _, liveliness, direction, across, *_ = batch.motion.unbind(2)
         of_objects = [
             2 * texts.named,
@@ -131,13 +139,16 @@ class Base(nn.Module):
             2 * heading * (5 * across).tanh(),
             still * liveliness,
             negated.expand_as(best),
+            placed * (1 - negated),
+            placed * negated,
+            3 * (stated[..., :4] * (ranks + 1 == ordinal[..., None])).sum(2),
         ]
         beside = geometry.neighbour(batch, said.amax(2) > MENTIONED)
         of_words = torch.stack([said.amax(1), (words @ things.mT).amax(2)], 2)
         return torch.cat([torch.stack(of_objects, 2), beside], 2), 4 * of_words - 1
 
     def decode(self, memory: Tensor, batch: Batch, cues: Tensor) -> Prediction:
-        """Score the objects from one stream's memory [B, S, D] and its cues [B, N, 8]."""
+        """Score the objects from one stream's memory [B, S, D] and its cues [B, N, 10]."""
         pad = batch.labels == 0
         sentence, objects = memory[:, 0], memory[:, 1 : 1 + pad.shape[1]]
         gates, if_seen = self.gates(sentence).float().split([3 * cues.shape[2], 1], 1)

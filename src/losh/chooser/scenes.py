@@ -7,14 +7,15 @@ import hashlib
 import json
 from dataclasses import dataclass
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import numpy as np
 from safetensors import SafetensorError
 from safetensors.numpy import load_file
 
-from losh.chooser.appearance import PROBES, Looks, cues_of
-from losh.chooser.inputs import Box, Object, Question
+from losh.chooser.appearance import PROBES, Looks, colours_of, cues_of, sex_of
+from losh.chooser.inputs import Box, Object, Question, names, read
 from losh.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.runtime.files import read_json
@@ -22,6 +23,7 @@ from losh.runtime.files import read_json
 SCENES, VECTORS = "scenes.json.gz", "scenes.safetensors"
 RIGHT = 0.5
 """IoU with the true box from which a box is right."""
+TRIES = 10
 MOST_TRUE = 24
 """True boxes of a scene among which a scored sentence chooses."""
 
@@ -126,6 +128,29 @@ class SceneStore:
 def draw(name: str) -> float:
     """Return a number from 0 to 1 that depends on the name alone, to take a share of pictures."""
     return int.from_bytes(hashlib.sha256(name.encode()).digest()[:8], "big") / 2**64
+
+
+def foreign(
+    sentence: Sentence, pool: list[Sentence], rng: Random, look_alike: bool
+) -> Sentence | None:
+    """Find another scene's sentence that fits nothing in this one's; None if that fails.
+
+    Args:
+        look_alike: of the same class, with another colour or sex than this sentence names.
+    """
+    labels = [label for label, _ in sentence.scene.truth.values()]
+    kind, own = sentence.scene.truth[sentence.instance][0], read(sentence.long).words
+    for other in rng.choices(pool, k=TRIES * (5 if look_alike else 1)):
+        label, reading = other.scene.truth[other.instance][0], read(other.short)
+        if not look_alike and label not in labels and names(reading.things, label):
+            return other
+        if look_alike and label == kind and labels.count(kind) <= 3:
+            colours = {*colours_of(reading.words)}
+            if colours and colours_of(own) and colours.isdisjoint(colours_of(own)):
+                return other
+            if sex_of(own) * sex_of(reading.words) < 0 and labels.count(kind) <= 2:
+                return other
+    return None
 
 
 def true_objects(scene: Scene, most: int) -> dict[str, Object]:

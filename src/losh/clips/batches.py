@@ -15,9 +15,9 @@ import numpy as np
 import torch
 import torch.nn.functional as F
 from torch import Tensor
-from torch.utils.data import DataLoader
+from torch.utils.data import DataLoader, Dataset
 
-from losh.clips.dataset import FLOW_STRIDE, ClipDataset, ClipRequest, LoadedClip
+from losh.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
 from losh.clips.samples import Sample
 from losh.errors import UserError
 from losh.model.structures import (
@@ -107,7 +107,7 @@ class GlobalBatches:
 
 
 def load_batches(
-    dataset: ClipDataset,
+    dataset: Dataset,
     batches: Sequence[list[int]] | Sequence[list[ClipRequest]],
     device: torch.device,
 ) -> Generator[list[LoadedClip | UserError]]:

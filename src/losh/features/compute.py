@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import lru_cache, partial
 from importlib.metadata import version
 from pathlib import Path
@@ -27,7 +27,7 @@ from losh.media.stores import FrameStore
 from losh.params import BackboneParams, Params
 from losh.runtime.files import atomic_write, link, resolve_in_repo, sha256_of, write_json
 from losh.runtime.layout import PACKAGE
-from losh.runtime.machine import pick_device
+from losh.runtime.machine import pick_device, pick_precision
 from losh.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.runtime.progress import Progress
 from losh.runtime.stage import SCRATCH, fingerprint, keep_newest
@@ -45,6 +45,8 @@ SCENE_CODE = (
     *("features/looks.py", "candidates/proposals.py", "candidates/close_ups.py"),
     *("pretrained/detectors.py", "pretrained/sam2.py", "pretrained/siglip.py"),
 )
+BATCH = 16
+"""Frames that are sent to the device, and fetched from it, at once."""
 Task = tuple[str, Wanted, Path]
 """A video, its frames, and its file in scratch."""
 
@@ -63,7 +65,8 @@ def compute_features(
     shutil.rmtree(out, ignore_errors=True)
     index: dict[str, Any] = {"recipes": wanted, "videos": {}, "sentences": []}
     if "frames" in wanted:
-        folder = _items_folder(items / "frames", wanted["frames"], "frozen/vision.py")
+        recipe = wanted["frames"], params.train.cache_precision
+        folder = _items_folder(items / "frames", recipe, "frozen/vision.py")
         index["videos"] = _videos(FrameStore(root / "frames" / name), params, folder, out)
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
@@ -109,8 +112,8 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
             f"{free / 1e9:.1f} GB free",
             "Make room, or set train.cache_features to false; finished videos are kept",
         )
-    backbone = params.model.backbone.model_dump_json()
-    work = partial(_encode_videos, frames.root.absolute(), backbone, size)
+    backbone, precision = params.model.backbone.model_dump_json(), params.train.cache_precision
+    work = partial(_encode_videos, frames.root.absolute(), backbone, precision, size)
     with map_parts(work, missing, REQUIREMENTS) as done:
         list(Progress(done, f"features {out.name}", len(missing), unit="video"))
     for video, target in targets.items():
@@ -123,17 +126,28 @@ def _resized(frames: FrameStore, video: str, t: int, size: InputSize) -> np.ndar
     return size.resize(frames.frame(video, t), size.size_of(row["height"], row["width"]))
 
 
-def _encode_videos(root: Path, backbone: str, size: InputSize, tasks: Sequence[Task]) -> list[None]:
+def _encode_videos(
+    root: Path, backbone: str, precision: str, size: InputSize, tasks: Sequence[Task]
+) -> list[None]:
     from losh.frozen.vision import normalised
 
     frames, device = FrameStore(root), pick_device()
     for video, wanted, target in tasks:
-        encoders, tensors = _frame_encoders(backbone, target.parent), dict[str, Any]()
-        for t, annotated in wanted.items():
-            frame = normalised(_resized(frames, video, t, size), device)
-            tensors |= {f"{i}/{t}": x for i, x in enumerate(encoders.encode(frame, annotated))}
+        encoders, tensors = _frame_encoders(backbone, precision, target.parent), dict[str, Any]()
+        for annotated, batch in _batches(wanted):
+            images = np.stack([_resized(frames, video, t, size) for t in batch])
+            for i, part in enumerate(encoders.encode(normalised(images, device), annotated)):
+                tensors |= {f"{i}/{t}": x.clone() for t, x in zip(batch, part.cpu(), strict=True)}
         _save(target, tensors)
     return [None] * len(tasks)
+
+
+def _batches(wanted: Wanted) -> Iterator[tuple[bool, list[int]]]:
+    """Yield a video's frames in batches, each with whether its frames are annotated."""
+    for annotated in (True, False):
+        frames = [t for t in wanted if wanted[t] == annotated]
+        for start in range(0, len(frames), BATCH):
+            yield annotated, frames[start : start + BATCH]
 
 
 def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -> str:
@@ -157,10 +171,11 @@ def _encode_sentence(weights: Weights, task: tuple[str, Path]) -> None:
 
 # Once per process. `items` stands for the weights: a cluster's worker may outlive their files.
 @lru_cache(maxsize=1)
-def _frame_encoders(backbone: str, items: Path) -> FrameEncoders:
+def _frame_encoders(backbone: str, precision: str, items: Path) -> FrameEncoders:
     from losh.frozen.vision import FrameEncoders
 
-    return FrameEncoders(VisionRecipe(BackboneParams.model_validate_json(backbone)))
+    recipe = VisionRecipe(BackboneParams.model_validate_json(backbone))
+    return FrameEncoders(recipe, pick_precision(precision, pick_device()))
 
 
 @lru_cache(maxsize=1)

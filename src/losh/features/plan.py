@@ -35,6 +35,9 @@ def recipes(params: Params) -> dict[str, Any]:
         return {"scenes": _scenes_recipe(params)}
     if params.caches_frames:
         found["frames"] = VisionRecipe(params.model.backbone).as_json(input_size(params))
+        # Beside the recipe that a model asks for: a cache of either precision serves it.
+        if params.train.cache_precision != "fp32":
+            found["precision"] = params.train.cache_precision
     if params.train.epochs > 0 and (text := text_weights(params.model.text_encoder)):
         found["text"] = text.identity
     return found
@@ -46,7 +49,7 @@ def _scenes_recipe(params: Params) -> dict[str, Any]:
     named = {f"zero_shot.{key}": getattr(params.zero_shot, key) for key in SCENE_NETWORKS}
     versions = {key: find_weights(name, key).version for key, name in named.items()}
     settings = params.zero_shot.model_dump(include=SCENE_SETTINGS)
-    items = settings | versions | own.model_dump(include={"crop_side", "feature_precision"})
+    items = settings | versions | {"side": own.crop_side, "precision": params.train.cache_precision}
     # Other detectors give boxes just as well; the chooser's weights fit only these two.
     encoders = {"zero_shot.matcher": versions["zero_shot.matcher"]}
     encoders["model.text_encoder"] = find_weights(params.model.text_encoder).version

@@ -12,7 +12,7 @@ import numpy as np
 import pandas as pd
 from safetensors.numpy import save
 
-from losh.chooser.appearance import PROBES, caption_of, colour_shares
+from losh.chooser.appearance import PROBES, captions_of, colour_shares
 from losh.chooser.scenes import SCENES, VECTORS, draw
 from losh.chooser.words import WordVectors, words_of
 from losh.clips.samples import read_expressions
@@ -68,7 +68,7 @@ def compute_scenes(
         print(
             f"note: {name} {split} has no picture, so only true boxes are scored. Add its pictures"
         )
-    looker = Looker(params.zero_shot, own.crop_side, own.feature_precision)
+    looker = Looker(params.zero_shot, own.crop_side, params.train.cache_precision)
     files = {key: items / f"{_digest(frames.frame(key, 0))}.safetensors" for key in seen}
     missing = [task for task in files.items() if not is_done(task[1])]
     with map_parts(partial(looker.pictures, frames.root.absolute()), missing, REQUIREMENTS) as done:
@@ -108,7 +108,8 @@ def _digest(image: np.ndarray) -> str:
 def _captions(
     table: pd.DataFrame, looker: Looker, items: Path, is_done: Callable[[Path], bool], name: str
 ) -> dict[str, np.ndarray]:
-    texts = sorted({*PROBES, *map(caption_of, [*table["text"], *table["short_text"]])})
+    said = {*table["text"], *table["short_text"]}
+    texts = sorted({*PROBES, *(one for text in said for one in captions_of(text))})
     files = {text: items / f"{fingerprint(text)}.safetensors" for text in texts}
     missing = [task for task in files.items() if not is_done(task[1])]
     batches = [missing[start : start + BATCH] for start in range(0, len(missing), BATCH)]

@@ -8,34 +8,27 @@ they were frozen. Its tokenizer is not: that is loaded by the name in `model.tex
 DINOv2 and SigLIP are the exception: the file only names them, with a commit or a folder's digest.
 """
 
-import json
 from pathlib import Path
 from typing import Any
 
 from pydantic import ValidationError
-from safetensors import SafetensorError, safe_open
-from safetensors.torch import save_file
 from torch import Tensor
 
 from losh.backbones.weights import misfits
-from losh.bases import names, parameters_class, pipeline_class
+from losh.bases import pipeline_class
 from losh.errors import UserError
 from losh.frozen.named import identities
 from losh.legacy.model_files import match_cross_blocks, translate_config
+from losh.model.files import ADVICE, CHOOSES_FOR, FROZEN, not_ours, read_stored, write_stored
+from losh.model.files import FORMAT as FORMAT
+from losh.model.files import METADATA as METADATA
+from losh.model.files import sections_of as sections_of
 from losh.model.frozen_text import FrozenText
 from losh.model.losh import LoSh
 from losh.model.text_encoder import TextEncoder, load_tokenizer
 from losh.params import ModelParams, PipelineParams
-from losh.runtime.files import atomic_write
 
-METADATA = "losh"
-FORMAT = 4
-"""The configuration's `format`. Formats 1 to 3 lack that key (docs/upgrading.md)."""
 TEXT_CONFIG = "text_encoder_config"
-FROZEN = "frozen_encoders"
-ADVICE = (
-    "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
-)
 
 
 def build_model(
@@ -92,16 +85,8 @@ def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
             `config["pipeline"]` that of the base pipeline.
     """
     frozen = identities(sections_of(config)[0])
-    whole = {**config, "format": FORMAT, TEXT_CONFIG: text_config(model.text_encoder)}
-    whole |= {FROZEN: frozen} if frozen else {}
-    # One metadata key: safetensors writes several in random order.
-    metadata = {METADATA: json.dumps(whole, sort_keys=True)}
-    with atomic_write(path) as part:
-        save_file(
-            {name: value.detach().cpu().contiguous() for name, value in model.state_dict().items()},
-            part,
-            metadata,
-        )
+    whole = {**config, TEXT_CONFIG: text_config(model.text_encoder)}
+    write_stored(path, model, whole | ({FROZEN: frozen} if frozen else {}))
 
 
 def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
@@ -113,16 +98,7 @@ def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], d
     Raises:
         UserError: a missing file, one that is not a LoSh model file, or one of a newer format.
     """
-    if not path.is_file():
-        raise UserError(f"{path} is missing", ADVICE)
-    try:
-        with safe_open(path, "pt") as file:
-            config = json.loads((file.metadata() or {})[METADATA])
-            if config.get("format", FORMAT) > FORMAT:
-                raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")
-            state = {name: file.get_tensor(name) for name in list(file.keys()) if weights}
-    except (SafetensorError, KeyError, AttributeError, TypeError, json.JSONDecodeError) as error:
-        raise _not_ours(path, error) from None
+    config, state = read_stored(path, weights)
     return translate_config(config), state
 
 
@@ -137,10 +113,15 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
             its own configuration, or no tokenizer.
     """
     config, state = read_model_file(path)
+    if CHOOSES_FOR in config:
+        raise UserError(
+            f"{path} chooses among the candidates of {config[CHOOSES_FOR]}, and reads no frames",
+            "Name it in zero_shot.chooser, or load it by losh.load",
+        )
     try:
         model = model_from(config)
     except (KeyError, ValidationError) as error:
-        raise _not_ours(path, error) from None
+        raise not_ours(path, error) from None
     match_cross_blocks(model, state)
     faults = misfits(model.state_dict(), state)
     if faults:
@@ -153,14 +134,6 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
     return model.eval(), config
 
 
-def sections_of(config: dict[str, Any]) -> tuple[ModelParams, PipelineParams]:
-    """Return the checked `model` section of a configuration and that of its base pipeline."""
-    params = ModelParams.model_validate(config["model"])
-    if params.base not in names():
-        raise KeyError(f"unknown base pipeline {params.base}; known: {', '.join(names())}")
-    return params, parameters_class(params.base).model_validate(config["pipeline"])
-
-
 def text_config(encoder: TextEncoder) -> dict[str, Any]:
     """Return Hugging Face's configuration of a text encoder.
 
@@ -171,7 +144,3 @@ def text_config(encoder: TextEncoder) -> dict[str, Any]:
     config = encoder.model.config.to_diff_dict()
     left_out = ("_name_or_path", "transformers_version", "architectures", "dtype")
     return {key: value for key, value in config.items() if key not in left_out}
-
-
-def _not_ours(path: Path, error: Exception) -> UserError:
-    return UserError(f"{path} is not a LoSh model file ({str(error).splitlines()[0]})", ADVICE)

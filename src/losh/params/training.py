@@ -208,6 +208,8 @@ class TrainParams(Section):
     """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
+    cache_precision: Literal["fp32", "bf16"] = "fp32"
+    """Precision of cached features and detections; bf16 is faster where the device has it."""
     checkpoint_blocks: bool = False
     """Recompute the backbone's and the encoder's blocks in the backward pass: less memory, more
     time, same result."""

@@ -72,8 +72,8 @@ class ZeroShotParams(Section):
     """losh_sam2: show SAM 2 close-ups of four boxes per pass instead of the frame; faster for few
     boxes."""
     absent_below: float = Field(default=-12.0, ge=NEVER_ABSENT, le=1000)
-    """losh_sam2's rules: leave the masks empty if the best match has lower log odds; -1000:
-    never."""
+    """losh_sam2's rules: leave the masks empty if the best match has lower log odds. -1000:
+    never, also with a trained chooser."""
     track_all: bool = False
     """losh_sam2: track all candidates, not only the chosen ones. union and evaluate.chooser need
     this."""

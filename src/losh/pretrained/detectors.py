@@ -55,7 +55,7 @@ class ClassDetector:
             options["size"] = {"shortest_edge": side, "longest_edge": 3 * side}
         outputs = self.model(**self.processor(image, **options).to(self.model.device))
         (found,) = self.processor.post_process_object_detection(
-            outputs, threshold=threshold, target_sizes=[image.shape[:2]]
+            _fetched(outputs), threshold=threshold, target_sizes=[image.shape[:2]]
         )
         return _detections(found, self.classes)
 
@@ -77,7 +77,7 @@ class PhraseDetector:
         """Return the objects of each phrase, the surest first; the picture is encoded once."""
         texts = [f"a photo of a {phrase}" for phrase in phrases]
         inputs = self.processor(images=image, text=texts, truncation=True, return_tensors="pt")
-        outputs = self.model(**inputs.to(self.model.device))
+        outputs = _fetched(self.model(**inputs.to(self.model.device)))
         detections = []
         for phrase, logits in zip(phrases, outputs.logits.split(1, -1), strict=True):
             (found,) = self.processor.post_process_grounded_object_detection(
@@ -85,6 +85,12 @@ class PhraseDetector:
             )
             detections += _detections(found, {0: phrase})
         return detections
+
+
+def _fetched(outputs: Any) -> Any:
+    """Move logits and boxes to the CPU at once, in float32: scores in bfloat16 would tie."""
+    logits, boxes = outputs.logits.float().cpu(), outputs.pred_boxes.float().cpu()
+    return replace(outputs, logits=logits, pred_boxes=boxes)
 
 
 def _detections(found: dict[str, Tensor], names: dict[int, str]) -> list[Detection]:

@@ -23,6 +23,7 @@ class Matcher:
         self.processor = weights.load(transformers.AutoProcessor)
         self.model = weights.network(transformers.SiglipModel, device)
         self.text = lru_cache(maxsize=1024)(self._text)
+        self.caption = lru_cache(maxsize=1024)(lambda text: self.captions([text])[0])
 
     def _text(self, text: str) -> Tensor:
         return self._texts([text])[0]

@@ -22,7 +22,8 @@ from losh.clips.batches import GlobalBatches, load_batches
 from losh.clips.dataset import ClipRequest, readable
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
-from losh.model.losh import LoSh, TwoStreams
+from losh.model.losh import LoSh
+from losh.model.streams import TwoStreams
 from losh.params import TrainParams
 from losh.runtime.distributed import Processes, read_later
 from losh.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of

@@ -112,10 +112,10 @@ def as_searched(example: Example, rng: Random) -> None:
     question.searched, noun = True, head_of(things[0])
     kind = example.right[0].label if example.right else None
     is_part = kind == "person" and noun in WORN_OR_CARRIED
-    strength = rng.uniform(0.2, 1) ** 0.3 if kind else rng.uniform(0.1, 1) ** 2
+    strength = rng.uniform(0.2, 1) ** 0.3 if kind else rng.uniform(0.1, 1) ** 0.6
     for one in objects[:6]:
         own = one.label == kind
-        if rng.random() < (0.6 if own and not is_part else 0.15):
+        if rng.random() < (0.6 if own and not is_part else 0.2):
             one.found = strength * rng.uniform(0.5 if own else 0.2, 1)
         if rng.random() < (0.7 if own and is_part else 0.12):
             box = jittered(inside(one.box, TORSO), rng, 0.2) if is_part else piece_of(one, rng)
@@ -147,7 +147,7 @@ def set_in_motion(example: Example, rng: Random, ways: dict[Object, str] | None 
         one.motion = _motion(ways.get(one) or (rng.choice(WAYS) if moves else "still"), rng)
         lasts = one in example.right or one in ways
         if rng.random() < (0.2 if lasts else 0.45) or 0 < one.confidence < 0.6:
-            one.motion = one.motion._replace(absence=rng.uniform(0.1, 0.6 if lasts else 0.9))
+            one.motion = one.motion._replace(absence=rng.uniform(0.1, 0.8 if lasts else 0.9))
     followed = rng.choice(example.right or example.objects).motion.across
     pan = rng.choice((0, 0, 0, rng.gauss(0, 0.1), followed * rng.uniform(0.6, 1.1)))
     for one in example.objects:
@@ -162,8 +162,9 @@ def set_in_motion(example: Example, rng: Random, ways: dict[Object, str] | None 
 
 def _motion(way: str, rng: Random) -> Motion:
     if way == "still":
-        drift = (rng.gauss(0, 0.015) for _ in range(2))
-        return Motion(0, rng.uniform(0.02, 0.7), rng.gauss(0, 0.12), *drift, rng.gauss(0, 0.04))
+        liveliness, direction = rng.uniform(0.02, 0.7), rng.gauss(0, 0.12)
+        across, down = rng.gauss(0, 0.015), rng.gauss(0, 0.015)
+        return Motion(0, liveliness, direction, across, down, rng.gauss(0, 0.04))
     (x, y), distance = STEPS.get(way, (0, 0)), rng.uniform(0.2, 0.8) ** 2
     growth = {"towards": 1, "away": -1}.get(way, 0) * rng.uniform(0.1, 0.9) + rng.gauss(0, 0.12)
     direction = x * rng.uniform(0.3, 0.9) + rng.gauss(0, 0.1 if x else 0.25)

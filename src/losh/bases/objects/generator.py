@@ -108,9 +108,9 @@ class Generator:
         meant = {self.kinds[one] for one in example.right if one in self.kinds} or {self.label}
         texts = [read(text).words for text in (question.long, question.short)]
         said = [({COLOURS[i] for i in colours_of(text)}, sex_of(text)) for text in texts]
-        level, question.seen = rng.gauss(-1.6, 0.45), True
+        level, question.seen = rng.gauss(-1.75, 0.5), True
         for one in example.objects:
-            noise, cues = [rng.gauss(0, 1) for _ in range(4)], list[float]()
+            noise, cues = [rng.gauss(0, 1) for _ in range(5)], list[float]()
             is_person = self.kinds.get(one) == "person" == one.label
             for colours, sex in said:
                 has, agrees = (
@@ -118,11 +118,12 @@ class Generator:
                     sex * is_person * self.sexes.get(one, 0),
                 )
                 match = level + 1.2 * (self.kinds.get(one) in meant) + 0.3 * agrees
-                match += (0.5 * has - 0.35) * bool(colours) + 0.4 * noise[0] + rng.gauss(0, 0.2)
-                colour = min(max((0.5 if has else -0.9) + 0.6 * noise[1], -2), 1)
-                pixels = max((0.45 if has else -0.5) + 0.5 * noise[2] + 0.2 * noise[1], -1)
+                match += (0.5 * has - 0.35) * bool(colours) + 0.45 * noise[0] + rng.gauss(0, 0.2)
+                colour = min(max((0.65 if has else -1.0) + 0.7 * noise[1], -2), 1)
+                pixels = max((0.6 if has else -0.4) + 0.6 * noise[2] + 0.2 * noise[1], -1)
                 cues += [match, colour * bool(colours), pixels * bool(colours)]
-                cues += [agrees * min(1.0 + 0.7 * noise[3], 2)]
+                kind = (-0.15 if self.kinds.get(one) in meant else -1.6) + 0.6 * noise[4]
+                cues += [agrees * min(1.4 + 0.85 * noise[3], 2), kind]
             one.cues = tuple(cues)
 
     def _line_up(self) -> None:
@@ -235,10 +236,10 @@ class Generator:
             deny = len(phrase.objects) == 2 and rng.random() < 0.5
             self._place(phrase, deny=deny)
             short = short if deny or rng.random() < 0.3 else phrase.text("the")
-            if not deny and rng.random() < 0.3:  # the place decides, and the motion is just so
+            if not deny and rng.random() < 0.45:  # the place decides, and the motion is just so
                 way = rng.choice([*WAYS, "still"])
                 self.ways = {one: way for one in self._of(self.label) if rng.random() < 0.6}
-                self.ways[phrase.objects[0]] = way
+                self.ways[phrase.objects[0]] = way if rng.random() < 0.8 else rng.choice(WAYS)
                 self._say_motion(phrase, way, phrase.objects)
         article = rng.choice(("the", "the", "the", "a", "a", "", "this"))
         return phrase.text(article), short, phrase.objects, False
@@ -432,6 +433,8 @@ class Generator:
             label = rng.choice([name for name in self.labels if name not in kinds] or [UNLABELLED])
             self.objects.append(Object(label, right[0].box))
         self.searched = True
+        for one in self.objects:  # the phrase detector takes a dog for a cat
+            one.found = rng.uniform(0.1, 1) * (rng.random() < 0.3)
         self._add_false_finds(nothing_found=True)
 
 

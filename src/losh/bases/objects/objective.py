@@ -75,8 +75,8 @@ class TrainingStep(nn.Module):
         """
         inner, outer = long.if_present(), short.if_present()
         outer = outer / outer.amax(1, keepdim=True).clamp(min=1e-6)
-        logits = (x.logit(1e-4)[:, None] for x in (inner, outer))
-        return intersection_loss(*logits, self.of_losh.intersection_form, counted)
+        inner, outer = (x.logit(1e-4)[:, None] for x in (inner, outer))
+        return intersection_loss(inner, outer, self.of_losh.intersection_form, counted)
 
 
 def stream_losses(

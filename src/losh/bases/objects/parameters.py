@@ -1,6 +1,6 @@
 """The section objects of params.yaml."""
 
-from typing import ClassVar, Literal
+from typing import ClassVar
 
 from pydantic import Field
 
@@ -37,8 +37,6 @@ class Parameters(PipelineParams):
     """Most objects of a scene in training; the largest are kept."""
     crop_side: int = Field(ge=32, le=1024, multiple_of=16)
     """Side in px at which zero_shot.matcher sees an object."""
-    feature_precision: Literal["fp32", "bf16"]
-    """Precision of the cached detections and features; bf16 is faster on CPUs that have it."""
     pictures: Fraction
     """Share of the training pictures in which objects are detected. The others train on their true
     boxes."""

@@ -1,5 +1,6 @@
 """The training of LoSh over objects: which examples an epoch has, and how each is made."""
 
+from itertools import pairwise
 from pathlib import Path
 from random import Random
 from statistics import fmean
@@ -17,22 +18,21 @@ from losh.bases.task import OwnTraining
 from losh.chooser.answers import answer
 from losh.chooser.appearance import colours_of, sex_of
 from losh.chooser.files import load_chooser, require_encoders, save_chooser
-from losh.chooser.inputs import Question, collate, names, read, size_of
+from losh.chooser.inputs import Question, collate, read, size_of
 from losh.chooser.network import Chooser
-from losh.chooser.scenes import RIGHT, SceneStore, Sentence, box_iou, draw, true_objects
+from losh.chooser.scenes import RIGHT, SceneStore, Sentence, box_iou, draw, foreign, true_objects
 from losh.chooser.words import WordVectors
 from losh.clips.dataset import ClipRequest
 from losh.errors import UserError
-from losh.model.checkpoint import FROZEN
+from losh.model.files import FROZEN
 from losh.params import Params
 from losh.pretrained.weights import find_weights
 from losh.runtime.distributed import Processes
 
-PART = 96
-"""Most sentences of a batch on a CPU, where padding costs time."""
+PARTS = (0, 0.5, 0.88, 1)
+"""A CPU takes a step's short, middling and long questions apart, since padding costs it time."""
 VIDEOS = 0.25
 """Share of the examples that are set in motion."""
-TRIES = 10
 
 
 class Training(OwnTraining):
@@ -134,8 +134,8 @@ class Training(OwnTraining):
             change.zoom_out(example.objects, rng)
         if rng.random() < self.own.noise:
             change.as_detected(example, rng, self.labels, exact=True)
-        is_coloured = colours_of(read(example.question.long).words)
-        if rng.random() < 0.8 or is_coloured or not example.right:
+        said = read(example.question.long).words
+        if rng.random() < 0.8 or colours_of(said) or sex_of(said) or not example.right:
             generator.add_cues(example)
         if generator.ways or rng.random() < 2 * VIDEOS:
             change.set_in_motion(example, rng, generator.ways)
@@ -143,7 +143,7 @@ class Training(OwnTraining):
 
     def _on_true_boxes(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
         objects = true_objects(sentence.scene, self.own.num_queries)
-        other = self._foreign(sentence, self.layouts, rng, False) if absent else None
+        other = foreign(sentence, self.layouts, rng, False) if absent else None
         said = other or sentence
         question = Question(said.long, said.short, list(objects.values()))
         example = Example(question, [] if other else [objects[sentence.instance]])
@@ -158,7 +158,7 @@ class Training(OwnTraining):
         return example
 
     def _on_detections(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
-        other = self._foreign(sentence, self.seen, rng, rng.random() < 0.4) if absent else None
+        other = foreign(sentence, self.seen, rng, rng.random() < 0.4) if absent else None
         said, truth = other or sentence, sentence.scene.truth
         store, looks = self.stores[sentence.dataset], self.stores[said.dataset]
         question = store.on_detections(sentence.scene, said.long, said.short, looks)
@@ -176,34 +176,12 @@ class Training(OwnTraining):
             change.without_labels(example, rng, self.labels)
         return example
 
-    @staticmethod
-    def _foreign(
-        sentence: Sentence, pool: list[Sentence], rng: Random, look_alike: bool
-    ) -> Sentence | None:
-        """Find another scene's sentence that fits nothing in this one's; None if that fails.
-
-        Args:
-            look_alike: of the same class, with another colour or sex than this sentence names.
-        """
-        labels = [label for label, _ in sentence.scene.truth.values()]
-        kind, own = sentence.scene.truth[sentence.instance][0], read(sentence.long).words
-        for other in rng.choices(pool, k=TRIES * (5 if look_alike else 1)):
-            label, reading = other.scene.truth[other.instance][0], read(other.short)
-            if not look_alike and label not in labels and names(reading.things, label):
-                return other
-            if look_alike and label == kind and labels.count(kind) <= 3:
-                colours = {*colours_of(reading.words)}
-                if colours and colours_of(own) and colours.isdisjoint(colours_of(own)):
-                    return other
-                if sex_of(own) * sex_of(reading.words) < 0 and labels.count(kind) <= 2:
-                    return other
-        return None
-
     def parts(self, loaded: list[Example], device: torch.device) -> list[tuple[Any, ...]]:
         ordered = sorted(loaded, key=lambda one: size_of(one.question))
-        count = -(-len(ordered) // PART) if device.type == "cpu" else 1
-        size = -(-len(ordered) // count)
-        parts = (ordered[start : start + size] for start in range(0, len(ordered), size))
+        ends = {
+            round(share * len(ordered)) for share in (PARTS if device.type == "cpu" else (0, 1))
+        }
+        parts = (ordered[start:end] for start, end in pairwise(sorted(ends)))
         return [
             tuple(
                 x.to(device)

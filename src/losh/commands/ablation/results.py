@@ -33,10 +33,14 @@ SCORES = [
     *(f"{key}_interval.{end}" for key in ("mean_iou", "j_and_f") for end in ("low", "high")),
 ]
 """Columns of the CSV after those, as far as a run has them."""
-MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f")
+MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f", "val_true_boxes.box_accuracy")
 """The rows of a dataset are compared by the first of these that it has."""
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values()}
-OF_FROZEN_ENCODERS = {"model.backbone.aligned_side", "train.cache_features"}
+OF_FROZEN_ENCODERS = {
+    "model.backbone.aligned_side",
+    "train.cache_features",
+    "train.cache_precision",
+}
 
 
 def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
