@@ -17,7 +17,7 @@ SHOWN = (
     "map_all_queries",
     "map_best_query",
 )
-BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f")
+BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box_accuracy")
 ORACLE = "best_single_frame_guess"
 NEXT = {
     "data/evaluate/*/pictures/": "cases (green: truth, red: prediction)",

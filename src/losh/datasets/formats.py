@@ -20,6 +20,7 @@ from pycocotools import mask as coco_mask
 
 from losh.errors import UserError, first_line
 from losh.media.decoding import RESTORE, damaged, read_bytes
+from losh.media.masks import decode
 from losh.runtime.limits import MAX_PIXELS
 
 LONGEST_SIDE = 1 << 15
@@ -163,7 +164,7 @@ def mask_of_polygons(polygons: Any, height: int, width: int) -> np.ndarray:
     if not polygons:
         return np.zeros((height, width), bool)
     codes = coco_mask.frPyObjects(polygons, height, width)
-    return coco_mask.decode(coco_mask.merge(codes)).astype(bool)
+    return decode(coco_mask.merge(codes))
 
 
 def mask_of_code(code: Any) -> np.ndarray:
@@ -188,7 +189,7 @@ def mask_of_code(code: Any) -> np.ndarray:
             raise ValueError("has run lengths that are not whole numbers")
         if sum(counts) != size[0] * size[1]:
             raise ValueError(fault)
-        return coco_mask.decode(coco_mask.frPyObjects(code, *size)).astype(bool)
+        return decode(coco_mask.frPyObjects(code, *size))
     try:
         mask = coco_mask.decode({"size": size, "counts": counts})
     except ValueError:

@@ -109,9 +109,14 @@ def _score(
         *areas[MODEL],
         kind=kind,
         right_object=is_right_object(masks[MODEL], truths, sample.instance),
+        box_iou=_box_iou(codes[best], true_code) if sample.picture else None,
         shown=ShownMask(t, codes[best], streams, sample),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)
+
+
+def _box_iou(mask: Rle, truth: Rle) -> float:
+    return float(coco_mask.iou(coco_mask.toBbox([mask]), coco_mask.toBbox([truth]), [0])[0, 0])
 
 
 def _metrics(samples: list[ScoredSample]) -> dict[str, Any]:
@@ -124,6 +129,8 @@ def _metrics(samples: list[ScoredSample]) -> dict[str, Any]:
         scores[SINGLE_FRAME] = {"mean_iou": float(ious[SINGLE_FRAME].mean())}
     metrics: dict[str, Any] = scores.pop(MODEL)
     metrics |= average_precision([one.queries for one in samples])
+    if boxes := [one.row.box_iou for one in samples if one.row.box_iou is not None]:
+        metrics["box_accuracy"] = float(np.mean(np.array(boxes) >= 0.5))
     if scores:
         metrics["trivial"] = scores
     kinds, by_group = pd.Series([one.row.kind for one in samples]), {}

@@ -13,11 +13,11 @@ from typing import Any
 
 import cv2
 import numpy as np
-from pycocotools import mask as coco_mask
 
-from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Rle, ShownMask
+from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
 from losh.inference.overlap import areas_of, iou
 from losh.media.drawing import caption, outline, overlay
+from losh.media.masks import decode
 from losh.media.resizing import resize_frame, resize_mask
 from losh.media.stores import FrameStore
 from losh.media.videos import StoredVideo
@@ -119,7 +119,7 @@ def draw_overlay(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> np.
     """Draw the scored mask and the true outline on the frame, captioned: uint8 [h, w, 3] RGB."""
     frame = store.frame(row.video, shown.frame)
     height, width = frame.shape[:2]
-    picture = overlay(frame, resize_mask(_decode(shown.scored), (height, width)))
+    picture = overlay(frame, resize_mask(decode(shown.scored), (height, width)))
     picture = _outline_truth(picture, store.masks(row.video, shown.frame).get(row.instance))
     scale = max(1, round(CAPTION_HEIGHT / height))
     picture = cv2.resize(picture, (width * scale, height * scale), interpolation=cv2.INTER_CUBIC)
@@ -173,9 +173,9 @@ def _masks_of(
     Where the rule reads the long stream alone, evaluation does not run the short one. The few cases
     that are shown are then predicted once more, with both streams and the query that both prefer.
     """
-    scored = _decode(shown.scored)
+    scored = decode(shown.scored)
     if shown.streams:
-        streams = {name: _decode(code) for name, code in shown.streams.items()}
+        streams = {name: decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
     both, size = setup.segmenter.with_both_streams(), size_of(scored.shape)
     if both is None:
@@ -194,10 +194,6 @@ def _masks_of(
 def _write_picture(path: Path, picture: np.ndarray, quality: int) -> None:
     with atomic_write(path) as part:
         cv2.imwrite(str(part), picture[:, :, ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])
-
-
-def _decode(code: Rle) -> np.ndarray:
-    return coco_mask.decode(code).astype(bool)
 
 
 def _small(picture: np.ndarray) -> np.ndarray:

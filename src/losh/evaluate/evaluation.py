@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
+from losh.chooser.scenes import SCENES
 from losh.clips.samples import read_expressions
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
@@ -50,6 +51,16 @@ def evaluate(
         require_shared_folder(out, processes)
         store = FrameStore(root / "frames" / name)
         protocol = protocol_of(store.index)
+        path = model or root / "model" / "model.safetensors"
+        if (root / "features" / name / SCENES).is_file():
+            from losh.evaluate.boxes import evaluate_boxes  # imports the detectors
+
+            if not processes.is_main:  # it takes seconds
+                return {}
+            result = evaluate_boxes(path, name, root, params.rule, processes.device)
+            return _write(
+                EvaluationSetup(None, store, root, params, processes, out), result, name, metrics
+            )
         options = Options(
             store.index["protocol"],
             protocol.own_data,
@@ -57,7 +68,6 @@ def evaluate(
             zero_shot=lambda: zero_shot or ZeroShotParams(),
             **params.model_dump(include={option.name for option in fields(Options)}),
         )
-        path = model or root / "model" / "model.safetensors"
         segmenter = make_segmenter(path, processes.device, options)
         setup = EvaluationSetup(None, store, root, params, processes, out, model=segmenter)
         expressions = read_expressions(root / "short_text" / f"{name}.csv")
@@ -83,11 +93,14 @@ def _write(setup: EvaluationSetup, result: Result, name: str, metrics: Path) -> 
     write_json(setup.out / "intervals.json", rounded(intervals))
     for key, interval in intervals.items():
         *sections, score = key.split(".")
-        if score == "mean_iou":  # in metrics/ too, for `losh summary` and `dvc metrics`
+        if score in (
+            "mean_iou",
+            "box_accuracy",
+        ):  # in metrics/ too, for `losh summary` and `dvc metrics`
             part = scores
             for section in sections:
                 part = part[section]
-            part["mean_iou_interval"] = interval
+            part[f"{score}_interval"] = interval
     write_plots(metrics / "plots" / name, overlaps)
     write_cases(setup, result.rows)
     summary = rounded(scores)
@@ -105,7 +118,9 @@ def rounded(value: Any) -> Any:
 def write_rows(path: Path, rows: Iterable[ExpressionRow]) -> None:
     """Write the table as CSV, ordered by key: the same rows in any order give the same bytes."""
     names = [column.name for column in fields(ExpressionRow)]
-    columns = names[: names.index("found")]
+    rows = list(rows)
+    has_boxes = any(row.box_iou is not None for row in rows)
+    columns = names[: names.index("found" if has_boxes else "box_iou")]
     table = [
         [_cell(getattr(row, name)) for name in columns]
         for row in sorted(rows, key=lambda row: row.key)

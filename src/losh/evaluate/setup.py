@@ -81,6 +81,8 @@ class ExpressionRow:
     """Whether the mask fits the referred instance best; None where the frame shows no other."""
     stability: float | None = field(default=None, kw_only=True)
     """Of the expression's IoU over its scored frames; None where it has only one."""
+    box_iou: float | None = field(default=None, kw_only=True)
+    """Of the predicted and the true box; only pictures have it, and only their table."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""
@@ -93,8 +95,8 @@ class ExpressionRow:
 
     @property
     def overlap(self) -> float | None:
-        """IoU, or J where the protocol has J; None without a true mask to score against."""
-        return self.j if self.iou is None else self.iou
+        """IoU, J, or else the boxes' IoU; None without a truth to score against."""
+        return next((x for x in (self.iou, self.j, self.box_iou) if x is not None), None)
 
     @property
     def quality(self) -> float:

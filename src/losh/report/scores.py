@@ -18,6 +18,7 @@ SCORES = {
     "map_best_query": "mAP, best query",
     "ap50_best_query": "AP at IoU 0.5, best query",
     "ap75_best_query": "AP at IoU 0.75, best query",
+    "box_accuracy": "box accuracy",
     "right_object": "right object",
     "stability": "stability over time",
     "j_and_f": "J&F",
