@@ -160,6 +160,7 @@ stages:
         - src/losh/media/videos.py
         - src/losh/media/windows.py
         - src/losh/model/structures.py
+        - src/losh/pretrained/computing.py
         - src/losh/pretrained/detectors.py
         - src/losh/pretrained/prompts.py
         - src/losh/pretrained/sam2.py
@@ -190,6 +191,13 @@ stages:
       deps:
         - stages/find_candidates.py
         - src/losh/candidates
+        - src/losh/chooser/answers.py
+        - src/losh/chooser/appearance.py
+        - src/losh/chooser/files.py
+        - src/losh/chooser/geometry.py
+        - src/losh/chooser/inputs.py
+        - src/losh/chooser/network.py
+        - src/losh/chooser/words.py
         - src/losh/clips/samples.py
         - src/losh/media/decoding.py
         - src/losh/media/masks.py
@@ -197,6 +205,11 @@ stages:
         - src/losh/media/stores.py
         - src/losh/media/videos.py
         - src/losh/media/windows.py
+        - src/losh/model/cross_attention.py
+        - src/losh/model/files.py
+        - src/losh/model/layers.py
+        - src/losh/model/streams.py
+        - src/losh/model/structures.py
         - src/losh/params/zero_shot.py
         - src/losh/pretrained
         - src/losh/runtime/precision.py
@@ -301,6 +314,7 @@ stages:
         - src/losh/bases/contract.py
         - src/losh/bases/deformable
         - src/losh/candidates
+        - src/losh/chooser
         - src/losh/clips/batches.py
         - src/losh/clips/dataset.py
         - src/losh/clips/samples.py

@@ -14,9 +14,10 @@ LAYERS = [
     "pretrained datasets moving_shapes",
     "model bases backbones frozen",
     "clips tracking",
+    "chooser",
     "inference released",
     "candidates",
-    "zero_shot download frames flow features scenes train train_data",
+    "zero_shot download frames flow features train train_data",
     "segmenters",
     "evaluate predict exports",
     "report check project",
@@ -31,6 +32,8 @@ FILES = {path.relative_to(PACKAGE).as_posix(): path for path in PACKAGE.rglob("*
 
 
 def room(file):
+    if file.startswith("bases/objects/") and not file.endswith("parameters.py"):
+        return "train"  # the chooser's training data and losses
     return file.partition("/")[0].removesuffix(".py")
 
 

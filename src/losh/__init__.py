@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from losh.predict.settings import Settings
     from losh.pretrained.prompts import Prompt
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 __all__ = ["MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 
 _PLACES = {

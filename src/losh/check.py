@@ -15,7 +15,7 @@ from losh.features.plan import recipes
 from losh.frozen.named import frozen_weights
 from losh.params import Params
 from losh.runtime.files import content_digest, resolve_in_repo, write_json
-from losh.runtime.hub import fetch_model
+from losh.runtime.hub import PREFIX, fetch_model
 from losh.runtime.machine import check_device, check_numbers, opencv_problem
 from losh.runtime.stage import missing_params
 from losh.runtime.tagger import fetch_tagger
@@ -217,6 +217,12 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             yield NamedFile(f"zero_shot.{key}", weights, ("find_candidates",), advice)
     if params.evaluate.refine and (sam2 := resolve_in_repo(Path(params.zero_shot.sam2))).is_dir():
         yield NamedFile("zero_shot.sam2", sam2, ("evaluate",), "Give a hub name, or SAM 2's folder")
+    chooser = params.zero_shot.chooser or "rules"
+    is_file = chooser not in ("rules", "embedded") and not chooser.startswith(PREFIX)
+    if is_file and params.zero_shot_model is not None:
+        advice = "Give embedded, rules, or a copy of a model file of the recipe losh_objects"
+        path = resolve_in_repo(Path(chooser))
+        yield NamedFile("zero_shot.chooser", path, ("find_candidates",), advice)
     if params.evaluate.chooser is not None:
         yield NamedFile(
             "evaluate.chooser",
@@ -267,6 +273,7 @@ def require(named: NamedFile, replaced: Path) -> None:
             "Copy it to another folder, such as checkpoints/",
         )
     folder = named.is_model or named.key.startswith(("model.text_encoder", "zero_shot."))
+    folder &= named.key != "zero_shot.chooser"
     if not (named.path.is_dir() if folder else named.path.is_file()):
         kind = "folder" if folder else "file"
         raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", named.advice)

@@ -14,7 +14,6 @@ import numpy as np
 from losh.datasets.reader import DatasetReader, Video
 from losh.datasets.sources import downloaded_videos, open_reader
 from losh.errors import UserError
-from losh.legacy.imports import moved_names
 from losh.media.decoding import VOID, decode_image, encode_mask
 from losh.media.windows import window_around
 from losh.params import FramesParams
@@ -30,8 +29,6 @@ from losh.runtime.files import (
 from losh.runtime.parallel import map_items
 from losh.runtime.progress import Progress
 from losh.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
-
-__getattr__ = moved_names(__name__)
 
 SHOWN = 10
 """Lines about what was skipped or clamped that are printed; index.json has all of them."""

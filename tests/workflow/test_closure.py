@@ -117,10 +117,8 @@ def test_deps_cover_the_imports(name):
 @pytest.mark.parametrize("name", ["train", "evaluate"])
 def test_deps_cover_every_base_pipeline(name, base):
     """A base pipeline imports from its own folder and from what all may share."""
-    if bases.parameters_class(base).reads_frames:
+    if name == "train" or bases.parameters_class(base).reads_frames:
         assert unnamed(entry_of(base), name, base) == []
-    elif name == "train":  # `closure` takes a model file for one of the default's base
-        assert all(f"bases/{BASE}/" in file for file in unnamed(entry_of(base), name, base))
 
 
 @pytest.mark.parametrize("name", list(PIPELINE))

@@ -7,6 +7,7 @@ from math import dist, log
 
 import cv2
 import numpy as np
+import torch
 from scipy.optimize import linear_sum_assignment
 from torch import Tensor
 
@@ -15,6 +16,8 @@ from losh.media.masks import Box, Rle, box_of, decode
 from losh.pretrained.siglip import Matcher
 from losh.runtime.progress import Progress
 
+BATCH = 8
+"""Regions that SigLIP embeds at once."""
 LINKED = 0.5
 """Affinity from which two regions may show one object."""
 ALIKE, RECOGNISED = 0.82, 0.92
@@ -84,13 +87,26 @@ def region_of(t: int, frame: KeyFrame, mask: Rle, confidence: float, label: str 
     )
 
 
-def embed(regions: Sequence[Region], frames: KeyFrames, matcher: Matcher) -> list[Tensor]:
-    """Return SigLIP's embedding [C] of each region. The key frames keep them for all sentences."""
-    kept = [(frames[one.frame].embeddings, (matcher, one.mask["counts"])) for one in regions]
-    if new := [i for i, (known, key) in enumerate(kept) if key not in known]:
-        for i in Progress(new, "compare", unit="region", leave=False):
-            (known, key), region = kept[i], regions[i]
-            known[key] = matcher.region(frames[region.frame].image, region.mask)
+def embed(
+    regions: Sequence[Region], frames: KeyFrames, matcher: Matcher, side: int | None = None
+) -> list[Tensor]:
+    """Return SigLIP's embedding [C] of each region. The key frames keep them for all sentences.
+
+    Args:
+        side: in px; regions are then embedded in batches, as unit vectors on the CPU. None: one by
+            one at SigLIP's own side.
+    """
+    kept = [(frames[r.frame].embeddings, ((matcher, side), r.mask["counts"])) for r in regions]
+    new, size = [i for i, (known, key) in enumerate(kept) if key not in known], BATCH if side else 1
+    batches = [new[start : start + size] for start in range(0, len(new), size)]
+    for batch in Progress(batches, "compare", unit="step", leave=False) if new else ():
+        masked = [(frames[regions[i].frame].image, regions[i].mask) for i in batch]
+        found = (
+            torch.tensor(matcher.regions(masked, side)) if side else [matcher.region(*masked[0])]
+        )
+        for i, vector in zip(batch, found, strict=True):
+            known, key = kept[i]
+            known[key] = vector
     return [known[key] for known, key in kept]
 
 

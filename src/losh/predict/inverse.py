@@ -13,6 +13,7 @@ from losh.candidates.candidate import Ranking
 from losh.predict.clips import Clip, MaskedFrame
 from losh.predict.settings import Expression
 from losh.short_text.wording import inverse_of
+from losh.short_text.words import ANIMALS, BEINGS
 
 if TYPE_CHECKING:
     from losh.predict.model import Model
@@ -123,6 +124,9 @@ def _joined(rankings: Sequence[Ranking]) -> Ranking:
         for place, one in enumerate(ranking.options):
             is_chosen = float(place < len(ranking.chosen))
             candidates.append(one)
-            scores.append(max((region.confidence for region in one.regions), default=is_chosen))
+            confidence = max((region.confidence for region in one.regions), default=is_chosen)
+            # A trained chooser's options are all objects of the scene.
+            is_other = one.cues.get("classed") and one.label not in ANIMALS | BEINGS
+            scores.append(one.cues.get("found", 0.0) if is_other else confidence)
     sure = [place for place, score in enumerate(scores) if score >= SURE]
     return Ranking.of(FOREGROUND, candidates, scores, sure)

@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from itertools import chain, islice
+from typing import Any
 
 import av
 import numpy as np
@@ -195,5 +196,6 @@ def _checksum(frame: av.VideoFrame) -> int:
     plane = frame.planes[0]
     if plane.line_size < 0:  # stored bottom up
         return zlib.crc32(frame.to_ndarray(format="gray")[::4].tobytes())
-    rows = np.frombuffer(plane, np.uint8, plane.height * plane.line_size).reshape(plane.height, -1)
+    buffer: Any = plane  # PyAV's types do not say that it is one
+    rows = np.frombuffer(buffer, np.uint8, plane.height * plane.line_size).reshape(plane.height, -1)
     return zlib.crc32(rows[::4, : plane.width].tobytes())

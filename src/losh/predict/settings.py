@@ -30,7 +30,7 @@ Rule = Literal["long", "product", "intersection", "mean"]
 Mode = Literal["subject", "subject_with_position"]
 Refine = Literal["sam2"]
 Quality = Literal["fast", "best"]
-FOR_OWN_VIDEO: dict[str, Any] = {"precision": "auto", "cuts": True}
+FOR_OWN_VIDEO: dict[str, Any] = {"chooser": "embedded", "precision": "auto", "cuts": True}
 """What null means in the section zero_shot, outside the stages."""
 UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 384}
 """The same, if the keys of `TUNING` have their defaults."""

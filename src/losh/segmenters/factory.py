@@ -11,6 +11,7 @@ from losh.inference.predictor import Predictor, Rule
 from losh.inference.text_cache import TextCache
 from losh.media.resizing import InputSize
 from losh.model.checkpoint import load_model, read_model_file
+from losh.model.files import CHOOSES_FOR
 from losh.params import ZeroShotParams
 from losh.runtime.files import resolve_in_repo
 from losh.runtime.hub import model_file
@@ -71,14 +72,16 @@ def _unrefined(model: str | Path, device: torch.device, options: Options) -> Seg
             chooser = _network(resolve_in_repo(Path(options.chooser)), device, options)
             stored = replace(stored, chooser=chooser.tracker)
         return Segmenter(stored)
-    name = str(model)
+    name, own = str(model), {}
     if name not in MODELS:
         path = model_file(Path(model))
         # With train.start_from naming a zero-shot model, the model file holds only that name.
-        name = read_model_file(path, weights=False)[0].get("zero_shot_model", "")
+        config = read_model_file(path, weights=False)[0]
+        name = config.get("zero_shot_model") or config.get(CHOOSES_FOR, "")
         if not name:
             return _network(path, device, options)
-    ready = make_model(name, options.zero_shot(), device)
+        own = {"chooser": str(path.absolute())} if CHOOSES_FOR in config else {}
+    ready = make_model(name, options.zero_shot().model_copy(update=own), device)
     return Segmenter(ready, ready.description, ready.reads_short)
 
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from losh.inference.predictor import Predictor, Rule
 from losh.inference.tracker import WholeVideoTracker
+from losh.model.files import CHOOSES_FOR
 from losh.model.structures import FrameSizes, size_of
 from losh.segmenters.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 
@@ -97,6 +98,8 @@ def describe_training(config: dict[str, Any]) -> str:
             "trained on MovingShapes, generated clips of coloured moving shapes: it knows no "
             "people, animals or things, and on real video it guesses"
         )
+    if CHOOSES_FOR in config:
+        return f"chooses the object for {config[CHOOSES_FOR]}; trained on {', '.join(kinds)}"
     size = f"{config['window']} frames of {config['short_side']} px"
     parts = f"{model['base']}, {model['backbone']['name']}, {model['text_encoder'].split('@')[0]}"
     data = f"trained on {', '.join(kinds)}" if kinds else "the file does not name its training data"

@@ -1,15 +1,19 @@
-"""losh_sam2: the short text says what, the long text says which, and SAM 2 tracks it."""
+"""losh_sam2: detectors propose objects, LoSh or rules choose among them, and SAM 2 tracks."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
 from losh.candidates.candidate import Candidate, Candidates, Chooser, Expressions, Ranking
-from losh.candidates.key_frames import KeyFrames, read_key_frames
+from losh.candidates.key_frames import KeyFrames
 from losh.candidates.proposals import Proposer
 from losh.candidates.rules import CHOSEN, CUES, ChoiceRule, Rules, choose
+from losh.candidates.scene import propose_scene
+from losh.candidates.trained import TrainedChooser, chooser_file
 from losh.media.videos import Video
-from losh.pretrained.weights import find_weights
+from losh.pretrained.weights import find_weights, is_at_hand
+from losh.runtime.files import sha256_of
+from losh.runtime.hub import model_size
 from losh.short_text.wording import subject_of
 from losh.zero_shot.model import CandidateModel, missing_weights
 
@@ -26,12 +30,18 @@ class LoshSam2(CandidateModel):
     def proposals(
         self, video: Video, sentences: Expressions
     ) -> tuple[list[list[Candidate]], KeyFrames]:
-        """See CandidateModel. Sentences with one subject share their candidates."""
+        """See CandidateModel. Rules get the objects of the subject, a trained chooser the scene."""
         for name in missing_weights(self.name, self.params):
             find_weights(name)  # all now, so that no later sentence needs the network
-        frames = read_key_frames(video, self.params.key_frames)
+        chooser = self.chooser or self.own_chooser
+        if isinstance(chooser, TrainedChooser):
+            chooser.loaded()  # a wrong file is refused before the search
+        frames = self.key_frames(video)
+        proposer = Proposer(frames, self.params, self.device)
+        if isinstance(chooser, TrainedChooser):
+            return propose_scene(proposer, [long for long, _ in sentences], video.count), frames
         subjects = [subject_of(short) for _, short in sentences]
-        objects = Proposer(frames, self.params, self.device).propose(set(subjects))
+        objects = proposer.propose(set(subjects))
         proposed = {
             subject: [Candidate.of(regions, video.count) for regions in of_subject]
             for subject, of_subject in objects.items()
@@ -65,13 +75,26 @@ class LoshSam2(CandidateModel):
 
     @property
     def own_chooser(self) -> Chooser:
-        """See CandidateModel."""
-        return Rules(self.params, self.device)
+        """See CandidateModel: the one that `zero_shot.chooser` names."""
+        if self.params.chooser in (None, "rules"):
+            return Rules(self.params, self.device)
+        return TrainedChooser(self.params, self.device, chooser_file(self.params.chooser))
 
     @property
     def index(self) -> dict[str, Any]:
         """See CandidateModel."""
-        return {"prompt": "long", "all_tracked": self.params.track_all}
+        index = {"prompt": "long", "all_tracked": self.params.track_all}
+        chooser = self.own_chooser
+        return index | (
+            {"chooser": sha256_of(chooser.path)} if isinstance(chooser, TrainedChooser) else {}
+        )
+
+    def download_size(self, search: bool = True) -> int:
+        """See CandidateModel; a trained chooser also needs its word encoder."""
+        chooser, size = self.own_chooser, super().download_size(search)
+        if search and isinstance(chooser, TrainedChooser) and not is_at_hand(chooser.word_encoder):
+            size += model_size(chooser.word_encoder)
+        return size
 
     @property
     def reads_short(self) -> bool:
