@@ -86,3 +86,11 @@ def test_an_object_crosses_a_cut_only_by_its_looks(monkeypatch, script, prompted
     (masks,) = following.track([[Prompt(t, mask=encode(SQUARE)) for t in prompted]])
     assert "".join("x" if mask else "-" for mask in masks) == expected
     assert following.confidences(masks) == {t: 0.7 for t, mask in enumerate(masks) if mask}
+
+
+@pytest.mark.parametrize(("prompted", "expected"), [([0], "xx-----xx"), ([0, 4], "xx--xx-xx")])
+def test_after_an_absence_a_track_does_not_pass_to_a_stranger(prompted, expected):
+    masks = [encode(SQUARE) if seen == "x" else None for seen in "xx--xx-xx"]
+    prompts = [Prompt(t, mask=masks[t]) for t in prompted]
+    kept = follower.without_strangers(ArrayClip(film("rrrrbbrrr")), masks, prompts)
+    assert "".join("x" if mask else "-" for mask in kept) == expected

@@ -40,8 +40,8 @@ class ZeroShotParams(Section):
     """Precision of losh_sam2 and SAM 2. auto: bf16 where the GPU or CPU has it natively. null: fp32
     in the stages, auto in losh predict."""
     cuts: bool | None = None
-    """losh_sam2, boxes and points: detect cuts, and track each shot by itself. null: false in the
-    stages, true in losh predict."""
+    """losh_sam2, boxes and points: detect cuts, and track each shot by itself. After a cut or an
+    absence, the object must have its colours. null: false in the stages, true in losh predict."""
     sam2_side: Sam2Side | None = None
     """SAM 2's input side in px; null: 448, or 1024 for grounded_sam2."""
     sam2_track_side: Sam2Side | None = None

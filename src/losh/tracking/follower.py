@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from itertools import islice
+from itertools import groupby, islice
 
 import cv2
 import numpy as np
@@ -23,6 +23,9 @@ from losh.tracking.track import Scores, images_of, retrack, track
 
 SAME_LOOKS = 0.9
 """Likeness of colours from which a mask after a cut shows the object from before it."""
+STRANGER = 0.8
+"""Likeness below which what appears after an absence is another object. It is lenient, because an
+object that comes out from behind another shows only a part of itself."""
 
 
 @dataclass(frozen=True)
@@ -124,7 +127,8 @@ class Follower:
         objects, is_tight = [*given.values()], self.side is not None
         tracks = track(self.sam, shot, objects, self.step, is_tight=is_tight, scores=shot.scores)
         for (i, prompts), rough in zip(given.items(), tracks, strict=True):
-            masks[i][shot.part] = mend(rough, prompts, self._again(shot)) if mends else rough
+            own = mend(rough, prompts, self._again(shot)) if mends else rough
+            masks[i][shot.part] = without_strangers(shot, own, prompts) if self.params.cuts else own
 
     def _again(self, shot: Shot) -> Follow:
         is_tight = self.side is not None
@@ -154,6 +158,28 @@ class Follower:
             if probe.mask and _colours(before, last) @ _colours(after, probe.mask) > SAME_LOOKS:
                 found[i] = shot.own([Prompt(edge, mask=probe.mask)])
         return found
+
+
+def without_strangers(video: Video, masks: Masks, prompts: Sequence[Prompt]) -> list[Rle | None]:
+    """Empty the stretches of a track that hold no prompt and lack the object's colours (ours).
+
+    When one person has left, SAM 2 readily takes the next who stands there for the same.
+    """
+    kept, prompted = list(masks), {prompt.frame for prompt in prompts}
+    stretches = [[*ts] for seen, ts in groupby(range(len(kept)), lambda t: bool(kept[t])) if seen]
+    unproven = [frames for frames in stretches if prompted.isdisjoint(frames)]
+    if len(unproven) in (0, len(stretches)):
+        return kept
+
+    def looks(frames: list[int]) -> np.ndarray:
+        sampled = {frames[0], frames[len(frames) // 2], frames[-1]}
+        return np.array([_colours(_image(video, t), m) for t in sampled if (m := masks[t])])
+
+    known = np.vstack([looks(frames) for frames in stretches if frames not in unproven])
+    for frames in unproven:
+        if (looks(frames) @ known.T).max() < STRANGER:
+            kept[frames[0] : frames[-1] + 1] = [None] * len(frames)
+    return kept
 
 
 def _image(video: Video, t: int) -> np.ndarray:
