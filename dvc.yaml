@@ -145,6 +145,7 @@ stages:
         - src/losh/chooser/words.py
         - src/losh/clips/samples.py
         - src/losh/features/compute.py
+        - src/losh/features/detections.py
         - src/losh/features/looks.py
         - src/losh/features/plan.py
         - src/losh/features/scenes.py

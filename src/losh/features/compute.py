@@ -41,10 +41,15 @@ if TYPE_CHECKING:
 REQUIREMENTS = WorkerRequirements(min_items=32, gpu=True, memory=3.0)
 KEPT = 3
 """Encoders and sizes whose items stay in scratch: those used last."""
-SCENE_CODE = (
-    *("features/looks.py", "candidates/proposals.py", "candidates/close_ups.py"),
-    *("pretrained/detectors.py", "pretrained/sam2.py", "pretrained/siglip.py"),
-)
+SCENE_CODE = {
+    "detections": (
+        *("features/detections.py", "candidates/proposals.py", "candidates/close_ups.py"),
+        *("pretrained/detectors.py", "pretrained/sam2.py"),
+    ),
+    "looks": ("features/looks.py", "pretrained/siglip.py"),
+    "captions": ("features/looks.py", "pretrained/siglip.py"),
+}
+"""The kinds of items of a scene -> the files that compute them."""
 BATCH = 16
 """Frames that are sent to the device, and fetched from it, at once."""
 Task = tuple[str, Wanted, Path]
@@ -76,8 +81,11 @@ def compute_features(
     if "scenes" in wanted:
         from losh.features.scenes import compute_scenes  # imports the detectors
 
-        folder = _items_folder(items / "scenes", wanted["scenes"]["items"], *SCENE_CODE)
-        index["scenes"] = compute_scenes(name, params, root, folder, _is_whole)
+        folders = {
+            kind: _items_folder(items / kind, wanted["scenes"][kind], *code)
+            for kind, code in SCENE_CODE.items()
+        }
+        index["scenes"] = compute_scenes(name, params, root, folders, _is_whole)
     write_json(out / "index.json", index)
     return index
 

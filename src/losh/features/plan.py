@@ -44,16 +44,23 @@ def recipes(params: Params) -> dict[str, Any]:
 
 
 def _scenes_recipe(params: Params) -> dict[str, Any]:
-    """`items` decides what is found in a picture; the rest only which are wanted, and the words."""
+    """`detections`, `looks` and `captions` each decide the items of that name."""
     own: Any = params.pipeline
     named = {f"zero_shot.{key}": getattr(params.zero_shot, key) for key in SCENE_NETWORKS}
     versions = {key: find_weights(name, key).version for key, name in named.items()}
     settings = params.zero_shot.model_dump(include=SCENE_SETTINGS)
-    items = settings | versions | {"side": own.crop_side, "precision": params.train.cache_precision}
+    precision = {"precision": params.train.cache_precision}
     # Other detectors give boxes just as well; the chooser's weights fit only these two.
-    encoders = {"zero_shot.matcher": versions["zero_shot.matcher"]}
+    encoders = {"zero_shot.matcher": versions.pop("zero_shot.matcher")}
+    captions = encoders | precision
     encoders["model.text_encoder"] = find_weights(params.model.text_encoder).version
-    return {"items": items, "pictures": own.pictures, "encoders": encoders}
+    return {
+        "detections": settings | versions | precision,
+        "looks": captions | {"side": own.crop_side},
+        "captions": captions,
+        "pictures": own.pictures,
+        "encoders": encoders,
+    }
 
 
 def wanted_frames(index: dict[str, Any]) -> dict[str, Wanted]:

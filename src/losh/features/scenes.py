@@ -3,7 +3,7 @@
 import gzip
 import hashlib
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -17,6 +17,7 @@ from losh.chooser.scenes import SCENES, VECTORS, draw
 from losh.chooser.words import WordVectors, words_of
 from losh.clips.samples import read_expressions
 from losh.errors import UserError
+from losh.features.detections import detect_pictures, read_detections
 from losh.features.looks import BATCH, Looker, read_looks
 from losh.media.masks import box_of, decode
 from losh.media.stores import FrameStore
@@ -31,15 +32,15 @@ REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=3.5)
 
 
 def compute_scenes(
-    name: str, params: Params, root: Path, items: Path, is_done: Callable[[Path], bool]
+    name: str, params: Params, root: Path, items: dict[str, Path], is_done: Callable[[Path], bool]
 ) -> dict[str, str]:
     """Write the scenes of a dataset to data/features/<name>; return the digests of their files.
 
     A dataset without true boxes has none, and is scored on whole videos.
 
     Args:
-        items: the folder in scratch of this recipe's finished pictures and captions.
-        is_done: whether such a file is there and whole.
+        items: the folders in scratch of the finished `detections`, `looks` and `captions`.
+        is_done: whether a file of embeddings is there and whole.
 
     Raises:
         UserError: a training dataset has no true boxes, or weights or a picture cannot be read.
@@ -68,19 +69,24 @@ def compute_scenes(
         print(
             f"note: {name} {split} has no picture, so only true boxes are scored. Add its pictures"
         )
-    looker = Looker(params.zero_shot, own.crop_side, params.train.cache_precision)
-    files = {key: items / f"{_digest(frames.frame(key, 0))}.safetensors" for key in seen}
-    missing = [task for task in files.items() if not is_done(task[1])]
-    with map_parts(partial(looker.pictures, frames.root.absolute()), missing, REQUIREMENTS) as done:
-        list(Progress(done, f"objects {name}", len(missing), unit="picture"))
-    captions = _captions(table[table["video"].isin(seen)], looker, items, is_done, name)
+    networks = params.zero_shot.model_copy(update={"precision": params.train.cache_precision})
+    looker, pictures = Looker(networks, own.crop_side), frames.root.absolute()
+    found = {key: items["detections"] / f"{_digest(frames.frame(key, 0))}.json" for key in seen}
+    missing = [task for task in found.items() if not task[1].is_file()]
+    _run(partial(detect_pictures, networks, pictures), missing, f"objects {name}")
+    files = {
+        key: items["looks"] / f"{fingerprint(path.stem, sha256_of(path))}.safetensors"
+        for key, path in found.items()
+    }
+    unseen = [(key, found[key], path) for key, path in files.items() if not is_done(path)]
+    _run(partial(looker.pictures, pictures), unseen, f"looks {name}")
+    captions = _captions(table[table["video"].isin(seen)], looker, items["captions"], is_done, name)
     regions = [np.zeros((0, len(captions[PROBES[0]])), np.float16)]
     first = 0
     for key, path in files.items():
-        looks, rows = read_looks(path)
-        image = frames.frame(key, 0)
+        image, rows = frames.frame(key, 0), read_detections(found[key])
         scenes[key]["regions"] = [_measured(one, image, first + i) for i, one in enumerate(rows)]
-        regions.append(looks)
+        regions.append(read_looks(path))
         first += len(rows)
     if empty := [key for key in seen if not scenes[key]["regions"]]:
         print(
@@ -101,6 +107,11 @@ def compute_scenes(
     return {file: sha256_of(out / file) for file in (SCENES, VECTORS)}
 
 
+def _run(work: Callable[[Sequence[Any]], list[None]], pictures: Sequence[Any], title: str) -> None:
+    with map_parts(work, pictures, REQUIREMENTS) as done:
+        list(Progress(done, title, len(pictures), unit="picture"))
+
+
 def _digest(image: np.ndarray) -> str:
     return fingerprint(image.shape, hashlib.sha256(image.tobytes()).hexdigest())
 
@@ -115,7 +126,7 @@ def _captions(
     batches = [missing[start : start + BATCH] for start in range(0, len(missing), BATCH)]
     with map_items(looker.captions, batches, REQUIREMENTS) as done:
         list(Progress(done, f"captions {name}", len(batches), unit="batch"))
-    return {text: read_looks(path)[0][0] for text, path in files.items()}
+    return {text: read_looks(path)[0] for text, path in files.items()}
 
 
 def _measured(region: dict[str, Any], image: np.ndarray, row: int) -> dict[str, Any]:

@@ -1,0 +1,35 @@
+"""What the frozen detector and SAM 2 find in stored pictures, as one file per picture."""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from losh.candidates.key_frames import FLOW_SIZE, KeyFrame
+from losh.candidates.proposals import Proposer
+from losh.media.stores import FrameStore
+from losh.params import ZeroShotParams
+from losh.pretrained.computing import autocast, precision_of
+from losh.runtime.files import read_json, write_json
+from losh.runtime.machine import pick_device
+
+
+def detect_pictures(
+    params: ZeroShotParams, frames: Path, tasks: Sequence[tuple[str, Path]]
+) -> list[None]:
+    """Detect and outline the objects of stored pictures, each a name and its file."""
+    store, device = FrameStore(frames), pick_device()
+    at_rest = np.zeros((*FLOW_SIZE[::-1], 2), np.float32)
+    for name, target in tasks:
+        with autocast(device, precision_of(params, device)):
+            found = Proposer({0: KeyFrame(store.frame(name, 0), at_rest)}, params, device).classed()
+        write_json(
+            target, [{"label": r.label, "confidence": r.confidence, "mask": r.mask} for r in found]
+        )
+    return [None] * len(tasks)
+
+
+def read_detections(path: Path) -> list[dict[str, Any]]:
+    """Return a picture's regions, each with `label`, `confidence` and `mask`."""
+    return read_json(path, f"rm {path} && dvc repro")
