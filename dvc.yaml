@@ -208,6 +208,7 @@ stages:
         - src/losh/media/windows.py
         - src/losh/model/cross_attention.py
         - src/losh/model/files.py
+        - src/losh/model/header.py
         - src/losh/model/layers.py
         - src/losh/model/streams.py
         - src/losh/model/structures.py

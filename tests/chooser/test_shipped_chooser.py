@@ -16,6 +16,7 @@ from losh.chooser.words import WordVectors
 from losh.errors import UserError
 from losh.media.masks import box_of
 from losh.predict.clips import open_clip
+from losh.predict.predict import Session
 from losh.pretrained.weights import find_weights
 
 DOGS = SHARED / "refer_davis17_mini/DAVIS/JPEGImages/480p/dogs-jump/00037.jpg"
@@ -80,6 +81,9 @@ def test_a_figure_too_small_to_tell_is_not_ruled_out_by_its_sex():
 def test_a_users_file_or_the_rules_take_its_place(tmp_path, untrained, two_people):
     own = shutil.copy(EMBEDDED, tmp_path / "mine.safetensors")
     assert losh.load(own, device="cpu").tracker.own_chooser.path == own
+    assert losh.load(own, device="cpu").trained_on.endswith(f"chooser: {own}")
+    assert Session(own, None, print).is_zero_shot  # so it can find "the background"
+    assert not Session(untrained, None, print).is_zero_shot
 
     def load(**zero_shot):
         return losh.load("losh_sam2", device="cpu", settings=losh.Settings(zero_shot=zero_shot))

@@ -9,7 +9,8 @@ from torch import Tensor
 
 from losh.chooser.network import Chooser
 from losh.errors import UserError, first_line
-from losh.model.files import CHOOSES_FOR, FROZEN, read_stored, sections_of, write_stored
+from losh.model.files import FROZEN, read_stored, sections_of, write_stored
+from losh.model.header import CHOOSES_FOR
 
 ADVICE = "Give embedded, rules, or a model file of the recipe losh_objects"
 

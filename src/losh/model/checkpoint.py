@@ -19,11 +19,12 @@ from losh.bases import pipeline_class
 from losh.errors import UserError
 from losh.frozen.named import identities
 from losh.legacy.model_files import match_cross_blocks, translate_config
-from losh.model.files import ADVICE, CHOOSES_FOR, FROZEN, not_ours, read_stored, write_stored
+from losh.model.files import ADVICE, FROZEN, not_ours, read_stored, write_stored
 from losh.model.files import FORMAT as FORMAT
-from losh.model.files import METADATA as METADATA
 from losh.model.files import sections_of as sections_of
 from losh.model.frozen_text import FrozenText
+from losh.model.header import CHOOSES_FOR
+from losh.model.header import METADATA as METADATA
 from losh.model.losh import LoSh
 from losh.model.text_encoder import TextEncoder, load_tokenizer
 from losh.params import ModelParams, PipelineParams

@@ -10,15 +10,13 @@ from torch import Tensor, nn
 
 from losh.bases import names, parameters_class
 from losh.errors import UserError
+from losh.model.header import METADATA
 from losh.params import ModelParams, PipelineParams
 from losh.runtime.files import atomic_write
 
-METADATA = "losh"
 FORMAT = 4
 """The configuration's `format`. Formats 1 to 3 lack that key (docs/upgrading.md)."""
 FROZEN = "frozen_encoders"
-CHOOSES_FOR = "chooses_for"
-"""Only a chooser's file has this key: it names the model whose candidates the chooser reads."""
 ADVICE = (
     "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
 )

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from losh.errors import UserError
+from losh.model.header import is_zero_shot_file
 from losh.predict.candidate_picture import draw_candidates
 from losh.predict.clips import Clip, MaskedFrame, open_clip, spans
 from losh.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
@@ -105,7 +106,7 @@ class Session:
         """
         self.model = model or (READY_MODEL if is_corrected else default_model())
         self.settings, self.say = settings or Settings(), say
-        self.is_zero_shot = str(self.model) in MODELS
+        self.is_zero_shot = str(self.model) in MODELS or is_zero_shot_file(Path(self.model))
         self.loaded: Model | None = None
 
     def predict(self, request: Request) -> Summary:

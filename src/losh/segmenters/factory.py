@@ -11,7 +11,7 @@ from losh.inference.predictor import Predictor, Rule
 from losh.inference.text_cache import TextCache
 from losh.media.resizing import InputSize
 from losh.model.checkpoint import load_model, read_model_file
-from losh.model.files import CHOOSES_FOR
+from losh.model.header import CHOOSES_FOR, zero_shot_name
 from losh.params import ZeroShotParams
 from losh.runtime.files import resolve_in_repo
 from losh.runtime.hub import model_file
@@ -77,7 +77,7 @@ def _unrefined(model: str | Path, device: torch.device, options: Options) -> Seg
         path = model_file(Path(model))
         # With train.start_from naming a zero-shot model, the model file holds only that name.
         config = read_model_file(path, weights=False)[0]
-        name = config.get("zero_shot_model") or config.get(CHOOSES_FOR, "")
+        name = zero_shot_name(config)
         if not name:
             return _network(path, device, options)
         own = {"chooser": str(path.absolute())} if CHOOSES_FOR in config else {}

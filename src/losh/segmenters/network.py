@@ -9,7 +9,7 @@ from typing import Any
 
 from losh.inference.predictor import Predictor, Rule
 from losh.inference.tracker import WholeVideoTracker
-from losh.model.files import CHOOSES_FOR
+from losh.model.header import CHOOSES_FOR
 from losh.model.structures import FrameSizes, size_of
 from losh.segmenters.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 

@@ -89,6 +89,11 @@ class LoshSam2(CandidateModel):
             {"chooser": sha256_of(chooser.path)} if isinstance(chooser, TrainedChooser) else {}
         )
 
+    @property
+    def description(self) -> str:
+        """See CandidateModel; it also says what chooses."""
+        return f"{super().description}; chooser: {self.params.chooser or 'rules'}"
+
     def download_size(self, search: bool = True) -> int:
         """See CandidateModel; a trained chooser also needs its word encoder."""
         chooser, size = self.own_chooser, super().download_size(search)

@@ -1,0 +1,25 @@
+"""What a model file says of itself, read without importing torch."""
+
+import json
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from safetensors import SafetensorError, safe_open
+
+METADATA = "losh"
+CHOOSES_FOR = "chooses_for"
+"""Only a chooser's file has this key: it names the model whose candidates the chooser reads."""
+
+
+def zero_shot_name(config: dict[str, Any]) -> str:
+    """Return the zero-shot model that a file stands for or chooses for; empty for a network."""
+    return config.get("zero_shot_model") or config.get(CHOOSES_FOR, "")
+
+
+def is_zero_shot_file(path: Path) -> bool:
+    """Whether a file has a `zero_shot_name`. What is wrong with it is left for loading to say."""
+    faults = OSError, SafetensorError, KeyError, AttributeError, ValueError
+    with suppress(*faults), safe_open(path, "np") as file:
+        return bool(zero_shot_name(json.loads((file.metadata() or {})[METADATA])))
+    return False
