@@ -3,8 +3,19 @@
 import numpy as np
 import pytest
 
-from losh.chooser.appearance import COLOURS, PROBES, Looks, captions_of, colour_shares, cues_of
+from losh.chooser.appearance import (
+    COLOURS,
+    CUES,
+    MATCHES,
+    PROBES,
+    Looks,
+    captions_of,
+    colour_shares,
+    cues_of,
+)
 from losh.evaluate.boxes import calibration_error
+from losh.media.masks import encode
+from losh.pretrained.siglip import surroundings
 
 PAINTS = {
     "black": (15, 15, 25),
@@ -37,8 +48,8 @@ def test_cues_follow_the_colours_and_the_sex_of_people():
     ]
     embeddings = 0.05 * np.array([sum(probes[PROBES.index(x)] for x in texts) for texts in like])
     shares = np.eye(len(COLOURS))[[COLOURS.index(name) for name in ("red", "blue", "red")]]
-    looks = Looks(["person", "person", "car"], embeddings, shares)
-    _, colour, pixels, sex, _ = cues_of(
+    looks = Looks(["person", "person", "car"], embeddings, 0 * embeddings, shares)
+    _, colour, pixels, sex, *_ = cues_of(
         looks, "a lady in red by a man", lambda _: probes[0], probes
     ).T
     assert min(colour[[0, 2]]) > 0 > colour[1] and min(pixels[[0, 2]]) > 0 > pixels[1]
@@ -48,7 +59,7 @@ def test_cues_follow_the_colours_and_the_sex_of_people():
         for text in ("a red one", "a blue one", "a red one with blue stripes")
     )
     assert both == pytest.approx((red + blue) / 2)
-    assert not cues_of(looks, "the left one", lambda _: probes[0], probes)[:, 1:].any()
+    assert not cues_of(looks, "the left one", lambda _: probes[0], probes)[:, 1:5].any()
 
 
 def test_siglip_reads_neither_the_article_nor_the_negation():
@@ -57,12 +68,30 @@ def test_siglip_reads_neither_the_article_nor_the_negation():
 
 def test_a_thing_fits_worse_than_the_class_that_an_object_is_of():
     probes = np.eye(len(PROBES))
-    looks = Looks(["dog"], 0.06 * probes[[PROBES.index("a dog")]], np.zeros((1, len(COLOURS))))
+    seen = 0.06 * probes[[PROBES.index("a dog")]]
+    looks = Looks(["dog"], seen, seen, np.zeros((1, len(COLOURS))))
     dog, cat = (
         cues_of(looks, text, lambda caption: probes[PROBES.index(caption)], probes)[0, 4]
         for text in ("the dog", "the cat")
     )
     assert (dog, cat) == (0, -2)
+
+
+def test_each_view_has_its_own_match():
+    axes = np.eye(len(PROBES))
+    looks = Looks(["person"] * 2, 0.1 * axes[[0, 1]], 0.1 * axes[[1, 0]], np.zeros((2, 11)))
+    cues = cues_of(looks, "someone playing golf", lambda _: axes[0], axes)
+    assert cues[:, [CUES.index(name) for name in MATCHES]].argmax(0).tolist() == [0, 1]
+
+
+@pytest.mark.parametrize("left", [0, 45, 90])
+def test_the_surroundings_show_what_is_near_and_not_what_is_far(left):
+    image, mask = np.zeros((60, 100, 3), np.uint8), np.zeros((60, 100), bool)
+    mask[10:50, left : left + 10] = True
+    distance = abs(np.arange(100) - (left + 5))
+    image[:, (distance > 6) & (distance < 10), 0] = image[:, distance > 15, 1] = 255
+    red, green, _ = surroundings(image, encode(mask), 32).max((0, 1))
+    assert (red, green) == (255, 0)
 
 
 def test_calibration_error():

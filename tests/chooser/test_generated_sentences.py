@@ -11,7 +11,7 @@ from fixtures.phrasings import row
 from losh.bases.objects import examples
 from losh.bases.objects.generator import Generator
 from losh.bases.objects.vocabulary import ORDINALS, plural
-from losh.chooser.appearance import COLOURS
+from losh.chooser.appearance import COLOURS, CUES
 from losh.chooser.inputs import Question
 
 LABELS = ["dog", "person", "car", "cat"]
@@ -55,6 +55,25 @@ def test_a_denied_colour_is_one_that_the_object_lacks():
         if (said := re.fullmatch(pattern, example.question.long))
     ]
     assert denied and all(has != said for has, said in denied)
+
+
+def test_the_surroundings_tell_who_acts():
+    gaps, cue = [], CUES.index("surroundings")
+    for generator, example in written(False):
+        if generator.actor:
+            generator.add_cues(example)
+            rivals = [o for o in example.objects if o.label == "person" and o not in example.right]
+            gaps += [example.right[0].cues[cue] - one.cues[cue] for one in rivals]
+    assert len(gaps) > 50 and 0.5 < sum(gaps) / len(gaps) < 1.5
+
+
+def test_scenes_side_by_side_keep_their_answer_and_do_not_overlap():
+    own, others = row("dog", "dog"), row("dog", "cat")
+    example = examples.Example(Question("a black dog", "a dog", [*own]), own[:1])
+    examples.set_beside(example, others, Random(0))
+    assert example.objects == own + others and example.right == own[:1]
+    halves = [{edge > 0.5 for one in part for edge in one.box[::2]} for part in (own, others)]
+    assert sorted(map(list, halves)) == [[False], [True]]
 
 
 def test_mirroring_swaps_sides_in_words_boxes_and_motion():

@@ -129,6 +129,8 @@ def test_another_model_or_share_of_pictures_detects_nothing_again(prepared, tmp_
     assert Networks.pictures == before
     (note,) = [line for line in capsys.readouterr().out.splitlines() if line.startswith("note")]
     assert name_of(painted.BLANK) in note and "zero_shot.threshold" in note
+    painted.cache_scenes(objects_params(prepared[0], objects__crop_side=96), data)
+    assert Networks.pictures == before
     painted.cache_scenes(objects_params(prepared[0], zero_shot__threshold=0.5), data)
     assert Networks.pictures == before + painted.PICTURES - 1
 

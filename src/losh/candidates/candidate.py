@@ -58,8 +58,11 @@ class Candidate:
 
     @property
     def label(self) -> str:
-        """The detector's class or phrase for its surest region; empty if there is none."""
-        return max(self.regions, key=lambda one: one.confidence).label if self.regions else ""
+        """The class or phrase with the most confidence over its regions; empty if it has none."""
+        votes: dict[str, float] = {}
+        for region in self.regions:
+            votes[region.label] = votes.get(region.label, 0) + region.confidence
+        return max(votes, key=votes.__getitem__, default="")
 
     @property
     def frame(self) -> int:

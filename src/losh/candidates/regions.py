@@ -88,21 +88,29 @@ def region_of(t: int, frame: KeyFrame, mask: Rle, confidence: float, label: str 
 
 
 def embed(
-    regions: Sequence[Region], frames: KeyFrames, matcher: Matcher, side: int | None = None
+    regions: Sequence[Region],
+    frames: KeyFrames,
+    matcher: Matcher,
+    side: int | None = None,
+    view: str = "spotlight",
 ) -> list[Tensor]:
     """Return SigLIP's embedding [C] of each region. The key frames keep them for all sentences.
 
     Args:
         side: in px; regions are then embedded in batches, as unit vectors on the CPU. None: one by
             one at SigLIP's own side.
+        view: of `siglip.VIEWS`; another than the first needs a side.
     """
-    kept = [(frames[r.frame].embeddings, ((matcher, side), r.mask["counts"])) for r in regions]
+    how = matcher, side, view
+    kept = [(frames[r.frame].embeddings, (how, r.mask["counts"])) for r in regions]
     new, size = [i for i, (known, key) in enumerate(kept) if key not in known], BATCH if side else 1
     batches = [new[start : start + size] for start in range(0, len(new), size)]
     for batch in Progress(batches, "compare", unit="step", leave=False) if new else ():
         masked = [(frames[regions[i].frame].image, regions[i].mask) for i in batch]
         found = (
-            torch.tensor(matcher.regions(masked, side)) if side else [matcher.region(*masked[0])]
+            torch.tensor(matcher.regions(masked, side, view))
+            if side
+            else [matcher.region(*masked[0])]
         )
         for i, vector in zip(batch, found, strict=True):
             known, key = kept[i]

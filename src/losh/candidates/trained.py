@@ -1,7 +1,6 @@
 """Choose by LoSh over objects (`losh.chooser`): the shipped weights, or a user's own."""
 
 import sys
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
@@ -24,7 +23,7 @@ from losh.chooser.network import Chooser
 from losh.chooser.words import WordVectors
 from losh.media.masks import area, decode
 from losh.params.zero_shot import NEVER_ABSENT, ZeroShotParams
-from losh.pretrained.siglip import load_matcher
+from losh.pretrained.siglip import VIEWS, load_matcher
 from losh.pretrained.weights import find_weights
 from losh.runtime.files import resolve_in_repo
 from losh.runtime.hub import model_file
@@ -121,13 +120,14 @@ class TrainedChooser:
         groups = [one.regions[:LOOKS] for one in candidates]
         every = [region for group in groups for region in group]
         matcher = load_matcher(self.params.matcher, self.device)
-        embedded = dict(zip(every, embed(every, frames, matcher, side), strict=True))
-        shares = {r: colour_shares(frames[r.frame].image, decode(r.mask)) for r in every}
-        return Looks(
-            [_label_of(one) for one in candidates],
-            np.array([np.mean([embedded[r].numpy() for r in group], 0) for group in groups]),
-            np.array([np.mean([shares[r] for r in group], 0) for group in groups]),
-        )
+        ends = np.cumsum([len(group) for group in groups[:-1]], dtype=int)
+
+        def means(rows: Sequence[Any]) -> np.ndarray:
+            return np.array([part.mean(0) for part in np.split(np.stack(rows), ends)])
+
+        alone, around = (means(embed(every, frames, matcher, side, view)) for view in VIEWS)
+        shares = means([colour_shares(frames[r.frame].image, decode(r.mask)) for r in every])
+        return Looks([one.label for one in candidates], alone, around, shares)
 
 
 @lru_cache(maxsize=1)
@@ -142,19 +142,12 @@ def _load(path: Path, changed: int, matcher: str) -> tuple[Chooser, WordVectors,
     return model, WordVectors(words), config
 
 
-def _label_of(candidate: Candidate) -> str:
-    votes: Counter[str] = Counter()
-    for region in candidate.regions:
-        votes[region.label] += region.confidence  # type: ignore[assignment]
-    return votes.most_common(1)[0][0] or UNLABELLED
-
-
 def _object_of(candidate: Candidate, frames: KeyFrames) -> Object:
     regions = sorted(candidate.regions, key=lambda region: region.frame)
     height, width = frames[regions[0].frame].image.shape[:2]
     boxes = np.array([region.box for region in regions]) / (width, height, width, height)
     confidence = float(np.mean(sorted(region.confidence for region in regions)[-LOOKS:]))
-    one = Object(_label_of(candidate), tuple(boxes.mean(0)), confidence)
+    one = Object(candidate.label or UNLABELLED, tuple(boxes.mean(0)), confidence)
     one.found = candidate.cues.get("found", 0.0)
     if not candidate.cues.get("classed"):
         one.label, one.confidence = head_of(one.label), 0.0

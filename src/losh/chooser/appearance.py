@@ -1,4 +1,4 @@
-"""Appearance cues: how well an object's looks fit a text, as five numbers.
+"""Appearance cues: how well an object's looks fit a text, as six numbers.
 
 Few training sentences have a picture. They suffice to weigh these cues, but not to learn from the
 768 channels of an embedding.
@@ -16,9 +16,11 @@ from scipy.special import logsumexp
 from losh.chooser.words import words_of
 from losh.short_text.wording import affirmed, as_caption, things_of
 
-CUES = ("match", "colour", "pixels", "sex", "kind")
-"""SigLIP's match with the text; the named colour by SigLIP and by the pixels; man or woman; and how
-much better the named thing fits than any of `CLASSES` does."""
+CUES = ("match", "colour", "pixels", "sex", "kind", "surroundings")
+"""SigLIP's match with the text; the named colour by SigLIP and by the pixels; man or woman; how
+much better the named thing fits than any of `CLASSES` does; and the match with its surroundings."""
+MATCHES = ("match", "surroundings")
+"""The cues whose level depends on the text, and not only on the object."""
 _CLASSES = """
     airplane, apple, backpack, banana, baseball bat, baseball glove, bear, bed, bench, bicycle,
     bird, boat, book, bottle, bowl, broccoli, bus, cake, car, carrot, cat, cell phone, chair,
@@ -78,7 +80,9 @@ class Looks:
 
     labels: Sequence[str]
     embeddings: np.ndarray
-    """float32 [N, C]: SigLIP's unit vectors, or their mean over frames."""
+    """float32 [N, C]: SigLIP's unit vectors of each by itself, or their mean over frames."""
+    surroundings: np.ndarray
+    """The same of each with what lies around it."""
     colours: np.ndarray
     """[N, 11]: see `colour_shares`."""
 
@@ -95,7 +99,7 @@ def captions_of(text: str) -> tuple[str, ...]:
 def cues_of(
     looks: Looks, text: str, embed: Callable[[str], np.ndarray], probes: np.ndarray
 ) -> np.ndarray:
-    """Return the `CUES` of each object, [N, 5]. Each spans about -2 to 2; 0 says nothing.
+    """Return the `CUES` of each object, [N, 6]. Each spans about -2 to 2; 0 says nothing.
 
     Args:
         embed: a caption's unit vector [C].
@@ -108,6 +112,7 @@ def cues_of(
     worn, painted, men, women, classes = np.split(logits, ends, 1)
     match, *things = (SCALE * looks.embeddings @ embed(one) for one in captions_of(text))
     cues[:, 0] = (match - USUAL) / 4
+    cues[:, 5] = (SCALE * looks.surroundings @ embed(captions_of(text)[0]) - USUAL) / 4
     if things:
         cues[:, 4] = np.clip((np.max(things, 0) - classes.max(1)) / 3, -2.5, 1)
     odds, groups = np.where(is_person[:, None], worn, painted), colour_groups(words)

@@ -14,7 +14,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from losh.chooser import geometry
-from losh.chooser.appearance import CUES, PROBES
+from losh.chooser.appearance import CUES, MATCHES, PROBES
 from losh.chooser.inputs import FLAGS, Batch, Texts
 from losh.chooser.words import MOST_WORDS
 from losh.model.layers import MLP, EncoderLayer
@@ -148,13 +148,13 @@ class Base(nn.Module):
         return torch.cat([torch.stack(of_objects, 2), beside], 2), 4 * of_words - 1
 
     def decode(self, memory: Tensor, batch: Batch, cues: Tensor) -> Prediction:
-        """Score the objects from one stream's memory [B, S, D] and its cues [B, N, 10]."""
+        """Score the objects from one stream's memory [B, S, D] and its cues [B, N, 12]."""
         pad = batch.labels == 0
         sentence, objects = memory[:, 0], memory[:, 1 : 1 + pad.shape[1]]
         gates, if_seen = self.gates(sentence).float().split([3 * cues.shape[2], 1], 1)
         for_choice, for_members, for_presence = gates[:, None].chunk(3, 2)
         # The level of SigLIP's match depends on the sentence; only presence reads it.
-        is_match = torch.arange(cues.shape[2], device=cues.device) % len(CUES) == 0
+        is_match = torch.tensor([name in MATCHES for name in CUES] * 2, device=cues.device)
         best = cues.masked_fill(pad[..., None], NEVER).amax(1, keepdim=True)
         relative = torch.where(is_match, (cues - best).clamp(min=-3), cues)
         choice, members = self.objects(objects).float().unbind(2)

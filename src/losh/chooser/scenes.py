@@ -39,7 +39,7 @@ class Scene:
     """Instance -> class and box, the largest first."""
     regions: list[dict[str, Any]] | None
     """Each has `label`, `confidence`, `box` (of its mask), `area`, `colours`, and the `row` of its
-    embedding."""
+    embeddings."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +55,11 @@ class Sentence:
     short: str
     alike: tuple[str, ...]
     """Other instances that the short text fits."""
+
+    @property
+    def label(self) -> str:
+        """The class of its object."""
+        return self.scene.truth[self.instance][0]
 
     @property
     def box(self) -> Box:
@@ -112,9 +117,11 @@ class SceneStore:
     def on_detections(self, scene: Scene, long: str, short: str, texts: SceneStore) -> Question:
         """Ask a sentence that `texts` has cached of the detections of a scene that has some."""
         assert scene.regions
+        views = self.regions[[one["row"] for one in scene.regions]].astype(np.float32)
         looks = Looks(
             [one["label"] for one in scene.regions],
-            self.regions[[one["row"] for one in scene.regions]].astype(np.float32),
+            views[:, 0],
+            views[:, 1],
             np.array([one["colours"] for one in scene.regions]),
         )
         cues = np.hstack([cues_of(looks, text, texts.embed, self.probes) for text in (long, short)])
@@ -139,9 +146,9 @@ def foreign(
         look_alike: of the same class, with another colour or sex than this sentence names.
     """
     labels = [label for label, _ in sentence.scene.truth.values()]
-    kind, own = sentence.scene.truth[sentence.instance][0], read(sentence.long).words
+    kind, own = sentence.label, read(sentence.long).words
     for other in rng.choices(pool, k=TRIES * (5 if look_alike else 1)):
-        label, reading = other.scene.truth[other.instance][0], read(other.short)
+        label, reading = other.label, read(other.short)
         if not look_alike and label not in labels and names(reading.things, label):
             return other
         if look_alike and label == kind and labels.count(kind) <= 3:

@@ -1,5 +1,6 @@
 """What the frozen detector and SAM 2 find in stored pictures, as one file per picture."""
 
+import os
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -14,11 +15,17 @@ from losh.pretrained.computing import autocast, precision_of
 from losh.runtime.files import read_json, write_json
 from losh.runtime.machine import pick_device
 
+KERNELS = {"ONEDNN_PRIMITIVE_CACHE_CAPACITY": "128", "LRU_CACHE_CAPACITY": "128"}
+"""Compiled CPU kernels that torch keeps. Each size of picture has its own, and by default they fill
+4 GB within a thousand pictures."""
+
 
 def detect_pictures(
     params: ZeroShotParams, frames: Path, tasks: Sequence[tuple[str, Path]]
 ) -> list[None]:
     """Detect and outline the objects of stored pictures, each a name and its file."""
+    for name, value in KERNELS.items():
+        os.environ.setdefault(name, value)
     store, device = FrameStore(frames), pick_device()
     at_rest = np.zeros((*FLOW_SIZE[::-1], 2), np.float32)
     for name, target in tasks:

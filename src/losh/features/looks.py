@@ -26,14 +26,17 @@ class Looker:
     params: ZeroShotParams
     side: int
 
-    def pictures(self, frames: Path, tasks: Sequence[tuple[str, Path, Path]]) -> list[None]:
-        """Embed the regions of stored pictures, each a name, its detections and its file."""
+    def pictures(
+        self, frames: Path, view: str, tasks: Sequence[tuple[str, Path, Path]]
+    ) -> list[None]:
+        """Embed one of `VIEWS` of stored pictures, each a name, its detections and its file."""
         store, device = FrameStore(frames), pick_device()
         for name, detections, target in tasks:
             image = store.frame(name, 0)
             masked = [(image, one["mask"]) for one in read_detections(detections)]
             with autocast(device, precision_of(self.params, device)):
-                _save(target, load_matcher(self.params.matcher, device).regions(masked, self.side))
+                looks = load_matcher(self.params.matcher, device).regions(masked, self.side, view)
+            _save(target, looks)
         return [None] * len(tasks)
 
     def captions(self, tasks: Sequence[tuple[str, Path]]) -> None:

@@ -44,7 +44,7 @@ def recipes(params: Params) -> dict[str, Any]:
 
 
 def _scenes_recipe(params: Params) -> dict[str, Any]:
-    """`detections`, `looks` and `captions` each decide the items of that name."""
+    """Return what decides the `detections`, `looks` and `captions`, and which are wanted."""
     own: Any = params.pipeline
     named = {f"zero_shot.{key}": getattr(params.zero_shot, key) for key in SCENE_NETWORKS}
     versions = {key: find_weights(name, key).version for key, name in named.items()}

@@ -22,6 +22,7 @@ from losh.features.looks import BATCH, Looker, read_looks
 from losh.media.masks import box_of, decode
 from losh.media.stores import FrameStore
 from losh.params import Params
+from losh.pretrained.siglip import VIEWS
 from losh.pretrained.weights import find_weights
 from losh.runtime.files import atomic_write, read_json, sha256_of
 from losh.runtime.parallel import WorkerRequirements, map_items, map_parts
@@ -74,19 +75,21 @@ def compute_scenes(
     found = {key: items["detections"] / f"{_digest(frames.frame(key, 0))}.json" for key in seen}
     missing = [task for task in found.items() if not task[1].is_file()]
     _run(partial(detect_pictures, networks, pictures), missing, f"objects {name}")
+    stems = {key: fingerprint(path.stem, sha256_of(path)) for key, path in found.items()}
     files = {
-        key: items["looks"] / f"{fingerprint(path.stem, sha256_of(path))}.safetensors"
-        for key, path in found.items()
+        view: {key: items["looks"] / f"{stem}.{view}.safetensors" for key, stem in stems.items()}
+        for view in VIEWS
     }
-    unseen = [(key, found[key], path) for key, path in files.items() if not is_done(path)]
-    _run(partial(looker.pictures, pictures), unseen, f"looks {name}")
+    for view, paths in files.items():
+        unseen = [(key, found[key], path) for key, path in paths.items() if not is_done(path)]
+        _run(partial(looker.pictures, pictures, view), unseen, f"{view} {name}")
     captions = _captions(table[table["video"].isin(seen)], looker, items["captions"], is_done, name)
-    regions = [np.zeros((0, len(captions[PROBES[0]])), np.float16)]
+    regions = [np.zeros((0, len(VIEWS), len(captions[PROBES[0]])), np.float16)]
     first = 0
-    for key, path in files.items():
+    for key in seen:
         image, rows = frames.frame(key, 0), read_detections(found[key])
         scenes[key]["regions"] = [_measured(one, image, first + i) for i, one in enumerate(rows)]
-        regions.append(read_looks(path))
+        regions.append(np.stack([read_looks(paths[key]) for paths in files.values()], 1))
         first += len(rows)
     if empty := [key for key in seen if not scenes[key]["regions"]]:
         print(

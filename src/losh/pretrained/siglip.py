@@ -50,11 +50,18 @@ class Matcher:
         return F.normalize(self._texts(texts)).cpu().numpy()
 
     @torch.inference_mode()
-    def regions(self, masked: Sequence[tuple[np.ndarray, Rle]], side: int) -> np.ndarray:
-        """Return the unit vectors of masks in their pictures, seen at a side in px: [N, C]."""
+    def regions(
+        self, masked: Sequence[tuple[np.ndarray, Rle]], side: int, view: str = "spotlight"
+    ) -> np.ndarray:
+        """Return the unit vectors of masks in their pictures: [N, C].
+
+        Args:
+            side: in px, at which they are seen.
+            view: of `VIEWS`.
+        """
         if not masked:
             return np.zeros((0, self.model.config.vision_config.hidden_size), np.float32)
-        crops = [spotlight(image, mask, side) for image, mask in masked]
+        crops = [VIEWS[view](image, mask, side) for image, mask in masked]
         inputs = self.processor.image_processor(crops, do_resize=False, return_tensors="pt")
         pixels = inputs["pixel_values"].to(self.model.device)
         output = self.model.get_image_features(pixels, interpolate_pos_encoding=True)
@@ -94,4 +101,21 @@ def spotlight(image: np.ndarray, mask: Rle, side: int) -> np.ndarray:
     return (inside * crop + (1 - inside) * outside).astype(np.uint8)
 
 
+def surroundings(image: np.ndarray, mask: Rle, side: int) -> np.ndarray:
+    """Return a mask's box with what lies around it, unblurred: uint8 [side, side, 3].
+
+    It shows what the object holds and does. The box grows halfway to a square: a whole square
+    would show too much of the neighbours.
+    """
+    left, top, right, bottom = box_of(mask)
+    sides = np.array([right - left, bottom - top])
+    centre, reach = np.array([left + right, top + bottom]) / 2, 0.6 * np.sqrt(sides * sides.max())
+    (x, y), (x_end, y_end) = (centre - reach).clip(0).astype(int), (centre + reach).astype(int) + 1
+    crop = image[y:y_end, x:x_end]
+    method = cv2.INTER_AREA if max(crop.shape[:2]) > side else cv2.INTER_CUBIC
+    return cv2.resize(crop, (side, side), interpolation=method)
+
+
+VIEWS = {"spotlight": spotlight, "surroundings": surroundings}
+"""The ways in which the trained chooser sees a region."""
 load_matcher = lru_cache(maxsize=1)(Matcher)

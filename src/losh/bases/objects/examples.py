@@ -53,6 +53,15 @@ def zoom_out(objects: list[Object], rng: Random) -> None:
         one.box = inside((x, y, x + scale, y + scale), one.box)
 
 
+def set_beside(example: Example, others: list[Object], rng: Random) -> None:
+    """Give a scene one half of the frame, and another scene's objects the other half."""
+    halves = rng.sample([(0.0, 0.0, 0.5, 1.0), (0.5, 0.0, 1.0, 1.0)], 2)
+    for objects, half in zip((example.objects, others), halves, strict=True):
+        for one in objects:
+            one.box = inside(half, one.box)
+    example.objects.extend(others)
+
+
 def inside(outer: Box, shares: Box) -> Box:
     """Return the box that lies at these shares of another."""
     left, top, right, bottom = outer

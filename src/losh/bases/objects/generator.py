@@ -1,8 +1,8 @@
 """Sentences that people rarely wrote for RefCOCO, generated from a scene's boxes (ours).
 
-They name several objects or none, count from a side, deny, speak of motion, or name a part or a
-thing outside the detector's classes. Colours, sexes and motion are invented, and so are the
-appearance cues that tell them, with about the noise of real ones.
+They name several objects or none, count from a side, deny, speak of motion or an action, or name a
+part or a thing outside the detector's classes. Colours, sexes and motion are invented, and so are
+the appearance cues that tell them, with about the noise of real ones.
 """
 
 from collections.abc import Callable
@@ -75,13 +75,15 @@ class Generator:
         self.sexes = {one: rng.choice((1, -1)) if mixed else sex for one in self.objects}
         self.ways: dict[Object, str] = {}
         self.searched = False
+        self.actor: Object | None = None
 
     def write(self, absent: bool) -> Example:
         """Return a sentence with its answer; `absent`: one that nothing fits."""
-        writers = (self._one, self._several, self._counted, self._joined, self._related, self._part)
+        weights = {self._one: 18, self._several: 10, self._counted: 8, self._joined: 8}
+        weights |= {self._related: 3, self._part: 4 * (not absent), self._acting: 9 * (not absent)}
         for _ in range(TRIES):
             self.ways = {}
-            (writer,) = self.rng.choices(writers, (9, 5, 4, 4, 1.5, 0 if absent else 2))
+            (writer,) = self.rng.choices([*weights], [*weights.values()])
             try:
                 long, short, right, several = writer()
                 break
@@ -110,20 +112,23 @@ class Generator:
         said = [({COLOURS[i] for i in colours_of(text)}, sex_of(text)) for text in texts]
         level, question.seen = rng.gauss(-1.75, 0.5), True
         for one in example.objects:
-            noise, cues = [rng.gauss(0, 1) for _ in range(5)], list[float]()
+            noise, cues = [rng.gauss(0, 1) for _ in range(6)], list[float]()
             is_person = self.kinds.get(one) == "person" == one.label
-            for colours, sex in said:
+            for (colours, sex), names_action in zip(said, (1, 0.5), strict=True):
                 has, agrees = (
                     self.colours.get(one) in colours,
                     sex * is_person * self.sexes.get(one, 0),
                 )
                 match = level + 1.2 * (self.kinds.get(one) in meant) + 0.3 * agrees
-                match += (0.5 * has - 0.35) * bool(colours) + 0.45 * noise[0] + rng.gauss(0, 0.2)
+                match += (0.5 * has - 0.35) * bool(colours)
+                acts, spread = names_action * (one is self.actor), 0.4 if self.actor else 0.2
+                around = match + 0.7 * acts + 0.3 * noise[0] + 0.4 * noise[5] + rng.gauss(0, spread)
+                match += 0.45 * acts + 0.45 * noise[0] + rng.gauss(0, spread)
                 colour = min(max((0.65 if has else -1.0) + 0.7 * noise[1], -2), 1)
                 pixels = max((0.6 if has else -0.4) + 0.6 * noise[2] + 0.2 * noise[1], -1)
                 cues += [match, colour * bool(colours), pixels * bool(colours)]
                 kind = (-0.15 if self.kinds.get(one) in meant else -1.6) + 0.6 * noise[4]
-                cues += [agrees * min(1.4 + 0.85 * noise[3], 2), kind]
+                cues += [agrees * min(1.4 + 0.85 * noise[3], 2), kind, around]
             one.cues = tuple(cues)
 
     def _line_up(self) -> None:
@@ -242,6 +247,16 @@ class Generator:
                 self.ways[phrase.objects[0]] = way if rng.random() < 0.8 else rng.choice(WAYS)
                 self._say_motion(phrase, way, phrase.objects)
         article = rng.choice(("the", "the", "the", "a", "a", "", "this"))
+        return phrase.text(article), short, phrase.objects, False
+
+    def _acting(self) -> tuple[str, str, list[Object], bool]:
+        """Name a person by an action, which only the appearance cues tell."""
+        if len(self._of("person")) < 2 or self.other_noun:
+            raise _Unclear
+        rng, phrase = self.rng, self._phrase("person")
+        short = phrase.text(article := rng.choice(("the", "a", "")))
+        (self.actor,) = rng.choices(phrase.objects, [area(o.box) ** 0.5 for o in phrase.objects])
+        phrase.add(rng.choice(("", "", "is ", "who is ")) + rng.choice(words.ACTIONS), [self.actor])
         return phrase.text(article), short, phrase.objects, False
 
     def _counted(self) -> tuple[str, str, list[Object], bool]:

@@ -18,9 +18,18 @@ from losh.bases.task import OwnTraining
 from losh.chooser.answers import answer
 from losh.chooser.appearance import colours_of, sex_of
 from losh.chooser.files import load_chooser, require_encoders, save_chooser
-from losh.chooser.inputs import Question, collate, read, size_of
+from losh.chooser.inputs import ORDINALS, Question, collate, read, size_of
 from losh.chooser.network import Chooser
-from losh.chooser.scenes import RIGHT, SceneStore, Sentence, box_iou, draw, foreign, true_objects
+from losh.chooser.scenes import (
+    RIGHT,
+    TRIES,
+    SceneStore,
+    Sentence,
+    box_iou,
+    draw,
+    foreign,
+    true_objects,
+)
 from losh.chooser.words import WordVectors
 from losh.clips.dataset import ClipRequest
 from losh.errors import UserError
@@ -28,11 +37,15 @@ from losh.model.files import FROZEN
 from losh.params import Params
 from losh.pretrained.weights import find_weights
 from losh.runtime.distributed import Processes
+from losh.short_text.wording import places_of
 
 PARTS = (0, 0.5, 0.88, 1)
 """A CPU takes a step's short, middling and long questions apart, since padding costs it time."""
 VIDEOS = 0.25
 """Share of the examples that are set in motion."""
+BESIDE = 0.3
+"""Share of the pictures that are set beside another, if their sentence names no place. People wrote
+for look-alikes in one photo, so alone these teach too little trust in what SigLIP sees."""
 
 
 class Training(OwnTraining):
@@ -135,10 +148,11 @@ class Training(OwnTraining):
         if rng.random() < self.own.noise:
             change.as_detected(example, rng, self.labels, exact=True)
         said = read(example.question.long).words
-        if rng.random() < 0.8 or colours_of(said) or sex_of(said) or not example.right:
+        needs_cues = generator.actor or not example.right
+        if rng.random() < 0.8 or colours_of(said) or sex_of(said) or needs_cues:
             generator.add_cues(example)
         if generator.ways or rng.random() < 2 * VIDEOS:
-            change.set_in_motion(example, rng, generator.ways)
+            change.set_in_motion(example, rng, generator.ways or None)
         return example
 
     def _on_true_boxes(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
@@ -161,7 +175,8 @@ class Training(OwnTraining):
         other = foreign(sentence, self.seen, rng, rng.random() < 0.4) if absent else None
         said, truth = other or sentence, sentence.scene.truth
         store, looks = self.stores[sentence.dataset], self.stores[said.dataset]
-        question = store.on_detections(sentence.scene, said.long, said.short, looks)
+        texts = said.long, said.short
+        question = store.on_detections(sentence.scene, *texts, looks)
         example = Example(question, [])
         if not other:
             alike = [truth[key][1] for key in sentence.alike if key in truth]
@@ -170,11 +185,21 @@ class Training(OwnTraining):
                     example.right.append(one)
                 elif any(box_iou(one.box, box) >= RIGHT for box in alike):
                     example.alike.append(one)
+            if rng.random() < BESIDE and (rival := self._rival_of(sentence, rng)):
+                beside = self.stores[rival.dataset].on_detections(rival.scene, *texts, store)
+                change.set_beside(example, beside.objects, rng)
         for one in question.objects:  # or the network would learn these few scenes by heart
             one.box = change.jittered(one.box, rng, 0.06)
         if rng.random() < 0.12:
             change.without_labels(example, rng, self.labels)
         return example
+
+    def _rival_of(self, sentence: Sentence, rng: Random) -> Sentence | None:
+        """Find a sentence about the same class in another picture; None if this one has a place."""
+        if places_of(sentence.long) or not ORDINALS.keys().isdisjoint(read(sentence.long).words):
+            return None
+        drawn = (s for s in rng.choices(self.seen, k=TRIES) if s.scene.name != sentence.scene.name)
+        return next((s for s in drawn if s.label == sentence.label), None)
 
     def parts(self, loaded: list[Example], device: torch.device) -> list[tuple[Any, ...]]:
         ordered = sorted(loaded, key=lambda one: size_of(one.question))

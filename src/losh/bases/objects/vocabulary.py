@@ -111,6 +111,15 @@ MOTIONS["right"] = [
     text.replace("left", "@").replace("right", "left").replace("@", "right")
     for text in MOTIONS["left"]
 ]
+ACTIONS = _list(
+    """eating, drinking from a cup, reading a book, talking on the phone, cooking, cutting a cake,
+    playing the guitar, playing tennis, throwing a frisbee, hitting a ball, carrying a box,
+    pushing a cart, opening a door, washing dishes, taking a photo, writing, laughing, pointing,
+    kneeling, leaning on a wall, lifting weights, doing yoga, surfing, painting a fence, digging,
+    sitting at a desk, standing at the counter, lying on a sofa, walking a dog, crossing the street,
+    running on the beach, jumping into the water, climbing a tree, getting out of a car, bowing"""
+)
+"""What one frame shows of a person."""
 DENIALS = _list("not, not, that is not, who is not, which is not, that isn't, who isn't")
 ALL = _list(
     """the, the, the, all, all the, all the, all of the, , the {number}, {number}, all {number},
