@@ -22,7 +22,9 @@ PRESENT = [page for page in PAGES if page.name != "CHANGELOG.md"]
 LINK = re.compile(r"!?\[[^\]]*\]\(((?!https?:|mailto:)[^)\s]+)\)")
 FENCED = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
 HEADING = re.compile(r"^#{1,6} +(.+?) *$", re.MULTILINE)
-FILE = re.compile(r"(?<![\w./<-])(?:src|stages|scripts|tests|docs|recipes)/[\w./-]*\w")
+FOLDERS = "src|stages|scripts|tests|docs|recipes|metrics(?=/objects|/real_video)"
+"""Of metrics/, those of recorded scores: the stages write the others."""
+FILE = re.compile(rf"(?<![\w./<-])(?:{FOLDERS})/[\w./-]*\w")
 
 
 def anchors(text: str) -> set[str]:
