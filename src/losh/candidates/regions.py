@@ -99,8 +99,9 @@ def embed(
     Args:
         side: in px; regions are then embedded in batches, as unit vectors on the CPU. None: one by
             one at SigLIP's own side.
-        view: of `siglip.VIEWS`; another than the first needs a side.
+        view: of `siglip.VIEWS`; any but `spotlight` needs a side.
     """
+    assert side or view == "spotlight"
     how = matcher, side, view
     kept = [(frames[r.frame].embeddings, (how, r.mask["counts"])) for r in regions]
     new, size = [i for i, (known, key) in enumerate(kept) if key not in known], BATCH if side else 1

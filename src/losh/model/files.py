@@ -10,7 +10,7 @@ from torch import Tensor, nn
 
 from losh.bases import names, parameters_class
 from losh.errors import UserError
-from losh.model.header import METADATA
+from losh.model.header import METADATA, config_in
 from losh.params import ModelParams, PipelineParams
 from losh.runtime.files import atomic_write
 
@@ -37,7 +37,7 @@ def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[
         raise UserError(f"{path} is missing", ADVICE)
     try:
         with safe_open(path, "pt") as file:
-            config = json.loads((file.metadata() or {})[METADATA])
+            config = config_in(file)
             if config.get("format", FORMAT) > FORMAT:
                 raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")
             state = {name: file.get_tensor(name) for name in list(file.keys()) if weights}

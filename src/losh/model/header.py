@@ -12,6 +12,11 @@ CHOOSES_FOR = "chooses_for"
 """Only a chooser's file has this key: it names the model whose candidates the chooser reads."""
 
 
+def config_in(file: safe_open) -> dict[str, Any]:
+    """Return the configuration of an open model file; KeyError or ValueError if it has none."""
+    return json.loads((file.metadata() or {})[METADATA])
+
+
 def zero_shot_name(config: dict[str, Any]) -> str:
     """Return the zero-shot model that a file stands for or chooses for; empty for a network."""
     return config.get("zero_shot_model") or config.get(CHOOSES_FOR, "")
@@ -21,5 +26,5 @@ def is_zero_shot_file(path: Path) -> bool:
     """Whether a file has a `zero_shot_name`. What is wrong with it is left for loading to say."""
     faults = OSError, SafetensorError, KeyError, AttributeError, ValueError
     with suppress(*faults), safe_open(path, "np") as file:
-        return bool(zero_shot_name(json.loads((file.metadata() or {})[METADATA])))
+        return bool(zero_shot_name(config_in(file)))
     return False
