@@ -95,6 +95,25 @@ def test_groups_have_their_own_rates_and_a_rate_of_zero_freezes():
     assert not any(parameter.requires_grad for parameter in model.base.text_encoder.parameters())
 
 
+def test_muon_takes_the_wide_linear_layers_that_have_no_rate_of_their_own():
+    params = tiny_params(train__muon_learning_rate=0.01, train__text_encoder_learning_rate=1e-5)
+    model = build_model(params.model, params.pipeline)
+    assert isinstance(make_optimizer(model, params.train), torch.optim.AdamW), "none is wide"
+    model.base.wide, model.base.narrow = torch.nn.Linear(64, 64), torch.nn.Linear(64, 63)
+    model.base.text_encoder.wide = torch.nn.Linear(64, 64)
+    optimizer = make_optimizer(model, params.train)
+    muon = optimizer.param_groups[-1]
+    assert (muon["name"], muon["lr"]) == ("muon", 0.01)
+    assert [id(weight) for weight in muon["params"]] == [id(model.base.wide.weight)]
+
+    weights = [model.base.wide.weight, model.base.wide.bias, model.base.narrow.weight]
+    before = [weight.clone() for weight in weights]
+    for weight in weights:
+        weight.grad = torch.randn_like(weight)
+    optimizer.step()
+    assert not any(map(torch.equal, before, weights))
+
+
 def test_the_rate_depends_on_step_and_epoch_alone():
     train_params = tiny_params(
         train__epochs=5, train__warmup_steps=10, train__milestones=[2, 4], train__gamma=0.1

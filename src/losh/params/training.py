@@ -185,6 +185,9 @@ class TrainParams(Section):
     """Off in MTTR and LoSh; the published values below are those of ReferFormer and SgMg."""
     learning_rate: Positive
     """Peak learning rate of all but the backbone and the text encoder. Published: 1.0e-4"""
+    muon_learning_rate: Positive | None = None
+    """Peak learning rate at which Muon trains the wide linear layers among those (ours); null:
+    AdamW trains all."""
     backbone_learning_rate: NotNegative
     """Peak learning rate of the backbone; 0 freezes it. Published: 1.0e-5"""
     backbone_frozen_stages: int = Field(ge=0)
@@ -193,7 +196,7 @@ class TrainParams(Section):
     """Peak learning rate of the text encoder; 0 freezes it, and each sentence is then encoded once.
     Published: 0"""
     weight_decay: NotNegative
-    """AdamW's weight decay. Published: 1.0e-4"""
+    """Decoupled weight decay. Published: 1.0e-4"""
     clip_norm: Positive
     """Largest norm of the gradient. Published: 0.1"""
     warmup_steps: int = Field(ge=0)

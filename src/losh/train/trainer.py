@@ -1,4 +1,4 @@
-"""The training loop: AdamW and its rates, accumulation, mixed precision, exact resume."""
+"""The training loop: rates, accumulation, mixed precision, exact resume."""
 
 import contextlib
 import math
@@ -13,7 +13,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
-from torch.optim import AdamW
+from torch.optim import Optimizer
 from torch.utils.data import Dataset
 from tqdm import tqdm
 
@@ -30,6 +30,7 @@ from losh.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
 from losh.runtime.machine import pick_precision, seconds
 from losh.train.clip_task import ClipTask
 from losh.train.criterion import Counts
+from losh.train.optimizers import make_optimizer
 
 SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
@@ -291,7 +292,7 @@ class Trainer:
 
 
 def update_weights(
-    optimizer: AdamW, scaler: torch.amp.GradScaler, clip_norm: float, scaled: bool
+    optimizer: Optimizer, scaler: torch.amp.GradScaler, clip_norm: float, scaled: bool
 ) -> Tensor:
     """Clip the gradient and do a step; return the norm.
 
@@ -306,26 +307,6 @@ def update_weights(
     scaler.update(None if scaled else 1.0)
     optimizer.zero_grad(set_to_none=True)
     return norm
-
-
-def make_optimizer(model: TwoStreams, params: TrainParams) -> AdamW:
-    """Make AdamW of the model's parameter groups; a rate of 0 freezes one.
-
-    Groups without a rate of their own have `learning_rate`.
-    """
-    rates = {
-        "backbone": params.backbone_learning_rate,
-        "text_encoder": params.text_encoder_learning_rate,
-    }
-    members = []
-    for name, parameters in model.parameter_groups().items():
-        rate = rates.get(name, params.learning_rate)
-        for parameter in parameters:
-            parameter.requires_grad_(rate > 0 and parameter.requires_grad)
-        trained = [parameter for parameter in parameters if parameter.requires_grad]
-        if trained:
-            members.append({"params": trained, "name": name, "base": rate, "lr": rate})
-    return AdamW(members, weight_decay=params.weight_decay, fused=True)
 
 
 def rate_factor(step: int, epoch: int, steps: int, params: TrainParams) -> float:
