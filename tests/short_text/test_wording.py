@@ -46,3 +46,8 @@ def test_places_are_told_from_directions(text, places, heading):
 def test_rest_is_the_subjects_own():
     assert is_still("a parked car")
     assert not is_still("a man standing up") and not is_still("a bus driving past parked cars")
+
+
+def test_denied_motion_is_rest():
+    assert all(map(is_still, ("the car that isn't moving", "a dog that doesn’t move")))
+    assert is_still("the one that does not move") and not is_still("an elephant moving left")

@@ -47,8 +47,8 @@ HEADING = re.compile(
 )
 PASSIVE = re.compile(r"\w{3,}ed|tied|used|held|worn|ridden|driven|thrown")
 STILL = re.compile(
-    r"\b(parked|stationary|motionless|still|not moving|seated|lying|sleeping|waiting|watching|"
-    r"(stand(s|ing)|sit(s|ting))(?! up| down))\b"
+    r"\b(parked|stationary|motionless|still|seated|lying|sleeping|waiting|watching|"
+    r"(not|\w+n[' ]t) mov(e|ing)|(stand(s|ing)|sit(s|ting))(?! up| down))\b"
 )
 RECOLOURED_WORDS = 16
 """Well within the text encoder's length."""
