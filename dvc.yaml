@@ -197,9 +197,11 @@ stages:
         - src/losh/chooser/files.py
         - src/losh/chooser/geometry.py
         - src/losh/chooser/inputs.py
+        - src/losh/chooser/mirror.py
         - src/losh/chooser/network.py
         - src/losh/chooser/words.py
         - src/losh/clips/samples.py
+        - src/losh/clips/transform.py
         - src/losh/media/decoding.py
         - src/losh/media/masks.py
         - src/losh/media/resizing.py

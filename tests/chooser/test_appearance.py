@@ -58,7 +58,7 @@ def test_cues_follow_the_colours_and_the_sex_of_people():
         cues_of(looks, text, lambda _: probes[0], probes)[:, 1:3]
         for text in ("a red one", "a blue one", "a red one with blue stripes")
     )
-    assert both == pytest.approx((red + blue) / 2)
+    assert both == pytest.approx((red + blue) / 2**0.5)
     assert not cues_of(looks, "the left one", lambda _: probes[0], probes)[:, 1:5].any()
 
 

@@ -13,6 +13,7 @@ from losh.bases.objects.generator import Generator
 from losh.bases.objects.vocabulary import ORDINALS, plural
 from losh.chooser.appearance import COLOURS, CUES
 from losh.chooser.inputs import Question
+from losh.chooser.mirror import mirror
 
 LABELS = ["dog", "person", "car", "cat"]
 
@@ -83,7 +84,7 @@ def test_mirroring_swaps_sides_in_words_boxes_and_motion():
     )
     examples.set_in_motion(example, Random(0))
     assert objects[0].motion.direction > 0
-    examples.flip(example)
+    mirror(example.question)
     assert example.question.long == "the right dog going left"
     assert objects[0].box[0] > 0.5 and objects[0].motion.direction < 0
 

@@ -14,12 +14,16 @@ from fixtures import painted_scenes as painted
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.launched_training import stopped_at
 from fixtures.painted_scenes import Networks, name_of, objects_params, train_objects
+from fixtures.phrasings import row
 from fixtures.pretend_gpu import KINDS, pretend_gpu
 from fixtures.tiny_training import ROOT
 from safetensors.torch import load_file
 
 from losh.bases.objects.task import Training
+from losh.chooser.answers import answer
 from losh.chooser.files import load_chooser
+from losh.chooser.inputs import Question
+from losh.chooser.mirror import mirror
 from losh.download import download
 from losh.evaluate.evaluation import evaluate
 from losh.frames import extract_frames
@@ -73,6 +77,15 @@ def test_no_image_of_any_val_or_test_split_is_trained_on(prepared):
     assert used == allowed
 
 
+def test_neither_side_is_favoured_and_the_question_is_left_as_it_was(prepared):
+    training = Training(objects_params(prepared[0]), prepared[1])
+    asked, mirrored = (Question("the left dog", "dog", row("dog", "cat", "dog")) for _ in range(2))
+    mirror(mirrored)
+    one, other = answer(training.model, training.vectors, [asked, mirrored])
+    assert one.probabilities == pytest.approx(other.probabilities, abs=1e-5)
+    assert asked.long == "the left dog" and asked.objects[0].box[2] < 0.5
+
+
 def test_a_stopped_training_resumes_to_the_same_bytes(prepared, tmp_path, capsys):
     whole = train_objects(*prepared, tmp_path / "whole", **ONE_EPOCH)
     with stopped_at(4):
@@ -84,7 +97,7 @@ def test_a_stopped_training_resumes_to_the_same_bytes(prepared, tmp_path, capsys
 
 
 def test_two_processes_train_as_one(prepared, tmp_path):
-    changes = ONE_EPOCH | {"train__learning_rate": 1e-4}
+    changes = ONE_EPOCH | {"train__learning_rate": 1e-4, "train__muon_learning_rate": 1e-4}
     arguments = [*map(str, (*prepared, tmp_path / "two")), json.dumps(changes)]
     path = os.pathsep.join([str(ROOT / "src"), str(ROOT / "tests")])
     env = os.environ | {"LOSH_PROCESSES": "2", "LOSH_DEVICE": "cpu", "PYTHONPATH": path}
@@ -146,6 +159,7 @@ def test_a_model_file_of_other_encoders_is_refused(prepared, trained, tmp_path):
 
 def test_training_starts_from_a_chooser(prepared, trained, tmp_path):
     changes = ONE_EPOCH | {"train__start_from": str(trained), "train__learning_rate": 1e-9}
+    changes["train__muon_learning_rate"] = 1e-9
     start, end = (
         load_chooser(x)[0] for x in (trained, train_objects(*prepared, tmp_path, **changes))
     )

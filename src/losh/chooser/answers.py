@@ -1,16 +1,17 @@
 """From the network's logits to an answer: one object, several or none."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 import torch
 
 from losh.chooser.inputs import Question, collate, size_of
+from losh.chooser.mirror import mirror
 from losh.chooser.network import Chooser
 from losh.chooser.words import WordVectors
 
-BATCH = 256
+BATCH = 128
 PRESENT = 0.4
 """Nothing fits below this probability of presence. It leaves 1 % of the val sentences empty."""
 JOINT_RULES = {
@@ -55,6 +56,8 @@ def answer(
 ) -> list[Answer]:
     """Answer questions, in float32 and in eval mode.
 
+    Each is also asked in a mirror, and the two answers are averaged. So neither side is favoured.
+
     Args:
         rule: `long`, or one of `JOINT_RULES`.
     """
@@ -63,13 +66,20 @@ def answer(
     order = sorted(range(len(questions)), key=lambda i: size_of(questions[i]))
     for start in range(0, len(order), BATCH):
         part = order[start : start + BATCH]
-        inputs = [x.to(device) for x in collate([questions[i] for i in part], vectors)]
+        asked = [questions[i] for i in part]
+        mirrored = [replace(q, objects=[replace(one) for one in q.objects]) for q in asked]
+        for question in mirrored:
+            mirror(question)
+        inputs = [x.to(device) for x in collate(asked + mirrored, vectors)]
         with torch.autocast(device.type, enabled=False):
             long, *short = model(*inputs, joint=rule != "long")
         table = long.if_present()
         if short:
             table = JOINT_RULES[rule](table, short[0].if_present())
-        columns = table.cpu().numpy(), long.present.sigmoid().tolist(), (long.several > 0).tolist()
+        table, presence, number = (
+            x.unflatten(0, (2, -1)).mean(0) for x in (table, long.present.sigmoid(), long.several)
+        )
+        columns = table.cpu().numpy(), presence.tolist(), (number > 0).tolist()
         for i, row, present, several in zip(part, *columns, strict=True):
             answers[i] = Answer(row[: len(questions[i].objects)], present, several)
     return [answers[i] for i in range(len(questions))]

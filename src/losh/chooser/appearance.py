@@ -118,8 +118,9 @@ def cues_of(
     odds, groups = np.where(is_person[:, None], worn, painted), colour_groups(words)
     for named in groups:
         share = np.maximum(logsumexp(odds[:, named], 1) - logsumexp(odds, 1), -6)
-        cues[:, 1] += (share / 2 + 1) / len(groups)
-        cues[:, 2] += (3 * np.sqrt(looks.colours[:, named].sum(1)) - 1) / len(groups)
+        # By the root, so that several colours keep the spread of one; their mean would lose it.
+        cues[:, 1] += (share / 2 + 1) / len(groups) ** 0.5
+        cues[:, 2] += (3 * np.sqrt(looks.colours[:, named].sum(1)) - 1) / len(groups) ** 0.5
     if sex := sex_of(words):
         cues[:, 3] = sex * is_person * np.tanh((men.max(1) - women.max(1)) / 4) * 2
     return cues

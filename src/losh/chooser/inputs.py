@@ -148,6 +148,9 @@ class _Reading(NamedTuple):
     things: tuple[str, ...]
     flags: tuple[float, ...]
 
+    def flag(self, name: str) -> float:
+        return self.flags[FLAGS.index(name)]
+
 
 @lru_cache(maxsize=2**18)
 def read(text: str) -> _Reading:

@@ -28,6 +28,8 @@ NEVER = -1e4
 """The logit of padding."""
 PRIOR = 0.5
 """The weight of each cue before training."""
+FIT = 64
+"""Hidden channels of the head that judges whether an object's looks fit at all."""
 
 
 @dataclass(frozen=True)
@@ -81,6 +83,7 @@ class Base(nn.Module):
         self.objects = MLP(width, 2, params.decoder_layers)
         self.summary = MLP(width, 2, params.decoder_layers)
         self.gates = nn.Linear(width, 3 * cues + 1)
+        self.fit = nn.Sequential(nn.Linear(width + cues + 2, FIT), nn.GELU(), nn.Linear(FIT, 1))
         nn.init.zeros_(self.gates.weight)
         nn.init.constant_(self.gates.bias, PRIOR)
 
@@ -163,6 +166,9 @@ class Base(nn.Module):
         weights = choice.softmax(1).detach()[..., None]
         several, present = self.summary(sentence + (weights * objects).sum(1)).float().unbind(1)
         present = present + (for_presence * weights * cues).sum((1, 2)) + if_seen[:, 0] * batch.seen
+        # One cue against an object may outweigh all in its favour, which no sum can say.
+        evidence = torch.cat([(objects + sentence[:, None]) / 4, cues, batch.confidences], 2)
+        present = present + (weights * self.fit(evidence).float()).sum((1, 2)) * batch.seen
         return Prediction(choice, members, several, present)
 
 

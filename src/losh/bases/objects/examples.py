@@ -6,7 +6,6 @@ from random import Random
 from losh.bases.objects.vocabulary import PARTS
 from losh.chooser.inputs import UNLABELLED, Box, Motion, Object, Question, head_of, names, read
 from losh.chooser.scenes import area
-from losh.clips.transform import mirror_words
 from losh.short_text.things import WORN_OR_CARRIED
 from losh.short_text.wording import heading_of, is_still
 
@@ -31,18 +30,6 @@ class Example:
     def objects(self) -> list[Object]:
         """The question's objects."""
         return self.question.objects
-
-
-def flip(example: Example) -> None:
-    """Mirror the scene and the texts, unless they may name a place by the clock."""
-    question = example.question
-    if "clock" in question.long or any(word.isdigit() for word in read(question.long).words):
-        return
-    question.long, question.short = mirror_words(question.long), mirror_words(question.short)
-    for one in example.objects:
-        left, top, right, bottom = one.box
-        one.box = 1 - right, top, 1 - left, bottom
-        one.motion = one.motion._replace(direction=-one.motion.direction, across=-one.motion.across)
 
 
 def zoom_out(objects: list[Object], rng: Random) -> None:

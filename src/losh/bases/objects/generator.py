@@ -434,7 +434,7 @@ class Generator:
         rng, reading = self.rng, read(long)
         kinds = {self.kinds[one] for one in right}
         colours, sex = colours_of(reading.words), sex_of(reading.words)
-        is_plain = len(kinds) == 1 and not reading.flags[2]
+        is_plain = len(kinds) == 1 and not reading.flag("negated")
         if is_plain and (colours or sex) and rng.random() < 0.6:
             others = [name for i, name in enumerate(COLOURS) if i not in colours]
             for one in self._of(*kinds):

@@ -14,15 +14,16 @@ from losh.bases.objects.examples import Example
 from losh.bases.objects.generator import Generator
 from losh.bases.objects.objective import Answers, TrainingStep
 from losh.bases.objects.parameters import Parameters
+from losh.bases.objects.photos import Photos
 from losh.bases.task import OwnTraining
 from losh.chooser.answers import answer
 from losh.chooser.appearance import colours_of, sex_of
 from losh.chooser.files import load_chooser, require_encoders, save_chooser
-from losh.chooser.inputs import ORDINALS, Question, collate, read, size_of
+from losh.chooser.inputs import Question, collate, read, size_of
+from losh.chooser.mirror import mirror
 from losh.chooser.network import Chooser
 from losh.chooser.scenes import (
     RIGHT,
-    TRIES,
     SceneStore,
     Sentence,
     box_iou,
@@ -37,15 +38,11 @@ from losh.model.files import FROZEN
 from losh.params import Params
 from losh.pretrained.weights import find_weights
 from losh.runtime.distributed import Processes
-from losh.short_text.wording import places_of
 
 PARTS = (0, 0.5, 0.88, 1)
 """A CPU takes a step's short, middling and long questions apart, since padding costs it time."""
 VIDEOS = 0.25
 """Share of the examples that are set in motion."""
-BESIDE = 0.3
-"""Share of the pictures that are set beside another, if their sentence names no place. People wrote
-for look-alikes in one photo, so alone these teach too little trust in what SigLIP sees."""
 
 
 class Training(OwnTraining):
@@ -71,6 +68,7 @@ class Training(OwnTraining):
         ]
         self._list_items()
         self.labels = sorted({label for s in usable for label, _ in s.scene.truth.values()})
+        self.photos = Photos(self.stores, self.seen, self.labels)
         self.summary = (
             f"{len(self.seen)} sentences on detections, {len(self.layouts)} on true boxes, "
             f"{len(self.items)} examples an epoch; {len(self.held_out)} held out for validation; "
@@ -128,7 +126,7 @@ class Training(OwnTraining):
             return self._generated(sentence, rng, absent)
         if sentence.scene.regions:
             # Only these sentences have real cues, by which absence is judged.
-            example = self._on_detections(sentence, rng, rng.random() < 3 * self.own.absent)
+            example = self.photos.example(sentence, rng, rng.random() < 3 * self.own.absent)
         else:
             example = self._on_true_boxes(sentence, rng, absent)
         if rng.random() < 0.6:
@@ -136,7 +134,7 @@ class Training(OwnTraining):
         if rng.random() < VIDEOS:
             change.set_in_motion(example, rng)
         if rng.random() < self.params.train.flip:
-            change.flip(example)
+            mirror(example.question)
         return example
 
     def _generated(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
@@ -170,36 +168,6 @@ class Training(OwnTraining):
         if rng.random() < self.own.noise:
             change.as_detected(example, rng, self.labels, exact=False)
         return example
-
-    def _on_detections(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
-        other = foreign(sentence, self.seen, rng, rng.random() < 0.4) if absent else None
-        said, truth = other or sentence, sentence.scene.truth
-        store, looks = self.stores[sentence.dataset], self.stores[said.dataset]
-        texts = said.long, said.short
-        question = store.on_detections(sentence.scene, *texts, looks)
-        example = Example(question, [])
-        if not other:
-            alike = [truth[key][1] for key in sentence.alike if key in truth]
-            for one in question.objects:
-                if box_iou(one.box, sentence.box) >= RIGHT:
-                    example.right.append(one)
-                elif any(box_iou(one.box, box) >= RIGHT for box in alike):
-                    example.alike.append(one)
-            if rng.random() < BESIDE and (rival := self._rival_of(sentence, rng)):
-                beside = self.stores[rival.dataset].on_detections(rival.scene, *texts, store)
-                change.set_beside(example, beside.objects, rng)
-        for one in question.objects:  # or the network would learn these few scenes by heart
-            one.box = change.jittered(one.box, rng, 0.06)
-        if rng.random() < 0.12:
-            change.without_labels(example, rng, self.labels)
-        return example
-
-    def _rival_of(self, sentence: Sentence, rng: Random) -> Sentence | None:
-        """Find a sentence about the same class in another picture; None if this one has a place."""
-        if places_of(sentence.long) or not ORDINALS.keys().isdisjoint(read(sentence.long).words):
-            return None
-        drawn = (s for s in rng.choices(self.seen, k=TRIES) if s.scene.name != sentence.scene.name)
-        return next((s for s in drawn if s.label == sentence.label), None)
 
     def parts(self, loaded: list[Example], device: torch.device) -> list[tuple[Any, ...]]:
         ordered = sorted(loaded, key=lambda one: size_of(one.question))

@@ -100,7 +100,10 @@ MOTIONS = {
         {verb} from far to near"""
     ),
     "away": _list("{verb} away, {verb} away from the camera, leaving, {verb} into the distance"),
-    "active": _list("{verb}, {verb}, {verb} around, {verb} fast, playing, dancing, in motion"),
+    "active": _list(
+        """{verb}, {verb}, {verb} around, {verb} fast, playing, dancing, in motion, <{verb},
+        <moving, that moves"""
+    ),
     "still": _list(
         """<parked, <stationary, <motionless, <standing, <sitting, parked, standing, standing still,
         sitting, lying, sleeping, resting, waiting, staying, not moving, that does not move,
