@@ -38,6 +38,7 @@ FREE = (
     *("train.augmentation.crop.", "train.augmentation.colour.", "train.sampling_weights"),
     *("train.checkpoint_blocks", "train.validation_every", "evaluate.trivial"),
     *("model.backbone.aligned", "model.backbone.feature_dropout", "train.cache_"),
+    "train.muon_learning_rate",  # null in the default: AdamW, as published
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
 )
 
