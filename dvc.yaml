@@ -201,7 +201,6 @@ stages:
         - src/losh/chooser/network.py
         - src/losh/chooser/words.py
         - src/losh/clips/samples.py
-        - src/losh/clips/transform.py
         - src/losh/media/decoding.py
         - src/losh/media/masks.py
         - src/losh/media/resizing.py
@@ -220,6 +219,7 @@ stages:
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
+        - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py
@@ -286,6 +286,7 @@ stages:
       - src/losh/short_text/colours.py
       - src/losh/short_text/negation.py
       - src/losh/short_text/openings.py
+      - src/losh/short_text/sides.py
       - src/losh/short_text/tags.py
       - src/losh/short_text/things.py
       - src/losh/short_text/wording.py
@@ -340,6 +341,7 @@ stages:
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
+        - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py

@@ -56,7 +56,8 @@ def answer(
 ) -> list[Answer]:
     """Answer questions, in float32 and in eval mode.
 
-    Each is also asked in a mirror, and the two answers are averaged. So neither side is favoured.
+    Each is also asked in a mirror, where `mirror` allows it, and the two answers are averaged.
+    So neither side is favoured.
 
     Args:
         rule: `long`, or one of `JOINT_RULES`.

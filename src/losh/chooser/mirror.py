@@ -1,7 +1,7 @@
 """A question seen in a mirror has the same answer; training and answering both use that."""
 
 from losh.chooser.inputs import Question, read
-from losh.clips.transform import mirror_words
+from losh.short_text.sides import mirror_words
 
 
 def mirror(question: Question) -> None:

@@ -10,11 +10,12 @@ import torch
 from torch.utils.data import Dataset
 
 from losh.clips.samples import Sample
-from losh.clips.transform import Transform, mirror_words
+from losh.clips.transform import Transform
 from losh.errors import UserError
 from losh.frozen.store import FeatureStore
 from losh.media.resizing import InputSize
 from losh.media.stores import FlowStore, FrameStore
+from losh.short_text.sides import mirror_words
 
 FLOW_STRIDE = 4
 """Flow reaches the model on the grid of its finest features."""

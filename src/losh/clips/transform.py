@@ -1,6 +1,5 @@
-"""The transform from stored frames to the network's input, for frames, masks, flow and words."""
+"""The transform from stored frames to the network's input, for frames, masks and flow."""
 
-import re
 from dataclasses import dataclass
 
 import cv2
@@ -8,6 +7,7 @@ import numpy as np
 
 from losh.media.resizing import Filter, resize_flow, resize_frame, resize_mask
 from losh.params import ColourParams
+from losh.short_text.sides import mirror_words as mirror_words  # releases had it here
 
 MIRROR = np.array([-1, 1], np.float32)[:, None, None]
 """Signs of a mirrored flow's u and v."""
@@ -155,16 +155,3 @@ def _saturation_and_hue(
     hsv[..., 0] = (hsv[..., 0] + turn) % 360
     hsv[..., 1] = hsv[..., 1] * factor
     return np.asarray(cv2.cvtColor(hsv, cv2.COLOR_HSV2RGB))
-
-
-def mirror_words(text: str) -> str:
-    """Swap left and right, whole words only: the released code turns "bright" into "bleft"."""
-
-    def swap(match: re.Match[str]) -> str:
-        word = match.group()
-        other = "right" if word.lower() == "left" else "left"
-        if word.isupper():
-            return other.upper()
-        return other.capitalize() if word[0].isupper() else other
-
-    return re.sub(r"\b(left|right)(?=(most|wards?)?\b)", swap, text, flags=re.IGNORECASE)

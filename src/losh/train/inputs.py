@@ -13,7 +13,6 @@ from pydantic import ValidationError
 from safetensors.torch import save_file
 
 from losh.clips.samples import Sample, build_samples, read_expressions
-from losh.clips.transform import mirror_words
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
 from losh.legacy.model_files import match_cross_blocks
@@ -40,6 +39,7 @@ from losh.runtime.files import (
     write_json,
 )
 from losh.runtime.stage import fingerprint, library_versions, stage_params
+from losh.short_text.sides import mirror_words
 from losh.train.curves import draw_curves
 
 BATCH = 64
