@@ -122,7 +122,7 @@ def test_an_inverse_is_corrected_by_its_object(run):
     assert (masks("m") == LEFT).all()
 
 
-def test_the_background_is_all_but_the_sure_people_and_animals(run, tracker, monkeypatch):
+def test_the_background_is_all_but_the_sure_people_and_animals(run, place, tracker, monkeypatch):
     propose = tracker.propose
 
     def detected(video, sentences):
@@ -138,6 +138,21 @@ def test_the_background_is_all_but_the_sure_people_and_animals(run, tracker, mon
     monkeypatch.setattr(tracker, "propose", detected)
     assert "--invert" in run("--masks m", ["the background"])
     assert (masks("m") == LEFT).all()
+    assert (losh.load("losh_sam2").segment(place / "clip", "the background") == LEFT).all()
+
+
+@pytest.mark.parametrize(
+    "sentences",
+    [["everything except the dog"], ["the background", "a dog"], ["a dog", "all but the cat"]],
+)
+def test_the_library_reads_inverses_as_the_command_does(run, place, sentences):
+    run("--masks m", sentences)
+    wanted = [masks(folder) for folder in (["m"] if len(sentences) == 1 else ["m/1", "m/2"])]
+    model = losh.load("losh_sam2")
+    found = model.segment(place / "clip", sentences, short=sentences)
+    assert np.array_equal(found, wanted) and (found == RIGHT).all((1, 2, 3)).any()
+    rankings = model.candidates(place / "clip", sentences, short=sentences)
+    assert len(rankings) == len(sentences) and "except" not in rankings[0].sentence
 
 
 def test_a_close_call_is_named_unless_the_user_picked(run, monkeypatch):

@@ -13,6 +13,7 @@ from losh.candidates.candidate import Ranking, Target
 from losh.errors import UserError, first_line
 from losh.inference.interface import TrackedObject
 from losh.predict.clips import ArrayClip, Clip, Frame, MaskedFrame, open_clip
+from losh.predict.inverse import FOREGROUND, Subjects, rank
 from losh.predict.settings import (
     Expression,
     Settings,
@@ -98,7 +99,8 @@ class Model:
         Args:
             frames: uint8 [T, H, W, 3] RGB (NumPy or torch), a list of T frames, or the path of a
                 video or of a folder of images.
-            sentence: one, or several.
+            sentence: one, or several. "Everything except the man" gives the inverse of "the man",
+                and "the background" all that the other sentences do not mean.
             short: the short expression of each; None: the workflow's rule makes it.
 
         Returns:
@@ -136,7 +138,26 @@ class Model:
         Raises:
             UserError: frames or a sentence cannot be used.
         """
-        yield from self.mask(clip_of(frames), self.expressions(sentence, short), streams)
+        clip, (subjects, pairs) = clip_of(frames), self._read(sentence, short)
+        if self.correctable and FOREGROUND in subjects.searched:
+            targets = [ranking.chosen for ranking in rank(self, clip, pairs)]
+            yield from subjects.apply(self.track(clip, targets, streams=streams))
+        else:
+            yield from subjects.apply(self.mask(clip, pairs, streams))
+
+    def _read(
+        self, sentence: str | Sequence[str], short: str | Sequence[str] | None
+    ) -> tuple[Subjects, list[Expression]]:
+        """Read sentences as `losh predict` does; also return what to search for."""
+        sentences = [sentence] if isinstance(sentence, str) else list(sentence)
+        shorts = [short] if isinstance(short, str) else short
+        check_sentences(sentences, shorts)
+        subjects = Subjects.of(sentences, False, self.segmenter.network is None)
+        for line in subjects.lines:
+            print(f"note: {line}", file=sys.stderr)
+        return subjects, self.expressions(
+            subjects.searched, shorts and subjects.of_searched(shorts)
+        )
 
     def mask(
         self, clip: Clip, pairs: Sequence[Expression], streams: bool = False
@@ -158,10 +179,15 @@ class Model:
     ) -> list[Ranking]:
         """Rank the objects that each sentence may mean, without tracking them.
 
+        Of "everything except the man" they are the man's. "The background" beside other sentences
+        has none.
+
         Raises:
             UserError: the model is not `correctable`, or frames or a sentence cannot be used.
         """
-        return self.corrector().propose(clip_of(frames), self.expressions(sentence, short))
+        subjects, pairs = self._read(sentence, short)
+        found = dict(zip(subjects.places, rank(self, clip_of(frames), pairs), strict=True))
+        return [found.get(i, Ranking(text, [], False)) for i, text in enumerate(subjects.sentences)]
 
     def track(
         self, frames: Frames | Clip, targets: Sequence[Target], *, streams: bool = False
