@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+import numpy as np
 import pytest
 from fixtures.scripted_model import known_mask
 from fixtures.tiny_training import constant_flow, store_dataset, tiny_raw
@@ -149,3 +150,56 @@ def test_a_mistake_is_one_line_before_any_work(command, scripted, words, table, 
     Path("t.csv").write_text(table, encoding="utf-8")
     (line,) = command(words, 1).err.splitlines()
     assert named in line and not scripted.loads and len(list(Path().iterdir())) == 2
+
+
+def dataset_masks(video="walk"):
+    """Return sentence -> frame -> mask, as training reads the dataset d."""
+    checked = check_folder(Path("d"))
+    assert not checked.faults
+    reader = Reader("d", "folder", Path("d"), checked.record())
+    (one,) = (one for one in reader.videos() if one.video == video)
+    frames = sorted(map(int, checked.videos[video].masks))
+    empty = known_mask("ghost", SIZE, 0)
+    return {
+        said.text: {t: reader.masks(one, t).get(said.instance, empty) for t in frames}
+        for said in reader.expressions()
+        if said.video == video
+    }
+
+
+@pytest.mark.parametrize(
+    ("video", "part", "t"), [("walk.mp4", "--start 2", 2), ("ride", "--end 1", 0)]
+)
+def test_a_part_replaces_only_its_own_frames_and_sentences(command, monkeypatch, video, part, t):
+    command(f"clips/{video} ring pieces ghost box --dataset d")
+    wanted = dataset_masks(Path(video).stem)
+    other = known_mask("ring", SIZE, 5)
+    monkeypatch.setattr("fixtures.scripted_model.known_mask", lambda *_: other)
+    assert "note" not in command(f"clips/{video} ghost pieces {part} --dataset d").err
+    wanted["ghost"][t] = wanted["pieces"][t] = other
+    np.testing.assert_equal(dataset_masks(Path(video).stem), wanted)
+
+
+def test_parts_add_up_and_a_note_names_frames_that_were_not_searched(command):
+    command("clips/walk.mp4 ring shy --start 1 --end 2 --dataset d")
+    assert "not searched" not in command("clips/walk.mp4 shy ring --start 2 --dataset d").err
+    said = command("clips/walk.mp4 pieces ring --end 1 --dataset d").err
+    assert '"shy" is not in the frames 0 ' in said and '"pieces" is not in the frames 1' in said
+    searched = {"ring": (0, 1, 2), "shy": (1, 2), "pieces": (0,)}
+    wanted = {
+        text: {t: known_mask(text if t in frames else "ghost", SIZE, t) for t in range(3)}
+        for text, frames in searched.items()
+    }
+    np.testing.assert_equal(dataset_masks(), wanted)
+
+
+def test_a_part_leaves_edited_masks_protected_and_joins_a_group(command):
+    command("clips/walk.mp4 ring pieces --dataset d")
+    masks, table = Path("d/masks/walk.json"), Path("d/expressions.csv")
+    masks.write_text(json.dumps(json.loads(masks.read_text()) | {"0": {}}))
+    table.write_text(table.read_text() + "walk,both,1+2,train,\n")
+    wanted = dataset_masks()
+    command("clips/walk.mp4 both --start 2 --dataset d --overwrite")
+    wanted["both"][2] = known_mask("box", SIZE, 2)
+    np.testing.assert_equal(dataset_masks(), wanted)
+    assert "was edited" in command("clips/walk.mp4 ring --dataset d", 1).err

@@ -198,7 +198,7 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
     first: dict[tuple[str, str, str], int] = {}
     for row, video in named:
         objects, fault = checked.videos[video].objects, ""
-        members = _members(row.object, objects)
+        members = members_of(row.object, objects)
         instance = "+".join(members) or NOTHING
         line = first.setdefault((video, instance, row.expression), row.line)
         if not checked.videos[video].masks:
@@ -220,7 +220,7 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
             checked.videos[video].groups[instance] = members
 
 
-def _members(cell: str, objects: list[str]) -> list[str]:
+def members_of(cell: str, objects: list[str]) -> list[str]:
     """Return the objects that a cell names, in the masks' order; an unknown name stays."""
     if not cell:
         return objects if len(objects) == 1 else [""]

@@ -6,23 +6,29 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from itertools import count
 from pathlib import Path
 
-from losh.datasets.folder import MASKS, VIDEOS
-from losh.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE
+import numpy as np
+
+from losh.datasets.folder import MASKS, VIDEOS, read_runs
+from losh.datasets.formats import mask_of_code
+from losh.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
 from losh.download.folder_media import inspect, visible
 from losh.errors import UserError
-from losh.media.decoding import NOTHING
+from losh.media.decoding import NOTHING, natural
 from losh.media.masks import encode_mask
-from losh.predict.clips import IMAGES, MaskedFrame
+from losh.predict.clips import IMAGES, MaskedFrame, spans
 from losh.predict.job import Job, Write
 from losh.predict.outputs import OutputPaths
-from losh.predict.ownership import seal_of
+from losh.predict.ownership import is_own, seal_of
 from losh.runtime.files import atomic_write, content_digest, link
 from losh.runtime.spreadsheets import write_table
 from losh.tables import Table, read_typed_table, tidy
 
 COLUMNS = ("video", "expression", "object", "split", MADE_BY)
+Row = dict[str, str]
+"""A row of the table, by its columns."""
 
 
 def name_of(video: Path) -> str:
@@ -82,7 +88,8 @@ def write_runs(path: Path, job: Job) -> Iterator[Write]:
 def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
     """Yield the file for `write_runs`. At the end it appears, with the video and its rows.
 
-    Other videos' rows, and columns that the user added, stay.
+    Other videos' rows, and columns that the user added, stay. A whole video replaces its earlier
+    masks and rows; a part replaces only the masks of its own frames and sentences.
     """
     assert job.source is not None
     video, masks = Path(os.path.abspath(job.source)), masks_of(folder, job.source)
@@ -96,8 +103,18 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
             for path in (folder / TABLE, seal_of(masks), masks)
         )
         yield part
-        seal.write_text(content_digest(part))
-        _write_rows(table, _read_table(folder), video, job)
+        old = _read_table(folder)
+        others, earlier = _rows_of(old, video)
+        is_added = job.is_part and masks.exists()
+        rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(earlier, job)
+        # What a person drew in the other frames stays protected.
+        seal.write_text("" if is_added and not is_own(masks) else content_digest(part))
+        split = job.split or next((row.get("split") for row in earlier), "") or "train"
+        rows = [row | {"video": name_of(video), "split": split} for row in rows]
+        added = [column for column in COLUMNS if column not in old.columns]
+        cells = [[row.get(key, "") for key in (*old.columns, *added)] for row in rows]
+        kept = [[*row, *[""] * len(added)] for row in others]
+        write_table(table, [*kept, *cells], [*old.header, *added], old.separator)
         _link(video, folder / VIDEOS / video.name)
 
 
@@ -116,25 +133,76 @@ def _read_table(folder: Path) -> Table:
     return table
 
 
-def _write_rows(path: Path, table: Table, video: Path, job: Job) -> None:
-    """Write a table in which the job's sentences replace the video's earlier rows."""
-    name = name_of(video)
-    added = [column for column in COLUMNS if column not in table.columns]
-    rows, earlier = [], {}
+def _rows_of(table: Table, video: Path) -> tuple[list[list[str]], list[Row]]:
+    """Return the cells of other videos' rows, and a video's own rows."""
+    others, own = [], []
     for cells in table.rows.values():
         row = dict(zip(table.columns, cells, strict=True))
-        if tidy(row["video"]) in (tidy(name), tidy(video.name)):
-            earlier[tidy(row["expression"])] = row
+        if tidy(row["video"]) in (tidy(name_of(video)), tidy(video.name)):
+            own.append(row)
         else:
-            rows.append([*cells, *[""] * len(added)])
-    split = job.split or next((row.get("split") for row in earlier.values()), "")
-    new = {}
-    for number, sentence in enumerate(job.sentences, 1):
-        row = earlier.get(tidy(sentence), {}) | {"video": name, "expression": sentence}
-        row |= {"object": str(number) if number - 1 in job.seen else NOTHING, MADE_BY: job.made_by}
-        row["split"] = split or "train"
-        new[row["object"], sentence] = [row.get(key, "") for key in (*table.columns, *added)]
-    write_table(path, [*rows, *new.values()], [*table.header, *added], table.separator)
+            others.append(cells)
+    return others, own
+
+
+def _new_rows(earlier: list[Row], job: Job) -> list[Row]:
+    """Return the rows of the job's sentences, with the other cells that they had."""
+    known, rows = {tidy(row["expression"]): row for row in earlier}, {}
+    for place, sentence in enumerate(job.sentences):
+        name = str(place + 1) if place in job.seen else NOTHING
+        row = {"expression": sentence, "object": name, MADE_BY: job.made_by}
+        rows[name, sentence] = known.get(tidy(sentence), {}) | row
+    return [*rows.values()]
+
+
+def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row]:
+    """Add a video's earlier masks to the file of a part's, and return all rows of the video.
+
+    A sentence keeps the object that it has in the table, whatever its place in the command.
+    """
+    assert job.source is not None
+    new = json.loads(part.read_bytes())
+    is_numbered = job.source.is_file()
+    frames = {
+        str(int(key)) if is_numbered and key.isdecimal() else key: dict(codes)
+        for key, codes in read_runs(whole).items()
+    }
+    objects = sorted({name for codes in frames.values() for name in codes}, key=natural)
+    rows = [(row, members_of(tidy(row.get("object", "")), objects)) for row in earlier]
+    free = (name for name in map(str, count(1)) if name not in objects)
+    asked = {tidy(sentence): (n, sentence) for n, sentence in enumerate(job.sentences, 1)}
+    said = {tidy(row["expression"]) for row in earlier}
+    rows += [({"expression": text}, []) for key, (_, text) in asked.items() if key not in said]
+    outside, fresh = frames.keys() - new.keys(), new.keys() - frames.keys()
+    frames |= {key: {} for key in fresh}
+    for row, members in rows:
+        text = tidy(row["expression"])
+        if unseen := fresh if text not in asked else outside if text not in said else None:
+            where = spans(sorted(map(int, unseen))) if is_numbered else f"({len(unseen)})"
+            job.notes.append(
+                f'the dataset now says that "{text}" is not in the frames {where} of '
+                f"{whole.stem}, which were not searched for it: mask them too"
+            )
+        if text not in asked:
+            continue
+        if len(members) != 1 or members[0] not in objects:  # it gets an object of its own
+            joined = next(free)
+            for codes in frames.values():
+                if masks := [mask_of_code(codes[name]) for name in members if name in codes]:
+                    codes[joined] = encode_mask(np.logical_or.reduce(masks))
+            members[:] = [joined]
+        row[MADE_BY] = job.made_by
+        for key, codes in new.items():
+            frames[key].pop(members[0], None)
+            if code := codes.get(str(asked[text][0])):
+                frames[key][members[0]] = code
+    lines = (f" {json.dumps(k)}: {json.dumps(frames[k])}" for k in sorted(frames, key=natural))
+    part.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    shown = {name for codes in frames.values() for name in codes}
+    return [
+        row | {"object": "+".join(name for name in members if name in shown) or NOTHING}
+        for row, members in rows
+    ]
 
 
 def _link(video: Path, target: Path) -> None:
