@@ -12,7 +12,7 @@ from losh.media.masks import encode
 from losh.params import ZeroShotParams
 from losh.predict.clips import ArrayClip
 from losh.pretrained.prompts import Prompt
-from losh.tracking import follower, track
+from losh.tracking import follower, sweep
 from losh.tracking.cuts import find_shots
 
 SCENES = [cv2.resize(one, (400, 72)) for one in np.random.default_rng(0).random((2, 9, 50, 3))]
@@ -79,7 +79,7 @@ def test_an_object_crosses_a_cut_only_by_its_looks(monkeypatch, script, prompted
     frame = SimpleNamespace(levels=[], window=(0, 0, 128, 72))
     sam = SimpleNamespace(encode=lambda *_: frame, is_reduced=False, batch=1)
     monkeypatch.setattr(follower.Follower, "sam", sam)
-    for module in follower, track:
+    for module in follower, sweep:
         monkeypatch.setattr(module, "Track", StaysPut)
     params = ZeroShotParams(cuts=cuts, sam2_step=1)
     following = follower.Follower(ArrayClip(film(script)), params, torch.device("cpu"))

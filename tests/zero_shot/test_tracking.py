@@ -14,6 +14,7 @@ from losh.predict.clips import ArrayClip
 from losh.pretrained.prompts import Prompt
 from losh.pretrained.sam2 import LOOK_BACK, Encoded, Track, load_sam2
 from losh.segmenters.refined import RefiningTracker, confident_prompts
+from losh.tracking import sweep
 from losh.tracking import track as tracking
 
 CPU = torch.device("cpu")
@@ -56,7 +57,10 @@ def test_only_a_lost_object_is_prompted_again(params, monkeypatch):
         def advance(self, frame):
             self.mask = next(self.later, None)
 
-    monkeypatch.setattr(tracking, "Track", Forgetful)
+        def forget(self):
+            pass
+
+    monkeypatch.setattr(sweep, "Track", Forgetful)
     prompts = [Prompt(t, mask=square(t)) for t in (0, 1, 4)]
     (masks,) = tracking.track(load_sam2(params, CPU), CLIP, [prompts])
     assert masks == [square(0), square(0), None, None, square(4), square(4)]
@@ -68,6 +72,19 @@ def test_tracking_again_gives_the_same_masks_both_ways(params):
     for numbers in range(2, 6), range(2, -1, -1):
         again = list(tracking.retrack(sam, CLIP, 1, prompts, numbers))
         assert any(masks) and again == [(t, masks[t]) for t in numbers]
+
+
+def test_a_track_remembers_as_the_library_does(params):
+    sam = load_sam2(params, CPU)
+    frames = sam.encode_all(CLIP.array)
+    ours, theirs = (Track(sam, frames[0], Prompt(0, BOX), len(frames)) for _ in range(2))
+    for t, frame in enumerate(frames[1:], 1):
+        ours.advance(frames[0])
+        ours.forget()
+        ours.advance(frame)
+        features = {"vision_feats": frame.levels, "vision_pos_embeds": [frame.positions]}
+        theirs.session.cache.cache_vision_features(t, features)
+        torch.testing.assert_close(ours.logits, sam.model(theirs.session, t).pred_masks[0, 0])
 
 
 def test_a_track_forgets_old_frames(params):

@@ -230,11 +230,15 @@ class Sam2:
 
 
 class Track:
-    """One object's memory in one direction of time; it does not grow with the video."""
+    """One object's memory in one direction of time; it does not grow with the video.
+
+    A frame enters the memory when the next one is given. Until then `cede` and `forget` may change
+    what is remembered of it.
+    """
 
     def __init__(self, sam: Sam2, frame: Encoded, prompt: Prompt, length: int) -> None:
         """Start at a prompt, for at most `length` frames including that one."""
-        self.sam, self.steps = sam, 0
+        self.sam, self.steps, self.is_pending = sam, 0, False
         self.session: Any = sam.processor.init_video_session(inference_device=sam.device)
         # The session gets features instead of pixels, but counts its frames here.
         set_existing(self.session, processed_frames=range(length))
@@ -257,20 +261,49 @@ class Track:
 
     def advance(self, frame: Encoded) -> None:
         """Find the object in the next frame."""
+        if self.is_pending:
+            self._remember()
         features = {"vision_feats": frame.levels, "vision_pos_embeds": [frame.positions]}
         self.session.cache.cache_vision_features(self.steps, features)
-        model, ious = self.sam.model, []
+        model, ious, is_first = self.sam.model, [], self.steps == 0
         # The network's output lacks the IoU that its decoder expects of the mask.
         hook = model.mask_decoder.register_forward_hook(lambda *call: ious.append(call[2][1].max()))
         with hook, self.sam.computing():
-            output = model(self.session, self.steps)
+            output = model(self.session, self.steps, run_mem_encoder=is_first)
         self.frame, self.logits = frame, output.pred_masks[0, 0]
-        self.confidence = output.object_score_logits.float().sigmoid().max() * ious[0].float()
+        self.presence = output.object_score_logits.float().max()
+        self.confidence = self.presence.sigmoid() * ious[0].float()
         """That the object is in the latest frame, times the expected IoU of its mask."""
         self.__dict__.pop("mask", None)
+        self.steps, self.is_pending = self.steps + is_first, not is_first
+
+    def cede(self, cells: Tensor) -> None:
+        """Take cells of the latest frame, bool in the shape of `logits`, out of the mask."""
+        self.logits = torch.where(cells & (self.logits > 0), -self.logits, self.logits)
+        self.__dict__.pop("mask", None)
+
+    def forget(self) -> None:
+        """Keep the latest frame out of the memory, so that it or an earlier one may follow."""
+        self.is_pending = False
+
+    @torch.inference_mode()
+    def _remember(self) -> None:
+        model, side = self.sam.model, self.sam.side
+        cover = interpolate(self.logits[None, None].float(), side, mode="bilinear").sigmoid()
+        cover = (
+            cover * model.config.sigmoid_scale_for_mem_enc + model.config.sigmoid_bias_for_mem_enc
+        )
+        picture = self.frame.levels[-1].permute(1, 2, 0).unflatten(2, (side // 16, side // 16))
+        with self.sam.computing():
+            memory, positions = (
+                one.flatten(2).permute(2, 0, 1) for one in model.memory_encoder(picture, cover)
+            )
+        if (hidden := model.occlusion_spatial_embedding_parameter) is not None:
+            memory = memory + (self.presence <= 0) * hidden
         outputs = self.session.output_dict_per_obj[0]["non_cond_frame_outputs"]
-        outputs.pop(self.steps - LOOK_BACK, None)
+        outputs[self.steps].update(maskmem_features=memory.bfloat16(), maskmem_pos_enc=positions)
         self.steps += 1
+        outputs.pop(self.steps - LOOK_BACK, None)
 
     @cached_property
     def mask(self) -> Rle | None:
