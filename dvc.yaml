@@ -117,6 +117,7 @@ stages:
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
         - src/losh/short_text/parse.py
+        - src/losh/short_text/sides.py
         - src/losh/short_text/shorten.py
         - src/losh/short_text/subject.py
         - src/losh/short_text/tags.py
@@ -170,6 +171,7 @@ stages:
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
+        - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py

@@ -15,6 +15,7 @@ from torch import Tensor
 from losh.chooser.appearance import CLASSES, CUES, MOST_THINGS
 from losh.chooser.words import MOST_WORDS, WordVectors, words_of
 from losh.model.structures import Tensors
+from losh.short_text.sides import Role, only_sides
 from losh.short_text.wording import (
     PLACES,
     class_of,
@@ -155,7 +156,9 @@ class _Reading(NamedTuple):
 @lru_cache(maxsize=2**18)
 def read(text: str) -> _Reading:
     """Return a text's words, the things that it asks for, and the `FLAGS` that the text decides."""
-    words, things = words_of(text)[:MOST_WORDS], tuple(things_of(text)[:MOST_THINGS])
+    # The network would take the "right" of "right beside" for a side.
+    words = words_of(only_sides(text, *set(Role) - {Role.NO_SIDE}))[:MOST_WORDS]
+    things = tuple(things_of(text)[:MOST_THINGS])
     # Things are singular, so one that the text lacks stood there in the plural.
     plural = any(head not in words for thing in things for head in words_of(thing)[-1:])
     ordinal, places = next((ORDINALS[w] for w in words if w in ORDINALS), 0), places_of(text)

@@ -42,7 +42,7 @@ class Denial:
 
 def is_negated(sentence: str) -> bool:
     """Whether a sentence has a negation or an exception: "isn't", "without", "other than"."""
-    return any(_negations(_written_out(sentence)))
+    return any(negations(written_out(sentence)))
 
 
 def affirmed(sentence: str) -> str:
@@ -50,8 +50,8 @@ def affirmed(sentence: str) -> str:
 
     "the man who isn't in black" gives "the man who is in black", and "without" gives "with".
     """
-    text = _written_out(sentence)
-    found = list(_negations(text))
+    text = written_out(sentence)
+    found = list(negations(text))
     for match in reversed(found):
         rest = text[match.end() :].removeprefix("-")
         text = f"{text[: match.start()]}{POSITIVE.get(match[0], '')} {rest}"
@@ -59,7 +59,9 @@ def affirmed(sentence: str) -> str:
     return text if found and text else sentence.lower()
 
 
-def _written_out(sentence: str) -> str:
+def written_out(sentence: str) -> str:
+    """Return a sentence in lower case, with "is not" for "isn't"."""
+
     def two_words(match: re.Match[str]) -> str:
         stem = match[1] or match[2]
         return f"{lists.STEMS.get(stem, stem)} not"
@@ -69,7 +71,8 @@ def _written_out(sentence: str) -> str:
     )
 
 
-def _negations(text: str) -> Iterator[re.Match[str]]:
+def negations(text: str) -> Iterator[re.Match[str]]:
+    """Yield the matches of `NEGATION` that deny something, in a `written_out` text."""
     for match in NEGATION.finditer(text):
         if match["but"]:
             every = EVERY.search(text, 0, match.start())
@@ -85,7 +88,7 @@ def denials(words: list[Word]) -> list[Denial]:
     """
     text = " ".join(word.lower for word in words)
     found = []
-    for match in _negations(text):
+    for match in negations(text):
         if not text.startswith("-", match.end()):
             start = text.count(" ", 0, match.start())
             end = (_phrase_end if match["phrase"] else _clause_end)(words, start)

@@ -14,6 +14,7 @@ from losh.runtime.progress import Progress
 from losh.short_text import words as lists
 from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening
+from losh.short_text.sides import Role, sides_of
 from losh.short_text.subject import (
     begins_noun,
     begins_relation,
@@ -132,6 +133,9 @@ def _choose(words: list[Word], mode: Mode) -> tuple[list[int], list[str]]:
     if start:
         steps.append("opening")
     end, kind = predicate(words, start)
+    for i in _sides(words, Role.NO_SIDE):  # "the man right beside the bench"
+        if start < i < end and any(map(is_head, words[start:i])):
+            end, kind = i, "relation"
     subject = list(range(start, end))  # indices of words
     if kind:
         steps.append(kind)
@@ -157,6 +161,12 @@ def _choose(words: list[Word], mode: Mode) -> tuple[list[int], list[str]]:
         subject = sorted({*subject, *position})
         steps.append("position")
     return subject, steps
+
+
+def _sides(words: list[Word], *roles: Role) -> list[int]:
+    """Return the indices of each "left" and "right" that has one of these roles."""
+    text = " ".join(word.text for word in words)
+    return [text.count(" ", 0, side.start) for side in sides_of(text) if side.role in roles]
 
 
 def _written(words: list[Word], chosen: list[int]) -> str:
@@ -214,7 +224,9 @@ def position_phrase(words: list[Word], subject: list[int], cut: int) -> list[int
     """
     chosen: list[int] = []
     ordinal = any(words[i].lower in lists.ORDINALS for i in subject)
-    for span in spans(COUNTED if ordinal else POSITION, words, list(range(cut, len(words)))):
+    no_places = set(_sides(words, *set(Role) - {Role.PLACE}))
+    found = spans(COUNTED if ordinal else POSITION, words, list(range(cut, len(words))))
+    for span in filter(no_places.isdisjoint, found):
         after = span[-1] + 1
         if after == len(words) or (
             not chosen

@@ -12,6 +12,8 @@ from losh.short_text.colours import BASIC_COLOURS as BASIC_COLOURS
 from losh.short_text.colours import COMMON_COLOURS as COMMON_COLOURS
 from losh.short_text.negation import affirmed as affirmed
 from losh.short_text.negation import is_negated as is_negated
+from losh.short_text.negation import negations, written_out
+from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.things import WORN_OR_CARRIED as WORN_OR_CARRIED
 from losh.short_text.things import inverse_of as inverse_of
 from losh.short_text.things import things_of as things_of
@@ -28,23 +30,18 @@ PLACES = {
     "right": r"right(most)?",
     "top": r"topmost|(the|on) top(?! of)|upper",
     "bottom": r"bottom(most)?|lower|lowest",
-    "middle": r"middle|cent(er|re|ral)",
+    "middle": r"middle(?! aged)|cent(er|re|ral)",
     "near": r"front(?! of)|foreground|closest|nearest|(bigg|larg)(er|est)",
     "far": r"the back(?! of)|background|distance|f[au]rthest|small(er|est)",
 }
-NO_PLACE = re.compile(
-    r"\b((his|her|its|their) (left|right)|(left|right) (hand(?! side)|arm|leg|foot)|middle aged|"
-    r"right (behind|next|in|after|before))\b"
+_HELPS = rf"(?:{MANNER}|be|been|seems?|appears?|to|towards?|from|the)"
+DENIED = re.compile(
+    rf"(?:{_HELPS} )*(?:\w+ )?(?:{_HELPS} )*"
+    rf"|(?:{_HELPS} )*{GOING} (?!.*\b(?:but|and|{GOING})\b)[\w ]*"
+    r"|(?:the|an?|any|those|that) (?!.*\bbut\b)[^,;:.]*"
 )
-GOING = (
-    r"(go|mov|walk|run|driv|rid|fl[yi]|swim|roll|jump|head|turn|slid|crawl|travel)"
-    r"(e?s|[nml]?ing)"
-)
-HEADING = re.compile(
-    rf"\b(?:from (?:the )?(?P<origin>left|right) to (?:the )?(?:left|right)|"
-    rf"(?:{GOING} (?:to )?|towards? )(?:the )?(?P<goal>left|right)(?:wards?)?(?! of| to)|"
-    rf"{GOING} (?:from (?:the )?)?(?P<start>left|right)(?: to (?:the )?(?:left|right))?)\b"
-)
+"""What may stand between a negation and the direction that it denies: "not [walking to the] left",
+"not [running along the road to the] left", "except [the man in black who walks] left"."""
 PASSIVE = re.compile(r"\w{3,}ed|tied|used|held|worn|ridden|driven|thrown")
 STILL = re.compile(
     r"\b(parked|stationary|motionless|still|seated|lying|sleeping|waiting|watching|"
@@ -110,20 +107,29 @@ def as_caption(text: str) -> str:
 
 def places_of(expression: str) -> list[str]:
     """Return the keys of `PLACES` that an expression names."""
-    text = HEADING.sub("", NO_PLACE.sub("", " ".join(_words(expression))))
+    text = " ".join(_words(only_sides(expression, Role.PLACE)))
     return [place for place, pattern in PLACES.items() if re.search(rf"\b({pattern})\b", text)]
 
 
 def heading_of(expression: str) -> int:
-    """Return 1 if the subject is said to move to the right, -1 to the left, else 0."""
-    said = HEADING.search(" ".join(_words(expression)))
-    if said is None:
-        return 0
-    return 1 if said["goal"] == "right" or "left" in (said["origin"], said["start"]) else -1
+    """Return 1 if the subject is said to move to the right, -1 to the left, else 0.
+
+    The first direction counts. A negation turns it round: "not walking left" gives 1.
+    """
+    text = written_out(expression)
+    for side in sides_of(text):
+        if side.role in (Role.GOAL, Role.ORIGIN):
+            before = text[: side.start]
+            starts = [one.end() + 1 for one in negations(before) if not one["phrase"]]
+            denials = sum(bool(DENIED.fullmatch(before, start)) for start in starts)
+            return side.sign * (1 if side.role is Role.GOAL else -1) * (-1) ** denials
+    return 0
 
 
 def is_still(expression: str) -> bool:
     """Whether an expression speaks of rest and of no movement before that."""
     text = " ".join(_words(expression))
     said = STILL.search(text)
-    return said is not None and not re.search(rf"\b{GOING}\b", text[: said.start()])
+    if said is None or (said[0].endswith(("move", "moving")) and heading_of(expression)):
+        return False
+    return not re.search(rf"\b{GOING}\b", text[: said.start()])
