@@ -26,7 +26,7 @@ stages:
     always_changed: true
     deps:
       - stages/check.py
-      - src/losh/check.py
+      - src/losh/commands/check.py
     outs: # persist: a fault found here must cost nothing
       - data/inputs/download.json:
           persist: true
@@ -52,14 +52,14 @@ stages:
         - datasets.${key}
       deps:
         - stages/download.py
-        - src/losh/datasets
-        - src/losh/download
-        - src/losh/media/decoding.py
-        - src/losh/media/masks.py
-        - src/losh/moving_shapes
-        - src/losh/params/data.py
+        - src/losh/data/datasets
+        - src/losh/data/download
+        - src/losh/core/media/decoding.py
+        - src/losh/core/media/masks.py
+        - src/losh/data/moving_shapes
+        - src/losh/core/params/data.py
         - src/losh/short_text/colours.py
-        - src/losh/tables.py
+        - src/losh/core/tables.py
         - data/inputs/download.json # constant: it makes `check` run first
       outs:
         - data/raw/${key}
@@ -73,12 +73,12 @@ stages:
         - frames
       deps:
         - stages/extract_frames.py
-        - src/losh/datasets
-        - src/losh/frames.py
-        - src/losh/media/decoding.py
-        - src/losh/media/masks.py
-        - src/losh/media/windows.py
-        - src/losh/params/data.py
+        - src/losh/data/datasets
+        - src/losh/data/frames.py
+        - src/losh/core/media/decoding.py
+        - src/losh/core/media/masks.py
+        - src/losh/core/media/windows.py
+        - src/losh/core/params/data.py
         - src/losh/short_text/colours.py
         - data/raw/${key}
       outs:
@@ -93,11 +93,11 @@ stages:
         - flow
       deps:
         - stages/compute_flow.py
-        - src/losh/flow
-        - src/losh/media/decoding.py
-        - src/losh/media/masks.py
-        - src/losh/media/resizing.py
-        - src/losh/media/stores.py
+        - src/losh/data/flow
+        - src/losh/core/media/decoding.py
+        - src/losh/core/media/masks.py
+        - src/losh/core/media/resizing.py
+        - src/losh/core/media/stores.py
         - data/frames/${key}
         - data/inputs/compute_flow.json
       outs:
@@ -112,7 +112,7 @@ stages:
         - short_text
       deps:
         - stages/parse_text.py
-        - src/losh/runtime/tagger.py
+        - src/losh/core/runtime/tagger.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
@@ -122,7 +122,7 @@ stages:
         - src/losh/short_text/subject.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/words.py
-        - src/losh/tables.py
+        - src/losh/core/tables.py
         # The whole folder: `dvc exp run` in a new clone fails at a part of an output.
         - data/raw/${key}
         - data/inputs/parse_text.json
@@ -136,38 +136,38 @@ stages:
       cmd: python stages/compute_features.py ${key}
       deps:
         - stages/compute_features.py
-        - src/losh/candidates/close_ups.py
-        - src/losh/candidates/key_frames.py
-        - src/losh/candidates/proposals.py
-        - src/losh/candidates/regions.py
-        - src/losh/chooser/appearance.py
-        - src/losh/chooser/inputs.py
-        - src/losh/chooser/scenes.py
-        - src/losh/chooser/words.py
-        - src/losh/clips/samples.py
-        - src/losh/features/compute.py
-        - src/losh/features/detections.py
-        - src/losh/features/looks.py
-        - src/losh/features/plan.py
-        - src/losh/features/scenes.py
-        - src/losh/frozen/recipe.py
-        - src/losh/frozen/store.py
-        - src/losh/frozen/text.py
-        - src/losh/frozen/vision.py
-        - src/losh/frozen/weights.py
-        - src/losh/media/decoding.py
-        - src/losh/media/masks.py
-        - src/losh/media/resizing.py
-        - src/losh/media/stores.py
-        - src/losh/media/videos.py
-        - src/losh/media/windows.py
-        - src/losh/model/structures.py
-        - src/losh/pretrained/computing.py
-        - src/losh/pretrained/detectors.py
-        - src/losh/pretrained/prompts.py
-        - src/losh/pretrained/sam2.py
-        - src/losh/pretrained/siglip.py
-        - src/losh/pretrained/weights.py
+        - src/losh/masking/candidates/close_ups.py
+        - src/losh/masking/candidates/key_frames.py
+        - src/losh/masking/candidates/proposals.py
+        - src/losh/masking/candidates/regions.py
+        - src/losh/bases/objects/appearance.py
+        - src/losh/bases/objects/inputs.py
+        - src/losh/bases/objects/scenes.py
+        - src/losh/bases/objects/words.py
+        - src/losh/data/clips/samples.py
+        - src/losh/train/features/compute.py
+        - src/losh/train/features/detections.py
+        - src/losh/train/features/looks.py
+        - src/losh/train/features/plan.py
+        - src/losh/train/features/scenes.py
+        - src/losh/networks/pretrained/frozen/recipe.py
+        - src/losh/networks/pretrained/frozen/store.py
+        - src/losh/networks/pretrained/frozen/text.py
+        - src/losh/networks/pretrained/frozen/vision.py
+        - src/losh/networks/pretrained/frozen/weights.py
+        - src/losh/core/media/decoding.py
+        - src/losh/core/media/masks.py
+        - src/losh/core/media/resizing.py
+        - src/losh/core/media/stores.py
+        - src/losh/core/media/videos.py
+        - src/losh/core/media/windows.py
+        - src/losh/networks/losh/structures.py
+        - src/losh/networks/pretrained/computing.py
+        - src/losh/networks/pretrained/detectors.py
+        - src/losh/networks/pretrained/prompts.py
+        - src/losh/networks/pretrained/sam2.py
+        - src/losh/networks/pretrained/siglip.py
+        - src/losh/networks/pretrained/weights.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
@@ -176,7 +176,7 @@ stages:
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
-        - src/losh/tracking/pictures.py
+        - src/losh/masking/tracking/pictures.py
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/raw/${key} # true boxes
@@ -193,31 +193,37 @@ stages:
         - zero_shot
       deps:
         - stages/find_candidates.py
-        - src/losh/candidates
-        - src/losh/chooser/answers.py
-        - src/losh/chooser/appearance.py
-        - src/losh/chooser/files.py
-        - src/losh/chooser/geometry.py
-        - src/losh/chooser/inputs.py
-        - src/losh/chooser/mirror.py
-        - src/losh/chooser/network.py
-        - src/losh/chooser/words.py
-        - src/losh/clips/samples.py
-        - src/losh/media/decoding.py
-        - src/losh/media/masks.py
-        - src/losh/media/resizing.py
-        - src/losh/media/stores.py
-        - src/losh/media/videos.py
-        - src/losh/media/windows.py
-        - src/losh/model/cross_attention.py
-        - src/losh/model/files.py
-        - src/losh/model/header.py
-        - src/losh/model/layers.py
-        - src/losh/model/streams.py
-        - src/losh/model/structures.py
-        - src/losh/params/zero_shot.py
-        - src/losh/pretrained
-        - src/losh/runtime/precision.py
+        - src/losh/masking/candidates
+        - src/losh/bases/objects/answers.py
+        - src/losh/bases/objects/appearance.py
+        - src/losh/bases/objects/files.py
+        - src/losh/bases/objects/geometry.py
+        - src/losh/bases/objects/inputs.py
+        - src/losh/bases/objects/mirror.py
+        - src/losh/bases/objects/network.py
+        - src/losh/bases/objects/words.py
+        - src/losh/data/clips/samples.py
+        - src/losh/core/media/decoding.py
+        - src/losh/core/media/masks.py
+        - src/losh/core/media/resizing.py
+        - src/losh/core/media/stores.py
+        - src/losh/core/media/videos.py
+        - src/losh/core/media/windows.py
+        - src/losh/networks/losh/cross_attention.py
+        - src/losh/networks/losh/files.py
+        - src/losh/networks/losh/header.py
+        - src/losh/networks/losh/layers.py
+        - src/losh/networks/losh/streams.py
+        - src/losh/networks/losh/structures.py
+        - src/losh/core/params/zero_shot.py
+        - src/losh/networks/pretrained/computing.py
+        - src/losh/networks/pretrained/detectors.py
+        - src/losh/networks/pretrained/grounding_dino.py
+        - src/losh/networks/pretrained/prompts.py
+        - src/losh/networks/pretrained/sam2.py
+        - src/losh/networks/pretrained/siglip.py
+        - src/losh/networks/pretrained/weights.py
+        - src/losh/core/runtime/precision.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
@@ -226,8 +232,8 @@ stages:
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
-        - src/losh/tracking
-        - src/losh/zero_shot
+        - src/losh/masking/tracking
+        - src/losh/masking/zero_shot
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/inputs/find_candidates.json
@@ -241,7 +247,7 @@ stages:
       - train.datasets
     deps:
       - stages/train_data.py
-      - src/losh/train_data.py
+      - src/losh/data/train_data.py
       - data/frames
       - data/flow
       - data/features
@@ -258,33 +264,31 @@ stages:
       - train
     deps:
       - stages/train.py
-      - src/losh/backbones
+      - src/losh/networks/backbones
       - src/losh/bases/${model.base}
       - src/losh/bases/__init__.py
-      - src/losh/bases/contract.py
       - src/losh/bases/deformable
       - src/losh/bases/task.py
-      - src/losh/chooser
-      - src/losh/clips
-      - src/losh/configuration.py
-      - src/losh/frozen
-      - src/losh/inference/cached.py
-      - src/losh/inference/overlap.py
-      - src/losh/inference/predictor.py
-      - src/losh/inference/text_cache.py
+      - src/losh/data/clips
+      - src/losh/core/configuration.py
+      - src/losh/networks/pretrained/frozen
+      - src/losh/masking/inference/cached.py
+      - src/losh/masking/inference/overlap.py
+      - src/losh/masking/inference/predictor.py
+      - src/losh/masking/inference/text_cache.py
       - src/losh/legacy/model_files.py
       - src/losh/legacy/parameters.py
-      - src/losh/media/decoding.py
-      - src/losh/media/masks.py
-      - src/losh/media/resizing.py
-      - src/losh/media/stores.py
-      - src/losh/media/windows.py
-      - src/losh/model
-      - src/losh/params/model.py
-      - src/losh/params/training.py
-      - src/losh/pretrained/weights.py
-      - src/losh/runtime/distributed.py
-      - src/losh/runtime/precision.py
+      - src/losh/core/media/decoding.py
+      - src/losh/core/media/masks.py
+      - src/losh/core/media/resizing.py
+      - src/losh/core/media/stores.py
+      - src/losh/core/media/windows.py
+      - src/losh/networks/losh
+      - src/losh/core/params/model.py
+      - src/losh/core/params/training.py
+      - src/losh/networks/pretrained/weights.py
+      - src/losh/core/runtime/distributed.py
+      - src/losh/core/runtime/precision.py
       - src/losh/short_text/colours.py
       - src/losh/short_text/negation.py
       - src/losh/short_text/openings.py
@@ -293,7 +297,14 @@ stages:
       - src/losh/short_text/things.py
       - src/losh/short_text/wording.py
       - src/losh/short_text/words.py
-      - src/losh/train
+      - src/losh/train/clip_task.py
+      - src/losh/train/consistency.py
+      - src/losh/train/criterion.py
+      - src/losh/train/curves.py
+      - src/losh/train/inputs.py
+      - src/losh/train/optimizers.py
+      - src/losh/train/trainer.py
+      - src/losh/train/training.py
       - data/train_data.json
       - data/inputs/train.json
     outs:
@@ -315,31 +326,48 @@ stages:
         - zero_shot # SAM 2 of evaluate.refine
       deps:
         - stages/evaluate.py
-        - src/losh/backbones
+        - src/losh/networks/backbones
         - src/losh/bases/${model.base}
         - src/losh/bases/__init__.py
-        - src/losh/bases/contract.py
         - src/losh/bases/deformable
-        - src/losh/candidates
-        - src/losh/chooser
-        - src/losh/clips/batches.py
-        - src/losh/clips/dataset.py
-        - src/losh/clips/samples.py
-        - src/losh/clips/transform.py
-        - src/losh/evaluate
-        - src/losh/frozen
-        - src/losh/inference
+        - src/losh/bases/objects/answers.py
+        - src/losh/bases/objects/appearance.py
+        - src/losh/bases/objects/files.py
+        - src/losh/bases/objects/geometry.py
+        - src/losh/bases/objects/inputs.py
+        - src/losh/bases/objects/mirror.py
+        - src/losh/bases/objects/network.py
+        - src/losh/bases/objects/scenes.py
+        - src/losh/bases/objects/words.py
+        - src/losh/masking/candidates
+        - src/losh/data/clips/batches.py
+        - src/losh/data/clips/dataset.py
+        - src/losh/data/clips/samples.py
+        - src/losh/data/clips/transform.py
+        - src/losh/evaluate/annotated_frames.py
+        - src/losh/evaluate/bootstrap.py
+        - src/losh/evaluate/boxes.py
+        - src/losh/evaluate/cases.py
+        - src/losh/evaluate/davis.py
+        - src/losh/evaluate/diagnostics.py
+        - src/losh/evaluate/evaluation.py
+        - src/losh/evaluate/oracles.py
+        - src/losh/evaluate/protocols.py
+        - src/losh/evaluate/setup.py
+        - src/losh/evaluate/videos.py
+        - src/losh/networks/pretrained/frozen
+        - src/losh/masking/inference
         - src/losh/legacy/model_files.py
-        - src/losh/media
-        - src/losh/model
-        - src/losh/moving_shapes/scene.py
-        - src/losh/moving_shapes/truth.py
-        - src/losh/params/evaluate.py
-        - src/losh/params/model.py
-        - src/losh/pretrained
-        - src/losh/runtime/distributed.py
-        - src/losh/runtime/precision.py
-        - src/losh/segmenters
+        - src/losh/core/media
+        - src/losh/networks/losh
+        - src/losh/data/moving_shapes/scene.py
+        - src/losh/data/moving_shapes/truth.py
+        - src/losh/core/params/evaluate.py
+        - src/losh/core/params/model.py
+        - src/losh/networks/pretrained
+        - src/losh/core/runtime/distributed.py
+        - src/losh/core/runtime/precision.py
+        - src/losh/masking/segmenters
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
@@ -348,8 +376,8 @@ stages:
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
-        - src/losh/tracking
-        - src/losh/zero_shot
+        - src/losh/masking/tracking
+        - src/losh/masking/zero_shot
         - data/model
         - data/features/${key}
         - data/frames/${key}
@@ -386,7 +414,7 @@ stages:
       - evaluate
     deps:
       - stages/report.py
-      - src/losh/report
+      - src/losh/evaluate/report
       - src/losh/train/curves.py
       - metrics/eval
       - metrics/plots

@@ -18,17 +18,17 @@ import pandas as pd
 import score_tracks
 from scipy.stats import ttest_1samp
 
-from losh.chooser.files import load_chooser
-from losh.chooser.scenes import RIGHT, SceneStore
-from losh.chooser.words import WordVectors
+from losh.bases.objects.files import load_chooser
+from losh.bases.objects.scenes import RIGHT, SceneStore
+from losh.bases.objects.words import WordVectors
 from losh.commands.ablation.rows import SWITCHES
-from losh.configuration import check_params, parse_yaml, read_yaml
+from losh.core.configuration import check_params, parse_yaml, read_yaml
+from losh.core.params import Params
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.stage import SCRATCH, fingerprint, stage_digest
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.boxes import BoxScorer
-from losh.params import Params
-from losh.pretrained.weights import find_weights
-from losh.runtime.files import atomic_write
-from losh.runtime.stage import SCRATCH, fingerprint, stage_digest
+from losh.networks.pretrained.weights import find_weights
 from losh.train.training import train
 
 ROWS = {

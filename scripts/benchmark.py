@@ -61,7 +61,7 @@ class Case:
 
 def read_params(case: Case) -> Any:
     """Return params.yaml with the case's base, without pretrained weights of the backbone."""
-    from losh.params import check_params, parse_yaml
+    from losh.core.params import check_params, parse_yaml
 
     raw = parse_yaml(Path("params.yaml").read_text(encoding="utf-8"))
     model, base = raw["model"], raw[case.base]
@@ -89,8 +89,8 @@ def build(case: Case, device: Any) -> dict[str, Callable[[], Any]]:
     from fixtures.small_models import random_flow, random_targets, roberta_config
 
     from losh.bases import pipeline_class
-    from losh.model.checkpoint import build_model
-    from losh.model.structures import Clips, TextFeats, TextIds
+    from losh.networks.losh.checkpoint import build_model
+    from losh.networks.losh.structures import Clips, TextFeats, TextIds
     from losh.train.criterion import Criterion, TrainingStep
     from losh.train.trainer import make_optimizer
 
@@ -159,7 +159,7 @@ def answer(case: Case) -> None:
 
     import torch
 
-    from losh.runtime.machine import pick_device
+    from losh.core.runtime.machine import pick_device
 
     answers, sys.stdout = sys.stdout, sys.stderr  # anything else that is printed is not an answer
     torch.set_num_threads(case.threads)

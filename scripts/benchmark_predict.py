@@ -78,8 +78,8 @@ def _sentences(dataset: Path) -> dict[str, dict[int, str]]:
 def work(dataset: Path, count: int) -> None:
     """Answer each video's name on stdin with a line of JSON."""
     import losh
+    from losh.core.runtime.machine import keep_freed_memory
     from losh.evaluate.davis import j_and_f
-    from losh.runtime.machine import keep_freed_memory
 
     keep_freed_memory()  # as `losh predict` does
     model = losh.load("losh_sam2", device="cpu")

@@ -16,16 +16,16 @@ import typer
 from PIL import Image
 from transformers import Sam2VideoModel, Sam2VideoProcessor
 
-from losh.candidates.candidate import FoundObject
+from losh.core.media.decoding import encode_mask
+from losh.core.media.masks import box_of
+from losh.core.params import ZeroShotParams
 from losh.evaluate.davis import j_and_f
-from losh.media.decoding import encode_mask
-from losh.media.masks import box_of
-from losh.params import ZeroShotParams
+from losh.masking.candidates.candidate import FoundObject
+from losh.masking.tracking.track import track
+from losh.networks.pretrained.prompts import Prompt
+from losh.networks.pretrained.sam2 import load_sam2
+from losh.networks.pretrained.weights import find_weights
 from losh.predict.clips import ArrayClip
-from losh.pretrained.prompts import Prompt
-from losh.pretrained.sam2 import load_sam2
-from losh.pretrained.weights import find_weights
-from losh.tracking.track import track
 
 
 def main(frames: Path, masks: Path, count: int = 16, step: int = 1) -> None:

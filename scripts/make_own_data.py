@@ -13,10 +13,10 @@ import numpy as np
 from PIL import Image
 from pycocotools import mask as coco_mask
 
+from losh.core.runtime.files import write_csv, write_json
+from losh.data.moving_shapes.generate import clip_seed, write_video
+from losh.data.moving_shapes.render import render_clip
 from losh.errors import UserError, friendly
-from losh.moving_shapes.generate import clip_seed, write_video
-from losh.moving_shapes.render import render_clip
-from losh.runtime.files import write_csv, write_json
 
 SEED = 2
 """Another than the default dataset's: none of its clips is among these."""

@@ -89,7 +89,7 @@ def estimate(recipe: str, forms: list[str]) -> tuple[float, float]:
 if __name__ == "__main__":
     sys.path += [str(ROOT / "src"), str(ROOT / "tests")]
     from losh.commands.recipe import merge, read_recipe
-    from losh.params import check_params
+    from losh.core.params import check_params
     from losh.train import criterion, trainer
 
     torch.nn.functional.scaled_dot_product_attention = lambda q, k, v, attn_mask=None, **_: (

@@ -12,8 +12,8 @@ import cv2
 import numpy as np
 import torch
 
-from losh.media.resizing import resize_frame
-from losh.moving_shapes.render import RenderedClip, render_clip
+from losh.core.media.resizing import resize_frame
+from losh.data.moving_shapes.render import RenderedClip, render_clip
 
 FIRST_SEED = 100_000
 SIZE = (120, 160)  # rows, columns: what the default runs at

@@ -13,16 +13,16 @@ import numpy as np
 import pandas as pd
 import typer
 
-from losh.candidates.candidate import FoundObject
-from losh.candidates.rules import CUES, choose
-from losh.candidates.stored import read_candidates
-from losh.clips.samples import build_samples, read_expressions
-from losh.datasets.published.jhmdb_sentences import part_of, source_of
+from losh.core.media.stores import FrameStore
+from losh.core.runtime.files import quoted
+from losh.data.clips.samples import build_samples, read_expressions
+from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.evaluate.annotated_frames import Queries, average_precision
-from losh.inference.overlap import a2d_scores, areas_of, iou
-from losh.media.stores import FrameStore
-from losh.runtime.files import quoted
-from losh.segmenters.segmenter import frame_of
+from losh.masking.candidates.candidate import FoundObject
+from losh.masking.candidates.rules import CUES, choose
+from losh.masking.candidates.stored import read_candidates
+from losh.masking.inference.overlap import a2d_scores, areas_of, iou
+from losh.masking.segmenters.segmenter import frame_of
 
 
 def main(dataset: str, data: Path = Path("data")) -> None:

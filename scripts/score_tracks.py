@@ -18,15 +18,15 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from losh.candidates.trained import EMBEDDED
-from losh.chooser.answers import answer
-from losh.chooser.files import load_chooser
-from losh.chooser.inputs import Object, Question, motion_of
-from losh.chooser.network import Chooser
-from losh.chooser.scenes import area
-from losh.chooser.words import WordVectors
-from losh.pretrained.weights import find_weights
-from losh.runtime.files import write_json
+from losh.bases.objects.answers import answer
+from losh.bases.objects.files import load_chooser
+from losh.bases.objects.inputs import Object, Question, motion_of
+from losh.bases.objects.network import Chooser
+from losh.bases.objects.scenes import area
+from losh.bases.objects.words import WordVectors
+from losh.core.runtime.files import write_json
+from losh.masking.candidates.trained import EMBEDDED
+from losh.networks.pretrained.weights import find_weights
 from losh.short_text.shorten import shorten
 from losh.short_text.wording import heading_of, is_still
 

@@ -1,6 +1,6 @@
 """Train the embedded visual backbone: a small Video-Swin, on dense labels of generated clips.
 
-    python scripts/train_backbone.py --out src/losh/backbones/embedded/model.safetensors \\
+    python scripts/train_backbone.py --out src/losh/networks/backbones/embedded/model.safetensors \\
         --log tmp/backbone
 
 LoSh's default starts from it, as published systems start from Kinetics weights. The clips are
@@ -32,14 +32,14 @@ from matplotlib.figure import Figure
 from safetensors.torch import save_file
 from torch import Tensor, nn
 
-from losh.backbones.video_swin import VideoSwin
-from losh.backbones.weights import build_backbone
-from losh.clips.batches import pad_frames
-from losh.moving_shapes.render import RenderedClip, render_clip
-from losh.moving_shapes.scene import COLOURS, MOTIONS, RADII, SHAPES, TEXTURES
-from losh.params import MovingShapesParams, load_params
-from losh.runtime.files import atomic_write
-from losh.runtime.progress import Progress
+from losh.core.params import MovingShapesParams, load_params
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.progress import Progress
+from losh.data.clips.batches import pad_frames
+from losh.data.moving_shapes.render import RenderedClip, render_clip
+from losh.data.moving_shapes.scene import COLOURS, MOTIONS, RADII, SHAPES, TEXTURES
+from losh.networks.backbones.video_swin import VideoSwin
+from losh.networks.backbones.weights import build_backbone
 
 # below 1,000,000, where the datasets' seeds begin; RAFT and the text encoder take others
 FIRST_SEED = 400_000

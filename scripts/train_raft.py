@@ -26,10 +26,10 @@ from safetensors.torch import save_file
 from torch import Tensor
 from torch.nn import functional
 
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.progress import Progress
+from losh.data.flow.raft import EMBEDDED, STRIDE, new_network, pad_images, run_network
 from losh.errors import friendly
-from losh.flow.raft import EMBEDDED, STRIDE, new_network, pad_images, run_network
-from losh.runtime.files import atomic_write
-from losh.runtime.progress import Progress
 
 GAMMA = 0.8  # weight of a refinement step against the next (RAFT, eq. 7)
 MOVED = 0.7  # px: a pixel that moves farther counts as moving

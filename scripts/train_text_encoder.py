@@ -3,7 +3,8 @@
     python scripts/train_text_encoder.py                          # 3 minutes on one core
     python scripts/train_text_encoder.py --out /tmp/x --steps 200
 
-The default output is src/losh/model/embedded_text_encoder/. After masked language modelling alone,
+The default output is src/losh/networks/losh/embedded_text_encoder/.
+After masked language modelling alone,
 features say little of their own word and its position, and MTTR adds no position code. So each
 feature also predicts its own word and two neighbours on either side (our choice). The same seed
 gives the same bytes on the same machine and number of threads.
@@ -21,8 +22,8 @@ from tokenizers.models import BPE
 from torch import Tensor, nn
 from transformers import PreTrainedTokenizerFast, RobertaConfig, RobertaModel
 
-from losh.model.text_encoder import EMBEDDED
-from losh.moving_shapes.language import sample_expressions
+from losh.data.moving_shapes.language import sample_expressions
+from losh.networks.losh.text_encoder import EMBEDDED
 
 BOS, PAD, EOS, UNK, MASK = range(5)  # RoBERTa's numbers for the first three
 SPECIAL = ["<s>", "<pad>", "</s>", "<unk>", "<mask>"]

@@ -9,8 +9,8 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.check import check_inputs
-from losh.runtime.stage import run_stage
+from losh.commands.check import check_inputs
+from losh.core.runtime.stage import run_stage
 
 if __name__ == "__main__":
     run_stage(check_inputs)

@@ -9,8 +9,8 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.features.compute import compute_features
-from losh.runtime.stage import run_dataset_stage
+from losh.core.runtime.stage import run_dataset_stage
+from losh.train.features.compute import compute_features
 
 if __name__ == "__main__":
     run_dataset_stage(lambda params, name: compute_features(name, params))

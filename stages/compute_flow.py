@@ -9,8 +9,8 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.flow.compute import compute_flow
-from losh.runtime.stage import run_dataset_stage
+from losh.core.runtime.stage import run_dataset_stage
+from losh.data.flow.compute import compute_flow
 
 if __name__ == "__main__":
     run_dataset_stage(

@@ -6,8 +6,8 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.download import download
-from losh.runtime.stage import run_dataset_stage
+from losh.core.runtime.stage import run_dataset_stage
+from losh.data.download import download
 
 if __name__ == "__main__":
     run_dataset_stage(

@@ -9,8 +9,8 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.runtime.stage import run_dataset_stage
-from losh.zero_shot.find import find_candidates
+from losh.core.runtime.stage import run_dataset_stage
+from losh.masking.zero_shot.find import find_candidates
 
 if __name__ == "__main__":
     run_dataset_stage(

@@ -9,7 +9,7 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.runtime.stage import run_dataset_stage
+from losh.core.runtime.stage import run_dataset_stage
 from losh.short_text.parse import parse_text
 
 if __name__ == "__main__":

@@ -6,8 +6,8 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.report.page import write_stage_page
-from losh.runtime.stage import run_stage
+from losh.core.runtime.stage import run_stage
+from losh.evaluate.report.page import write_stage_page
 
 if __name__ == "__main__":
     run_stage(write_stage_page)

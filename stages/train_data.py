@@ -9,8 +9,8 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.runtime.stage import run_stage
-from losh.train_data import describe_train_data
+from losh.core.runtime.stage import run_stage
+from losh.data.train_data import describe_train_data
 
 if __name__ == "__main__":
     run_stage(

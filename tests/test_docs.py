@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from losh.datasets import published
+from losh.data.datasets import published
 
 ROOT = Path(__file__).parents[1]
 README = ROOT / "README.md"

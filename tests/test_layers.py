@@ -3,37 +3,29 @@
 import ast
 import subprocess
 import sys
+import tomllib
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 PACKAGE = Path(__file__).parents[1] / "src" / "losh"
 LAYERS = [
-    "errors params configuration runtime tables",
-    "media short_text",
-    "pretrained datasets moving_shapes",
-    "model bases backbones frozen",
-    "clips tracking",
-    "chooser",
-    "inference released",
-    "candidates",
-    "zero_shot download frames flow features train train_data",
-    "segmenters",
-    "evaluate predict exports",
-    "report check project",
-    "commands demo",
-    "cli",
+    *("errors", "core", "short_text", "networks", "data", "bases", "masking"),
+    *("train", "evaluate", "predict", "commands", "cli"),
 ]
 """From the ground up, as in docs/design.md. `legacy` adapts all of them, and is in none."""
-LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names.split()}
-NAMES_ONLY = {"zero_shot/__init__.py", "bases/__init__.py", "datasets/published/__init__.py"}
+LEVELS = {name: level for level, name in enumerate(LAYERS)}
+NAMES_ONLY = {
+    "masking/zero_shot/__init__.py",
+    "bases/__init__.py",
+    "data/datasets/published/__init__.py",
+}
 """They list what parameters may name and import no network, so any layer may read them."""
 FILES = {path.relative_to(PACKAGE).as_posix(): path for path in PACKAGE.rglob("*.py")}
 
 
 def room(file):
-    if file.startswith("bases/objects/") and not file.endswith("parameters.py"):
-        return "train"  # the chooser's training data and losses
     return file.partition("/")[0].removesuffix(".py")
 
 
@@ -67,15 +59,24 @@ def test_no_import_runs_upwards():
         for _, other in imports(file)
         if other and other not in NAMES_ONLY
         if LEVELS.get(room(other), 0) > LEVELS.get(room(file), len(LAYERS))
+        or (room(file) == "predict" and room(other) in ("train", "evaluate"))
     }
     assert not upward
+
+
+def test_an_earlier_path_gives_the_same_module_and_runs():
+    for old, new in tomllib.loads((PACKAGE / "legacy/packages.toml").read_text()).items():
+        assert import_module(f"losh.{old}") is import_module(f"losh.{new}")
+    assert import_module("losh.media.masks") is import_module("losh.core.media.masks")
+    code = "import runpy; runpy.run_module('losh.project')['write_code_digests']"
+    assert subprocess.run([sys.executable, "-c", code]).returncode == 0
 
 
 def test_no_code_imports_a_module_that_has_moved():
     assert not {(file, name) for file in FILES for name, other in imports(file) if not other}
 
 
-@pytest.mark.parametrize("module", ["losh.predict.predict", "losh.zero_shot.find"])
+@pytest.mark.parametrize("module", ["losh.predict.predict", "losh.masking.zero_shot.find"])
 def test_what_may_end_early_imports_no_network_library(module):
     code = f"import sys, {module}; sys.exit('torch' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0

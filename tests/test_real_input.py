@@ -14,13 +14,13 @@ from fixtures.tiny_training import ROOT, TINY_FLOW, store_dataset, tiny_params
 
 import losh
 from losh.cli import main
+from losh.core.media.decoding import decode_video, read_indices
+from losh.core.params import PublishedParams, ZeroShotParams
+from losh.data.flow.raft import FlowEstimator
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.flow.raft import FlowEstimator
-from losh.media.decoding import decode_video, read_indices
-from losh.params import PublishedParams, ZeroShotParams
+from losh.masking.zero_shot.find import find_candidates
 from losh.predict.clips import open_clip
-from losh.zero_shot.find import find_candidates
 
 DATA = Path(os.environ.get("LOSH_SHARED_DIR", ROOT.parent / "shared" / "data"))
 CLIP = DATA / "real_clip_judo"

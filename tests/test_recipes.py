@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from losh.commands.recipe import DEFAULT, list_recipes, read_recipe, use_recipe
+from losh.core.params import Params, load_params, parse_yaml
+from losh.core.params.write import as_dvc_writes
 from losh.errors import UserError
-from losh.params import Params, load_params, parse_yaml
-from losh.params.write import as_dvc_writes
-from losh.report.scores import flat
+from losh.evaluate.report.scores import flat
 
 ROOT = Path(__file__).parents[1]
 RECIPES = ROOT / "recipes"

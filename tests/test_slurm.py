@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from runtime.items_of_workers import wait_for
+from core.runtime.items_of_workers import wait_for
 
 ROOT = Path(__file__).parents[1]
 GPUS = {"SLURM_GPUS_PER_NODE": "a100:4", "SLURM_GPUS_ON_NODE": "4"}

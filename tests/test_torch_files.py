@@ -8,12 +8,12 @@ from types import SimpleNamespace
 import pytest
 import torch
 
-from losh.backbones.weights import read_weights
+from losh.bases.released.convert import read_released
+from losh.core.runtime.files import load_tensors
+from losh.data.flow.raft import load_network
 from losh.errors import UserError
-from losh.flow.raft import load_network
-from losh.model.text_encoder import EMBEDDED, load_encoder
-from losh.released.convert import read_released
-from losh.runtime.files import load_tensors
+from losh.networks.backbones.weights import read_weights
+from losh.networks.losh.text_encoder import EMBEDDED, load_encoder
 from losh.train.trainer import load_state
 
 

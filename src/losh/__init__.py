@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 from losh.legacy.imports import keep_old_paths
 
 if TYPE_CHECKING:
+    from losh.networks.pretrained.prompts import Prompt
     from losh.predict.clips import MaskedFrame
     from losh.predict.model import Model, load
     from losh.predict.settings import Settings
-    from losh.pretrained.prompts import Prompt
 
 __version__ = "0.3.0"
 __all__ = ["MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
@@ -21,7 +21,7 @@ __all__ = ["MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 _PLACES = {
     "MaskedFrame": "losh.predict.clips",
     "Model": "losh.predict.model",
-    "Prompt": "losh.pretrained.prompts",
+    "Prompt": "losh.networks.pretrained.prompts",
     "Settings": "losh.predict.settings",
     "load": "losh.predict.model",
 }

@@ -266,7 +266,7 @@ def demo(
     chosen = Settings(rule, threshold, chunk, mode, refine, quality=quality)
     model = model or settings.default_model()
     check_model_file(model)
-    from losh.demo.server import serve
+    from losh.commands.demo.server import serve
 
     serve(model, chosen, host, port, not no_browser, max_megabytes, max_seconds, max_side)
 
@@ -280,7 +280,7 @@ def check_data(
 ) -> None:
     """Say what is wrong in a folder of your own data (docs/own_data.md)."""
     from losh.commands.contact_sheet import require_picture, write_sheets
-    from losh.download.check_folder import check_folder
+    from losh.data.download.check_folder import check_folder
 
     if sheet:
         require_picture(sheet)
@@ -317,7 +317,7 @@ def flow(
 ) -> None:
     """Show a clip's optical flow (RAFT) as a video."""
     from losh.commands.flow import show_flow
-    from losh.params import load_params
+    from losh.core.params import load_params
 
     show_flow(clip, out, load_params().flow)
 
@@ -351,7 +351,7 @@ def import_checkpoint(
     long_side: Annotated[int | None, typer.Option(min=32, help="its limit, in px")] = None,
 ) -> None:
     """Turn a released checkpoint into a model file; sizes not given are as published."""
-    from losh.released.convert import import_checkpoint as convert
+    from losh.bases.released.convert import import_checkpoint as convert
 
     sizes = {"window": window, "short_side": short_side, "long_side": long_side}
     print(convert(checkpoint, out, text_encoder, **sizes), f"wrote {out}", sep="\n")
@@ -360,7 +360,7 @@ def import_checkpoint(
 @app.command()
 def export_checkpoint(checkpoint: Path, out: Annotated[Path, Out]) -> None:
     """Turn a model file into a checkpoint of the released code."""
-    from losh.released.convert import export_checkpoint as convert
+    from losh.bases.released.convert import export_checkpoint as convert
 
     convert(checkpoint, out)
     print(f"wrote {out}")

@@ -17,10 +17,10 @@ from fixtures.small_models import (
 )
 from torch import Tensor
 
-from losh.bases.contract import EnlargeAndCut, StraightToOriginal
 from losh.errors import UserError
-from losh.model.losh import LoSh
-from losh.model.structures import Clips, FrameSizes, LayerPred, Targets
+from losh.networks.losh.contract import EnlargeAndCut, StraightToOriginal
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.structures import Clips, FrameSizes, LayerPred, Targets
 from losh.train.criterion import Criterion
 
 SIZE = (64, 96)

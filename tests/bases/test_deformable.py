@@ -23,8 +23,8 @@ from losh.bases.deformable.transformer import (
     logit,
     valid_parts,
 )
-from losh.model.layers import sine_position, text_position
-from losh.model.structures import Tokens
+from losh.networks.losh.layers import sine_position, text_position
+from losh.networks.losh.structures import Tokens
 
 SHAPES = [(5, 7), (3, 4)]
 

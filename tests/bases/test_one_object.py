@@ -22,9 +22,9 @@ from losh.bases.deformable.objective import (
     class_cost,
     giou_distance,
 )
-from losh.model.losses import intersection_coefficient, resized
-from losh.model.structures import Targets
-from losh.params import OneObjectLosses
+from losh.core.params import OneObjectLosses
+from losh.networks.losh.losses import intersection_coefficient, resized
+from losh.networks.losh.structures import Targets
 from losh.train.criterion import Criterion
 
 SIZE = (16, 24)

@@ -6,7 +6,7 @@ import torch.nn.functional as F
 from fixtures.small_models import small_model
 
 from losh.bases.sgmg.network import LowFrequencyModulation, SgMgObjective, masks_of, patches_of
-from losh.model.structures import LayerPred, Targets
+from losh.networks.losh.structures import LayerPred, Targets
 
 
 def test_modulation_is_per_frame_in_float32_and_has_gradients() -> None:

@@ -17,14 +17,14 @@ from fixtures.tiny_training import tiny_raw
 from safetensors.torch import load_file
 
 from losh import bases
-from losh.clips.batches import pad_frames
+from losh.core.media.resizing import InputSize
+from losh.core.params import Params, check_params
+from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.inference.predictor import Predictor, TextCache
-from losh.inference.tracker import WholeVideoTracker
-from losh.media.resizing import InputSize
-from losh.model.checkpoint import load_model
-from losh.params import Params, check_params
+from losh.masking.inference.predictor import Predictor, TextCache
+from losh.masking.inference.tracker import WholeVideoTracker
+from losh.networks.losh.checkpoint import load_model
 from losh.predict.clips import ArrayClip
 from losh.train.trainer import make_optimizer
 from losh.train.training import train

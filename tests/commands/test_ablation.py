@@ -23,8 +23,8 @@ from losh.commands.ablation.show import (
     summarise,
 )
 from losh.commands.experiments import Experiment, Reference
-from losh.params import check_params
-from losh.report.scores import flat
+from losh.core.params import check_params
+from losh.evaluate.report.scores import flat
 
 PARAMS = check_params(shipped(evaluate__rule="mean"))
 """The rule is the one that the rows start from, whatever params.yaml ships."""

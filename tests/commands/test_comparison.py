@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from report.made_by_hand import Page, make_root, put
+from evaluate.report.made_by_hand import Page, make_root, put
 
 from losh.cli import main
 from losh.commands.experiments import cached_output

@@ -9,7 +9,7 @@ import pytest
 
 from losh.cli import main
 from losh.commands.doctor import next_command
-from losh.datasets.sources import variable_of
+from losh.data.datasets.sources import variable_of
 
 ROOT = Path(__file__).parents[2]
 

@@ -17,7 +17,7 @@ from losh.commands.doctor import print_gpu_check
 def elsewhere(tmp_path, monkeypatch):
     """An empty folder, which stays empty; RAFT has a test of its own on the pretend GPU."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("losh.flow.compute._new_estimator", lambda *_: FakeEstimator())
+    monkeypatch.setattr("losh.data.flow.compute._new_estimator", lambda *_: FakeEstimator())
     monkeypatch.setattr(gpu_check, "BATCH_SIZE", 1)
     monkeypatch.setitem(gpu_check.TRAINING, "epochs", 2)
     yield

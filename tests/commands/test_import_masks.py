@@ -13,10 +13,10 @@ from fixtures.own_folder_fixture import write_runs
 from PIL import Image
 
 from losh.commands.import_masks import import_masks
-from losh.datasets.formats import mask_of_code
-from losh.download.check_folder import check_folder
+from losh.data.datasets.formats import mask_of_code
+from losh.data.download.check_folder import check_folder
+from losh.data.exports.label_studio import decode_brush
 from losh.errors import UserError
-from losh.exports.label_studio import decode_brush
 
 CLIP = draw_clip(0, 3)
 HEIGHT, WIDTH = CLIP.frames.shape[1:3]

@@ -9,9 +9,8 @@ import pytest
 import yaml
 from dvc.repo import Repo
 
-from losh import project
 from losh.cli import main
-from losh.commands import init
+from losh.commands import init, project
 from losh.errors import UserError
 
 

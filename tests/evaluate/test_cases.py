@@ -7,8 +7,8 @@ from fixtures.tiny_training import tiny_params
 
 from losh.evaluate.cases import choose
 from losh.evaluate.evaluation import evaluate
+from losh.evaluate.report.dataset import read_cases
 from losh.evaluate.setup import ExpressionRow
-from losh.report.dataset import read_cases
 
 
 def row(video: str, iou: float) -> ExpressionRow:

@@ -10,14 +10,14 @@ import pytest
 from fixtures.tiny_training import TINY_SHAPES, store_dataset, tiny_params
 
 from losh.commands.summary import print_summary
+from losh.core.params import MovingShapesParams
+from losh.core.runtime.files import quoted
 from losh.errors import UserError
 from losh.evaluate.bootstrap import read_table
 from losh.evaluate.evaluation import evaluate, write_plots, write_rows
 from losh.evaluate.oracles import GROUPS
 from losh.evaluate.setup import ExpressionRow
-from losh.model.checkpoint import load_model, save_model
-from losh.params import MovingShapesParams
-from losh.runtime.files import quoted
+from losh.networks.losh.checkpoint import load_model, save_model
 
 
 def table_of(data: Path, model: Path, **changes: object) -> pd.DataFrame:

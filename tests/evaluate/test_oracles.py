@@ -2,8 +2,10 @@
 
 import numpy as np
 import pytest
-from moving_shapes.hand_made import FRAMES, three_stars
+from data.moving_shapes.hand_made import FRAMES, three_stars
 
+from losh.data.moving_shapes.language import describe_scene, kind_of
+from losh.data.moving_shapes.truth import Meaning, Noun, Relation, referents
 from losh.evaluate.oracles import (
     GROUPS,
     candidates,
@@ -12,8 +14,6 @@ from losh.evaluate.oracles import (
     largest_object,
     random_object_of_named_colour,
 )
-from losh.moving_shapes.language import describe_scene, kind_of
-from losh.moving_shapes.truth import Meaning, Noun, Relation, referents
 
 STAR, SQUARE = Noun("star", "red"), Noun("square", "blue")
 

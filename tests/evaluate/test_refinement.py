@@ -7,13 +7,13 @@ from fixtures.refcoco_fixture import make_refcoco
 from fixtures.tiny_training import store_dataset, tiny_params
 
 import losh
-from losh.candidates.candidate import FoundObject
+from losh.core.media.masks import encode
+from losh.core.params import PublishedParams, ZeroShotParams
+from losh.core.runtime.files import quoted
 from losh.evaluate.bootstrap import read_table
 from losh.evaluate.evaluation import evaluate
-from losh.media.masks import encode
-from losh.params import PublishedParams, ZeroShotParams
-from losh.runtime.files import quoted
-from losh.segmenters.refined import RefiningTracker
+from losh.masking.candidates.candidate import FoundObject
+from losh.masking.segmenters.refined import RefiningTracker
 
 FULL = 0.0
 """The threshold at which the network masks every pixel."""

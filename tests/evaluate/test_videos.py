@@ -25,7 +25,11 @@ from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_ro
 from fixtures.tiny_training import TINY_FRAMES, tiny_params
 from PIL import Image
 
-from losh.download import download
+from losh.core.media.stores import FrameStore
+from losh.core.params import FolderParams, PublishedParams
+from losh.core.runtime.distributed import Processes
+from losh.data.download import download
+from losh.data.frames import extract_frames
 from losh.errors import UserError
 from losh.evaluate.setup import EvaluationSetup
 from losh.evaluate.videos import (
@@ -35,10 +39,6 @@ from losh.evaluate.videos import (
     evaluate_youtube_vos,
     merge_submissions,
 )
-from losh.frames import extract_frames
-from losh.media.stores import FrameStore
-from losh.params import FolderParams, PublishedParams
-from losh.runtime.distributed import Processes
 
 Setup = Callable[..., tuple[EvaluationSetup, pd.DataFrame]]
 

@@ -5,8 +5,8 @@ import json
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import TINY_FRAMES, tiny_params
 
-from losh.clips.samples import read_expressions
-from losh.frames import extract_frames
+from losh.data.clips.samples import read_expressions
+from losh.data.frames import extract_frames
 from losh.short_text.parse import parse_text
 from losh.train.inputs import load_train_samples
 

@@ -9,8 +9,14 @@ from fixtures.releases.record import outputs
 from fixtures.tiny_training import ROOT, shipped
 from safetensors.torch import load_file, save_file
 
-from losh.model.checkpoint import FORMAT, load_model, model_from, read_model_file, save_model
-from losh.params import check_params
+from losh.core.params import check_params
+from losh.networks.losh.checkpoint import (
+    FORMAT,
+    load_model,
+    model_from,
+    read_model_file,
+    save_model,
+)
 from losh.train.inputs import start_from
 
 RELEASES = sorted((ROOT / "tests/fixtures/releases").glob("format_*"))

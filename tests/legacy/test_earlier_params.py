@@ -9,12 +9,12 @@ import yaml
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import ROOT, shipped
 
-from losh.backbones.weights import build_backbone
-from losh.check import require_watched_params
+from losh.commands.check import require_watched_params
 from losh.commands.recipe import use_recipe
 from losh.commands.upgrade import rewrite, upgrade_params
-from losh.configuration import check_params, load_params, read_yaml
-from losh.report.scores import flat
+from losh.core.configuration import check_params, load_params, read_yaml
+from losh.evaluate.report.scores import flat
+from losh.networks.backbones.weights import build_backbone
 
 RELEASES = sorted((ROOT / "tests/fixtures/releases").glob("format_*"))
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)

@@ -10,14 +10,14 @@ from pkgutil import resolve_name
 import numpy as np
 import pytest
 from fixtures.tiny_training import ROOT, TINY_SHAPES, store_dataset
-
 from losh.candidates.candidate import Candidate
-from losh.cli import main
-from losh.legacy import probe
-from losh.legacy.imports import successors
 from losh.media.stores import FrameStore
 from losh.params import MovingShapesParams
 from losh.segmenters.segmenter import SamplePrediction
+
+from losh.cli import main
+from losh.legacy import probe
+from losh.legacy.imports import successors
 
 
 @pytest.mark.parametrize(

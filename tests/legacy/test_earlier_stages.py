@@ -15,13 +15,13 @@ from fixtures.releases.record_stages import DATA, candidate_scores, light_output
 from fixtures.tiny_training import ROOT
 from safetensors.torch import load_file
 
-from losh import project
-from losh.candidates.stored import read_candidates, write_candidates
 from losh.cli import main
-from losh.frozen.store import FeatureStore
-from losh.frozen.text import TextTower
-from losh.frozen.vision import FrameEncoders
-from losh.frozen.weights import text_weights
+from losh.commands import project
+from losh.masking.candidates.stored import read_candidates, write_candidates
+from losh.networks.pretrained.frozen.store import FeatureStore
+from losh.networks.pretrained.frozen.text import TextTower
+from losh.networks.pretrained.frozen.vision import FrameEncoders
+from losh.networks.pretrained.frozen.weights import text_weights
 
 RELEASE = ROOT / "tests/fixtures/releases/format_4"
 

@@ -10,12 +10,12 @@ from fixtures.tiny_training import constant_flow, store_dataset, tiny_raw
 from PIL import Image
 from predict.made_clips import picture, write_clip
 
-from losh.configuration import check_params
-from losh.datasets.folder import Reader
-from losh.download.check_folder import check_folder, read_table
-from losh.params import FolderParams
+from losh.core.configuration import check_params
+from losh.core.params import FolderParams
+from losh.data.datasets.folder import Reader
+from losh.data.download.check_folder import check_folder, read_table
+from losh.data.train_data import describe_train_data
 from losh.train.training import train
-from losh.train_data import describe_train_data
 
 SIZE = (48, 64)
 TABLE = """Video;Expression;Split

@@ -11,8 +11,8 @@ import pytest
 from PIL import Image
 from predict.made_clips import picture, turn, write_clip
 
+from losh.core.media.decoding import decode_video, video_size
 from losh.errors import UserError
-from losh.media.decoding import decode_video, video_size
 from losh.predict.clips import ArrayClip, open_clip
 from losh.predict.video import video_writer
 

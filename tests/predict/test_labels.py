@@ -13,8 +13,8 @@ from pycocotools import mask as coco_mask
 from pycocotools.coco import COCO
 
 from losh.cli import main
-from losh.datasets.folder import Reader
-from losh.download.check_folder import check_folder
+from losh.data.datasets.folder import Reader
+from losh.data.download.check_folder import check_folder
 from losh.predict.labels import polygon_of
 
 SIZE = (48, 64)

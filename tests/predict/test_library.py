@@ -10,8 +10,8 @@ import pytest
 import torch
 
 import losh
+from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError
-from losh.runtime.tagger import NoTagger
 
 
 @pytest.fixture(scope="module")

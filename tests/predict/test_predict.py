@@ -20,9 +20,9 @@ from fixtures.tiny_training import store_dataset, tiny_params
 from predict.made_clips import picture, write_clip
 from pycocotools import mask as coco_mask
 
+from losh.core.media.stores import FrameStore
+from losh.core.params import PublishedParams
 from losh.evaluate.evaluation import evaluate
-from losh.media.stores import FrameStore
-from losh.params import PublishedParams
 from losh.predict.outputs import OutputPaths
 from losh.predict.predict import predict
 from losh.predict.settings import Settings

@@ -12,8 +12,8 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from PIL import Image
 
-from losh.media.decoding import VideoDecoder
-from losh.media.videos import StoredVideo, frames_from
+from losh.core.media.decoding import VideoDecoder
+from losh.core.media.videos import StoredVideo, frames_from
 from losh.predict.clips import ArrayClip, Clip, cut, open_clip
 
 SHARED = Path(__file__).parents[3] / "shared" / "data"

@@ -7,7 +7,7 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import ROOT
 
 import losh
-from losh.params import ZeroShotParams
+from losh.core.params import ZeroShotParams
 from losh.predict.settings import FOR_OWN_VIDEO, UNLESS_TUNED
 
 SECTION = "zero_shot:\n  sam2_step: 1\n"

@@ -8,7 +8,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from losh.moving_shapes.language import describe_scene
+from losh.data.moving_shapes.language import describe_scene
 from losh.short_text.shorten import Short, folded, shorten
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from fixtures.dataset_fixtures import one_line_error
 
+from losh.core.params import ShortTextParams
 from losh.errors import UserError
-from losh.params import ShortTextParams
 from losh.short_text.parse import parse_text, read_overrides, short_text_csv
 
 HEADER = ["split", "video", "expression_id", "instance", "text", "short_text", "expression_set"]

@@ -7,7 +7,7 @@ import torch
 from fixtures.small_models import consistency_params
 
 from losh.errors import UserError
-from losh.model.structures import ClipFlow, VideoFeats
+from losh.networks.losh.structures import ClipFlow, VideoFeats
 from losh.train.consistency import consistency_loss, to_stride, visible
 
 SIZE = (16, 24)  # cells of the stride-4 level, which are the flow's pixels

@@ -17,7 +17,7 @@ from fixtures.small_models import (
 )
 
 from losh.bases.mttr.network import MTTRObjective, reference_loss
-from losh.model.losses import (
+from losh.networks.losh.losses import (
     cell_reference_loss,
     covered,
     dice_loss,
@@ -25,7 +25,7 @@ from losh.model.losses import (
     intersection_coefficient,
     intersection_loss,
 )
-from losh.model.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
+from losh.networks.losh.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
 from losh.train.criterion import assign
 
 

@@ -12,7 +12,7 @@ import pytest
 from fixtures.small_models import save_untrained
 from fixtures.tiny_training import ROOT
 
-from losh.runtime.files import quoted
+from losh.core.runtime.files import quoted
 from losh.train.inputs import load_train_samples, validation_videos
 
 SCRIPT = """

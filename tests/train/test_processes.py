@@ -9,10 +9,10 @@ from fixtures.launched_training import finished, start_training, train_each
 from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 
+from losh.core.runtime import distributed
+from losh.core.runtime.distributed import processes_wanted
 from losh.errors import UserError
-from losh.model.checkpoint import build_model
-from losh.runtime import distributed
-from losh.runtime.distributed import processes_wanted
+from losh.networks.losh.checkpoint import build_model
 
 
 @pytest.mark.parametrize(("cores", "batch", "wanted"), [(16, 4, 2), (1, 4, 1), (16, 1, 1)])

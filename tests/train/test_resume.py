@@ -15,9 +15,9 @@ from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 
 from losh.errors import UserError
-from losh.model.checkpoint import build_model
-from losh.model.losh import LoSh
-from losh.model.text_encoder import TextEncoder
+from losh.networks.losh.checkpoint import build_model
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.text_encoder import TextEncoder
 from losh.train import training
 from losh.train.trainer import Trainer
 from losh.train.training import train

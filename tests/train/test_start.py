@@ -16,12 +16,12 @@ from fixtures.small_models import save_untrained
 from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 
-from losh.check import check_inputs
+from losh.commands.check import check_inputs
+from losh.core.params import Params
+from losh.core.runtime.files import write_json
 from losh.errors import UserError
-from losh.model.checkpoint import build_model
-from losh.model.text_encoder import EMBEDDED
-from losh.params import Params
-from losh.runtime.files import write_json
+from losh.networks.losh.checkpoint import build_model
+from losh.networks.losh.text_encoder import EMBEDDED
 from losh.train.inputs import start_from, training_fingerprint
 from losh.train.training import KEPT, train
 

@@ -10,14 +10,14 @@ from fixtures.drawn_clip import Clip, draw_clip
 from fixtures.tiny_training import prepare_dataset, tiny_params
 from safetensors.torch import load_file
 
-from losh.clips.samples import Sample
-from losh.model.checkpoint import build_model, load_model
+from losh.data.clips.samples import Sample
+from losh.data.train_data import describe_train_data
+from losh.networks.losh.checkpoint import build_model, load_model
 from losh.train.criterion import Criterion
 from losh.train.curves import draw_curves
 from losh.train.inputs import validation_videos
 from losh.train.trainer import make_optimizer, rate_factor
 from losh.train.training import train
-from losh.train_data import describe_train_data
 
 
 def weights(out: Path, name: str = "last") -> dict[str, torch.Tensor]:

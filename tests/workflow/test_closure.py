@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 from losh import bases
-from losh.datasets import published
-from losh.params import Params
+from losh.core.params import Params
+from losh.data.datasets import published
 
 ROOT = Path(__file__).parents[2]
 PIPELINE = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
@@ -17,17 +17,17 @@ BASE = "sgmg"
 """The default's. With MTTR bases/deformable is idle: DVC cannot name it for two of three bases."""
 # Every stage imports these; test_watched_logic.py says which of them decide a stage's result.
 UNWATCHED = (
-    *("__init__.py", "errors.py", "params/", "runtime/"),
-    *("configuration.py", "legacy/imports.py", "legacy/parameters.py"),
+    *("__init__.py", "errors.py", "core/params/", "core/runtime/"),
+    *("core/configuration.py", "legacy/imports.py", "legacy/parameters.py"),
 )
 
 EMBEDDED = {
     "train": {
-        "src/losh/model/embedded_text_encoder/tokenizer.json",
-        "src/losh/model/embedded_text_encoder/model.safetensors",
-        "src/losh/backbones/embedded/model.safetensors",
+        "src/losh/networks/losh/embedded_text_encoder/tokenizer.json",
+        "src/losh/networks/losh/embedded_text_encoder/model.safetensors",
+        "src/losh/networks/backbones/embedded/model.safetensors",
     },
-    "compute_flow": {"src/losh/flow/weights/raft_small/model.safetensors"},
+    "compute_flow": {"src/losh/data/flow/weights/raft_small/model.safetensors"},
 }
 """Weights that lie beside the code."""
 
@@ -60,16 +60,16 @@ def imported_modules(path: Path) -> set[str]:
     for node in ast.walk(tree):
         if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
             node.body = []  # for type checkers alone
-    if path.match("losh/model/checkpoint.py"):
+    if path.match("networks/losh/checkpoint.py"):
         found.add(f"losh.bases.{BASE}.network")  # by name, at run time: the default's
-    if path.match("losh/datasets/reader.py"):  # by name, at run time: every kind
-        found |= {"losh.datasets.folder", "losh.datasets.jhmdb_pairs"}
-        found |= {f"losh.datasets.published.{kind}" for kind in published.kinds()}
+    if path.match("data/datasets/reader.py"):  # by name, at run time: every kind
+        found |= {"losh.data.datasets.folder", "losh.data.datasets.jhmdb_pairs"}
+        found |= {f"losh.data.datasets.published.{kind}" for kind in published.kinds()}
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             found |= {alias.name for alias in node.names}
         elif isinstance(node, ast.ImportFrom) and node.module:
-            # `from losh.media import stores` may name a module or something in one.
+            # `from losh.core.media import stores` may name a module or something in one.
             found |= {node.module} | {f"{node.module}.{alias.name}" for alias in node.names}
     return {name for name in found if name.split(".")[0] == "losh"}
 

@@ -13,19 +13,19 @@ from fixtures.mevis_fixture import make_mevis
 from fixtures.refcoco_fixture import make_refcoco
 from fixtures.tiny_training import store_dataset, tiny_raw
 
-from losh.clips.augmentation import AugmentedClips
-from losh.clips.dataset import ClipRequest
-from losh.clips.samples import Sample, without_copies
+from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FlowStore, FrameStore
+from losh.core.params import AugmentationParams, Params, check_params
+from losh.data.clips.augmentation import AugmentedClips
+from losh.data.clips.dataset import ClipRequest
+from losh.data.clips.samples import Sample, without_copies
+from losh.data.flow import compute
+from losh.data.flow.compute import compute_flow
+from losh.data.train_data import describe_train_data
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.flow import compute
-from losh.flow.compute import compute_flow
-from losh.media.resizing import InputSize
-from losh.media.stores import FlowStore, FrameStore
-from losh.params import AugmentationParams, Params, check_params
 from losh.train.inputs import load_train_samples
 from losh.train.training import train
-from losh.train_data import describe_train_data
 
 NAMES = ("refcoco", "mevis")
 DATASETS = {name: {"kind": name} for name in NAMES}

@@ -14,10 +14,10 @@ from fixtures.tiny_training import ROOT, shipped
 from project import clone, environment
 from test_whole_pipeline import call
 
+from losh.core.params import ZeroShotParams
 from losh.errors import UserError
-from losh.params import ZeroShotParams
-from losh.pretrained.weights import find_weights
-from losh.zero_shot import MODELS
+from losh.masking.zero_shot import MODELS
+from losh.networks.pretrained.weights import find_weights
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 BLOCK = re.compile(r"^```\w*\n((?:.*\n)*?)```$|((?:^    .*\n(?:\n(?=    ))?)+)", re.MULTILINE)
@@ -41,7 +41,7 @@ SHORTENED = {
     r"^make (test|lint|docs)": rf"make --dry-run -C '{ROOT}' \1",
     # Other recipes fetch gigabytes and train for hours.
     r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
-    # It serves until it is stopped; tests/demo does that.
+    # It serves until it is stopped; tests/commands/demo does that.
     r"^losh demo.*": r"\g<0> --help",
 }
 

@@ -10,16 +10,16 @@ import yaml
 from fixtures.tiny_training import SHARED
 from test_whole_pipeline import call, clone
 
-from losh.clips.samples import build_samples, read_expressions
-from losh.datasets.published.jhmdb_sentences import part_of, source_of
+from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FrameStore
+from losh.core.params import load_params
+from losh.core.runtime.distributed import start
+from losh.data.clips.samples import build_samples, read_expressions
+from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.errors import UserError
-from losh.frozen.named import frozen_weights
-from losh.inference.predictor import Predictor, TextCache
-from losh.media.resizing import InputSize
-from losh.media.stores import FrameStore
-from losh.model.checkpoint import model_from, read_model_file
-from losh.params import load_params
-from losh.runtime.distributed import start
+from losh.masking.inference.predictor import Predictor, TextCache
+from losh.networks.losh.checkpoint import model_from, read_model_file
+from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.training import validate
 
 DEV = SHARED / "jhmdb_dev"

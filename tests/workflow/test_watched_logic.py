@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from losh import params
-from losh.runtime.distributed import Processes
-from losh.runtime.machine import pick_precision
+from losh.core import params
+from losh.core.runtime.distributed import Processes
+from losh.core.runtime.machine import pick_precision
 
 ROOT = Path(__file__).parents[2]
 STAGES = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]

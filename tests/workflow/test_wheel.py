@@ -11,7 +11,7 @@ import yaml
 from fixtures.tiny_training import TINY_SHAPES, tiny_raw
 from project import clone, environment
 
-from losh.project import RECORD, digests, project_files
+from losh.commands.project import RECORD, digests, project_files
 
 
 def pip(*words):
@@ -73,11 +73,11 @@ def test_an_upgrade_changes_the_inputs_of_the_stages_whose_code_changed(
     assert json.loads((installed.root / RECORD).read_text()) == digests(project_files())
 
     def code():
-        installed.run("losh.project")
+        installed.run("losh.commands.project")
         return {(path.stem, path.read_text()) for path in installed.root.glob("data/code/*")}
 
     before = code()
-    installed.upgrade("flow/raft.py", "bases/sgmg/network.py", "cli.py")
+    installed.upgrade("data/flow/raft.py", "bases/sgmg/network.py", "cli.py")
     assert {stage for stage, _ in code() - before} == {"compute_flow", "train", "evaluate"}
 
 

@@ -109,8 +109,8 @@ SCORE_IN_TWO_PROCESSES = """
 import sys
 from functools import partial
 from losh.evaluate import evaluation
-from losh.params import load_params
-from losh.runtime.distributed import launch, stop
+from losh.core.params import load_params
+from losh.core.runtime.distributed import launch, stop
 
 def score(names):
     evaluation.stop = lambda: None  # one process group serves all

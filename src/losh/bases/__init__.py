@@ -1,8 +1,10 @@
 """The base pipelines that LoSh wraps, one folder each, found by their folder's name.
 
+`objects` is the chooser. They import `data` and the folders below that.
+
 A pipeline's folder has `parameters.py` (class `Parameters`: its section of params.yaml),
 `network.py` (class `Pipeline`) and any other modules that it needs. No code outside names one.
-A base that reads no frames has `task.py` (class `Training`) in place of `network.py`.
+A base that reads no frames has `task.py` (class `Training`), and needs no `Pipeline`.
 """
 
 from __future__ import annotations
@@ -13,9 +15,9 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from losh.bases.contract import RVOSPipeline
     from losh.bases.task import OwnTraining
-    from losh.params import PipelineParams
+    from losh.core.params import PipelineParams
+    from losh.networks.losh.contract import RVOSPipeline
 
 
 def names() -> list[str]:

@@ -12,9 +12,9 @@ import torch
 from torch import nn
 from torch.utils.data import Dataset
 
-from losh.model.streams import TwoStreams
-from losh.params import Params
-from losh.runtime.distributed import Processes
+from losh.core.params import Params
+from losh.core.runtime.distributed import Processes
+from losh.networks.losh.streams import TwoStreams
 
 
 class Task(ABC):

@@ -1,4 +1,7 @@
-"""The commands of `losh`, and what they share."""
+"""The commands of `losh`, the demo, the checks before a run, and projects without a clone.
+
+It may import any folder; only `cli.py` imports it.
+"""
 
 from pathlib import Path
 

@@ -10,13 +10,13 @@ import matplotlib
 import numpy as np
 from PIL import Image, ImageDraw, ImageFont, ImageOps
 
-from losh.datasets.folder import Reader
-from losh.datasets.reader import Expression, Video
-from losh.download.check_folder import Checked
+from losh.core.media.decoding import decode_image
+from losh.core.media.drawing import outline, overlay
+from losh.core.runtime.files import atomic_write
+from losh.data.datasets.folder import Reader
+from losh.data.datasets.reader import Expression, Video
+from losh.data.download.check_folder import Checked
 from losh.errors import UserError, reason
-from losh.media.decoding import decode_image
-from losh.media.drawing import outline, overlay
-from losh.runtime.files import atomic_write
 
 COLUMNS, ROWS = 5, 40
 """Frames of an object, and objects on a page."""

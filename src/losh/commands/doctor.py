@@ -11,10 +11,8 @@ import yaml
 
 from losh import __version__
 from losh.commands import is_repository
-from losh.errors import UserError
-from losh.predict.settings import DEFAULT_MODEL
-from losh.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
-from losh.runtime.machine import (
+from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
+from losh.core.runtime.machine import (
     asked_device,
     check_device,
     check_numbers,
@@ -22,6 +20,8 @@ from losh.runtime.machine import (
     opencv_problem,
     pick_device,
 )
+from losh.errors import UserError
+from losh.predict.settings import DEFAULT_MODEL
 
 SHOWN = ("torch", "torchvision", "transformers", "ptlflow", "spacy", "av", "dvc")
 CONFLICT = "\n<<<<<<< "
@@ -154,7 +154,7 @@ def _gpu(gpu: int) -> str:
 
 
 def _tagger() -> str:
-    from losh.runtime.tagger import HUB, find_tagger  # needs packages that may be missing
+    from losh.core.runtime.tagger import HUB, find_tagger  # needs packages that may be missing
 
     try:
         return str(find_tagger() or f"not here yet: {HUB} is fetched when it is first needed")
@@ -195,7 +195,7 @@ def _contents(here: Path) -> list[tuple[str, str]]:
     rows = []
     sources = sorted(path.name for path in (here / "data" / "sources").glob("[!.]*"))
     for name in _dataset_names(here):
-        # As losh.datasets.sources.variable_of, whose package needs OpenCV, which may be broken.
+        # As datasets.sources.variable_of, whose package needs OpenCV, which may be broken.
         variable = "LOSH_" + re.sub(r"\W", "_", name).upper()
         if place := os.environ.get(variable):
             there = "" if Path(place).exists() else ", which does not exist"

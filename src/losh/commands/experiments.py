@@ -12,8 +12,8 @@ from typing import Any
 from tabulate import tabulate
 
 from losh.errors import UserError
-from losh.report.earlier import git
-from losh.report.scores import as_text, flat
+from losh.evaluate.report.earlier import git
+from losh.evaluate.report.scores import as_text, flat
 
 EVAL = "metrics/eval/"
 SCORES = {

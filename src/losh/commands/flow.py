@@ -5,16 +5,16 @@ from pathlib import Path
 
 import numpy as np
 
+from losh.core.media.drawing import flow_to_rgb
+from losh.core.media.resizing import network_size, resize_frame
+from losh.core.params import FlowParams
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.progress import Progress
+from losh.data.flow.raft import FlowEstimator
 from losh.errors import UserError
-from losh.flow.raft import FlowEstimator
-from losh.media.drawing import flow_to_rgb
-from losh.media.resizing import network_size, resize_frame
-from losh.params import FlowParams
 from losh.predict.clips import open_clip
 from losh.predict.outputs import OutputPaths
 from losh.predict.video import video_writer
-from losh.runtime.machine import pick_device
-from losh.runtime.progress import Progress
 
 
 def show_flow(path: Path, out: Path, params: FlowParams) -> None:

@@ -16,25 +16,25 @@ from pathlib import Path
 import torch
 from torch import Tensor
 
-from losh.clips.samples import build_samples, read_expressions
 from losh.commands.recipe import DEFAULT
-from losh.configuration import check_params, read_yaml
-from losh.download import download
+from losh.core.configuration import check_params, read_yaml
+from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FrameStore
+from losh.core.params import Params
+from losh.core.runtime.distributed import launch, processes_wanted
+from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.layout import ROOT
+from losh.core.runtime.machine import pick_device, pick_precision
+from losh.data.clips.samples import build_samples, read_expressions
+from losh.data.download import download
+from losh.data.flow.compute import compute_flow
+from losh.data.frames import extract_frames
+from losh.data.train_data import describe_train_data
 from losh.errors import UserError
-from losh.flow.compute import compute_flow
-from losh.frames import extract_frames
-from losh.inference.predictor import Predictor
-from losh.inference.text_cache import TextCache
-from losh.media.resizing import InputSize
-from losh.media.stores import FrameStore
-from losh.model.checkpoint import load_model
-from losh.params import Params
-from losh.runtime.distributed import launch, processes_wanted
-from losh.runtime.files import atomic_write, read_json
-from losh.runtime.layout import ROOT
-from losh.runtime.machine import pick_device, pick_precision
+from losh.masking.inference.predictor import Predictor
+from losh.masking.inference.text_cache import TextCache
+from losh.networks.losh.checkpoint import load_model
 from losh.train.training import train
-from losh.train_data import describe_train_data
 
 NAME = "moving_shapes"
 DATA = Path("data")

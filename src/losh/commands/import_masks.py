@@ -6,19 +6,19 @@ from pathlib import Path
 
 from PIL import Image
 
-from losh.datasets.folder import MASKS, VIDEOS
-from losh.download.check_folder import MADE_BY, TABLE
-from losh.download.folder_media import IMAGES
+from losh.core.media.decoding import read_image
+from losh.core.runtime.files import link, write_json
+from losh.core.runtime.spreadsheets import write_table
+from losh.data.datasets.folder import MASKS, VIDEOS
+from losh.data.download.check_folder import MADE_BY, TABLE
+from losh.data.download.folder_media import IMAGES
+from losh.data.exports.coco import read_coco
+from losh.data.exports.cvat import read_cvat
+from losh.data.exports.export import MALFORMED, Code, Export, Frame, Shape
+from losh.data.exports.label_studio import read_label_studio
+from losh.data.exports.objects import Object, find_objects
+from losh.data.exports.videos import Video, sort_into_videos
 from losh.errors import UserError, first_line, reason
-from losh.exports.coco import read_coco
-from losh.exports.cvat import read_cvat
-from losh.exports.export import MALFORMED, Code, Export, Frame, Shape
-from losh.exports.label_studio import read_label_studio
-from losh.exports.objects import Object, find_objects
-from losh.exports.videos import Video, sort_into_videos
-from losh.media.decoding import read_image
-from losh.runtime.files import link, write_json
-from losh.runtime.spreadsheets import write_table
 
 __all__ = ["TOOLS", "Code", "Frame", "Shape", "import_masks"]
 

@@ -11,11 +11,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from losh.commands.experiments import COMMIT_BASELINE
+from losh.commands.project import RECORD, digests, output_paths, project_files, read_record
 from losh.commands.recipe import DEFAULT, use_recipe
+from losh.core.runtime.files import atomic_write, sha256_of, write_json
+from losh.core.runtime.layout import ROOT, SOURCE
 from losh.errors import UserError
-from losh.project import RECORD, digests, output_paths, project_files, read_record
-from losh.runtime.files import atomic_write, sha256_of, write_json
-from losh.runtime.layout import ROOT, SOURCE
 
 RESERVED = (".dvc", "dvc.lock", "scratch", SOURCE)
 """Not written, but DVC or the stages would take them for the project's."""

@@ -5,12 +5,12 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from losh.core.runtime.machine import keep_freed_memory
 from losh.errors import UserError
 from losh.predict.batch import NAME, for_video, predict_folder, videos_in
 from losh.predict.dataset import name_of
 from losh.predict.predict import Request, Session, Summary
 from losh.predict.settings import Settings, check_sentences
-from losh.runtime.machine import keep_freed_memory
 
 
 def run_predict(

@@ -8,13 +8,13 @@ from huggingface_hub import EvalResult, HfApi, ModelCard, ModelCardData
 from huggingface_hub.errors import HTTPError
 
 from losh.commands.summary import recorded_scores
+from losh.core.runtime.files import link
+from losh.core.runtime.hub import MODEL
 from losh.errors import UserError, first_line
-from losh.model.checkpoint import read_model_file
+from losh.evaluate.report.scores import numbers
+from losh.masking.segmenters.network import describe_training
+from losh.networks.losh.checkpoint import read_model_file
 from losh.predict.settings import DEFAULT_MODEL
-from losh.report.scores import numbers
-from losh.runtime.files import link
-from losh.runtime.hub import MODEL
-from losh.segmenters.network import describe_training
 
 TEXT = """---
 {about}

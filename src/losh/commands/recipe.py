@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any
 
 from losh import legacy
-from losh.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
+from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
+from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.legacy.parameters import earlier_format, translate
-from losh.runtime.files import atomic_write
 
 RECIPES = Path("recipes")
 DEFAULT = "moving_shapes"

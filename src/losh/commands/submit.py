@@ -15,9 +15,9 @@ import sys
 from pathlib import Path
 
 from losh.commands.experiments import dvc
-from losh.configuration import load_params
+from losh.core.configuration import load_params
+from losh.core.params import Params
 from losh.errors import UserError, friendly
-from losh.params import Params
 
 SCRIPT = Path("scripts/slurm/stage.sbatch")
 

@@ -6,8 +6,8 @@ from statistics import fmean
 from typing import Any
 
 from losh.commands.ablation.results import MAIN_SCORES, params_digest
-from losh.params import load_params
-from losh.report.scores import KINDS, flat, numbers
+from losh.core.params import load_params
+from losh.evaluate.report.scores import KINDS, flat, numbers
 
 SHOWN = (
     "mean_iou",

@@ -10,10 +10,10 @@ from ruamel.yaml import YAMLError
 
 from losh import bases
 from losh.commands.recipe import DEFAULT, PARAMS, RECIPES, keep_copy
-from losh.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
+from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
+from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.legacy.parameters import translate
-from losh.runtime.files import atomic_write
 
 
 def upgrade_params(path: Path = PARAMS, recipes: Path = RECIPES) -> None:

@@ -16,14 +16,14 @@ from pycocotools import mask as coco_mask
 from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
-from losh.clips.samples import Sample
+from losh.core.runtime.progress import Progress
+from losh.data.clips.samples import Sample
 from losh.errors import UserError
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
 from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle, ShownMask, encode
-from losh.inference.overlap import Areas, a2d_scores, areas_of, iou
-from losh.runtime.progress import Progress
-from losh.segmenters.segmenter import SamplePrediction, SampleSet, frame_of
+from losh.masking.inference.overlap import Areas, a2d_scores, areas_of, iou
+from losh.masking.segmenters.segmenter import SamplePrediction, SampleSet, frame_of
 
 MODEL = "LoSh"
 MAX_DETECTIONS = 100  # an image; pycocotools' own limit for AP

@@ -12,9 +12,9 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
+from losh.core.runtime.spreadsheets import unescaped
 from losh.evaluate.oracles import GROUPS
-from losh.inference.overlap import iou
-from losh.runtime.spreadsheets import unescaped
+from losh.masking.inference.overlap import iou
 
 DRAWS = 10_000
 SEED = 0

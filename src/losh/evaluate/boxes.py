@@ -12,19 +12,19 @@ from typing import Any
 import numpy as np
 import torch
 
-from losh.candidates.cues import salience, stated
-from losh.candidates.proposals import SURE_CLASS
-from losh.candidates.regions import Region
-from losh.candidates.rules import evidence
-from losh.chooser.answers import Answer, answer
-from losh.chooser.appearance import CUES
-from losh.chooser.files import load_chooser, require_encoders
-from losh.chooser.inputs import Question
-from losh.chooser.network import Chooser
-from losh.chooser.scenes import RIGHT, SceneStore, Sentence, box_iou, foreign
-from losh.chooser.words import WordVectors
+from losh.bases.objects.answers import Answer, answer
+from losh.bases.objects.appearance import CUES
+from losh.bases.objects.files import load_chooser, require_encoders
+from losh.bases.objects.inputs import Question
+from losh.bases.objects.network import Chooser
+from losh.bases.objects.scenes import RIGHT, SceneStore, Sentence, box_iou, foreign
+from losh.bases.objects.words import WordVectors
 from losh.evaluate.setup import ExpressionRow, Result
-from losh.pretrained.weights import find_weights
+from losh.masking.candidates.cues import salience, stated
+from losh.masking.candidates.proposals import SURE_CLASS
+from losh.masking.candidates.regions import Region
+from losh.masking.candidates.rules import evidence
+from losh.networks.pretrained.weights import find_weights
 from losh.short_text.wording import class_of, subject_of
 
 TRUE_BOXES = "true_boxes"

@@ -14,17 +14,17 @@ from typing import Any
 import cv2
 import numpy as np
 
+from losh.core.media.drawing import caption, outline, overlay
+from losh.core.media.masks import decode
+from losh.core.media.resizing import resize_frame, resize_mask
+from losh.core.media.stores import FrameStore
+from losh.core.media.videos import StoredVideo
+from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
-from losh.inference.overlap import areas_of, iou
-from losh.media.drawing import caption, outline, overlay
-from losh.media.masks import decode
-from losh.media.resizing import resize_frame, resize_mask
-from losh.media.stores import FrameStore
-from losh.media.videos import StoredVideo
-from losh.model.structures import size_of
-from losh.runtime.files import atomic_write, write_json
-from losh.segmenters.network import JOINT as JOINT
-from losh.segmenters.segmenter import SampleSet
+from losh.masking.inference.overlap import areas_of, iou
+from losh.masking.segmenters.network import JOINT as JOINT
+from losh.masking.segmenters.segmenter import SampleSet
+from losh.networks.losh.structures import size_of
 
 STRIPS = 9
 """Strips at most: three of each group fit a page that people still scroll through."""

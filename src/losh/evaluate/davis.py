@@ -29,7 +29,7 @@ import cv2
 import numpy as np
 from scipy.optimize import linear_sum_assignment
 
-from losh.inference.overlap import iou
+from losh.masking.inference.overlap import iou
 
 TOLERANCE = 0.008  # of the image's diagonal
 JF = tuple[float, float]

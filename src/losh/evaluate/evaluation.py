@@ -8,19 +8,19 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from losh.chooser.scenes import SCENES
-from losh.clips.samples import read_expressions
+from losh.bases.objects.scenes import SCENES
+from losh.core.media.stores import FrameStore
+from losh.core.params import EvaluateParams, ZeroShotParams
+from losh.core.runtime.distributed import require_shared_folder, start, stop
+from losh.core.runtime.files import write_csv, write_json
+from losh.core.runtime.spreadsheets import write_table
+from losh.data.clips.samples import read_expressions
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
 from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
-from losh.media.stores import FrameStore
-from losh.params import EvaluateParams, ZeroShotParams
-from losh.runtime.distributed import require_shared_folder, start, stop
-from losh.runtime.files import write_csv, write_json
-from losh.runtime.spreadsheets import write_table
-from losh.segmenters.factory import Options, make_segmenter
+from losh.masking.segmenters.factory import Options, make_segmenter
 
 
 def evaluate(

@@ -10,11 +10,10 @@ from typing import Any
 
 import numpy as np
 
-from losh.clips.samples import Sample
-from losh.inference.overlap import areas_of, iou
-from losh.media.stores import FrameStore
-from losh.moving_shapes.scene import COLOURS, Scene
-from losh.moving_shapes.truth import (
+from losh.core.media.stores import FrameStore
+from losh.data.clips.samples import Sample
+from losh.data.moving_shapes.scene import COLOURS, Scene
+from losh.data.moving_shapes.truth import (
     Meaning,
     Truth,
     anchors_of,
@@ -22,6 +21,7 @@ from losh.moving_shapes.truth import (
     is_true_of,
     read_truth,
 )
+from losh.masking.inference.overlap import areas_of, iou
 
 GROUPS: dict[str, tuple[str, ...]] = {
     "looks": ("plain", "misleading"),
@@ -91,7 +91,7 @@ def kind_of_sample(kind: str, fitting: list[str]) -> str:
     meant, else `motion`.
 
     Args:
-        kind: the expression's (`losh.moving_shapes.language.KINDS`).
+        kind: the expression's (`losh.data.moving_shapes.language.KINDS`).
         fitting: `candidates` in the sample's frame.
     """
     if kind != "ambiguous":

@@ -7,7 +7,7 @@ from typing import Any
 
 import pandas as pd
 
-from losh.clips.samples import build_samples
+from losh.data.clips.samples import build_samples
 from losh.errors import UserError
 from losh.evaluate.annotated_frames import evaluate_samples
 from losh.evaluate.setup import EvaluationSetup, Result

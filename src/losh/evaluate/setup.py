@@ -11,15 +11,15 @@ import cv2
 import numpy as np
 from pycocotools import mask as coco_mask
 
-from losh.candidates.stored import CandidateTracker
-from losh.clips.samples import Sample
-from losh.inference.interface import Tracker
-from losh.inference.predictor import Predictor
-from losh.media.stores import FrameStore
-from losh.params import EvaluateParams
-from losh.runtime.distributed import Processes
-from losh.segmenters.network import NetworkSegmenter
-from losh.segmenters.segmenter import Segmenter
+from losh.core.media.stores import FrameStore
+from losh.core.params import EvaluateParams
+from losh.core.runtime.distributed import Processes
+from losh.data.clips.samples import Sample
+from losh.masking.candidates.stored import CandidateTracker
+from losh.masking.inference.interface import Tracker
+from losh.masking.inference.predictor import Predictor
+from losh.masking.segmenters.network import NetworkSegmenter
+from losh.masking.segmenters.segmenter import Segmenter
 
 Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str or bytes}."""

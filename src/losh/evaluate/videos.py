@@ -16,6 +16,11 @@ import cv2
 import numpy as np
 import pandas as pd
 
+from losh.core.media.decoding import NOTHING
+from losh.core.media.stores import FrameStore
+from losh.core.media.videos import StoredVideo
+from losh.core.runtime.files import add_to_zip, atomic_write
+from losh.core.runtime.progress import Progress
 from losh.errors import UserError
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
 from losh.evaluate.setup import (
@@ -25,14 +30,9 @@ from losh.evaluate.setup import (
     ShownMask,
     encode,
 )
-from losh.inference.interface import TrackedObject
-from losh.inference.overlap import Overlap
-from losh.media.decoding import NOTHING
-from losh.media.stores import FrameStore
-from losh.media.videos import StoredVideo
-from losh.model.structures import size_of
-from losh.runtime.files import add_to_zip, atomic_write
-from losh.runtime.progress import Progress
+from losh.masking.inference.interface import TrackedObject
+from losh.masking.inference.overlap import Overlap
+from losh.networks.losh.structures import size_of
 
 
 @dataclass(frozen=True)

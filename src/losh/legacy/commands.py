@@ -39,7 +39,7 @@ def probe(
     dataset: Annotated[str, typer.Option(help="of kind moving_shapes")] = "moving_shapes",
 ) -> None:
     """Swap the actions of MovingShapes' test sentences and measure how the masks change."""
-    from losh.configuration import load_params
+    from losh.core.configuration import load_params
 
     params = load_params()
     from losh.legacy.probe import probe as run

@@ -1,4 +1,8 @@
-"""Import paths of earlier releases: a module of moved.toml gives its successors' names too."""
+"""Import paths of earlier releases.
+
+A package of packages.toml is the very one at its new place. A module of moved.toml gives its
+successors' names too.
+"""
 
 import sys
 import tomllib
@@ -6,15 +10,29 @@ from collections.abc import Callable
 from functools import cache
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from importlib.util import find_spec
 from pathlib import Path
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import Any, cast
+
+
+@cache
+def _table(name: str) -> dict[str, Any]:
+    return tomllib.loads(Path(__file__).with_name(name).read_text(encoding="utf-8"))
+
+
+def current_name(module: str) -> str:
+    """Return today's name of a module whose package may have moved; both without `losh.`."""
+    for old, new in _table("packages.toml").items():
+        if f"{module}.".startswith(f"{old}."):
+            return new + module.removeprefix(old)
+    return module
 
 
 @cache
 def successors() -> dict[str, list[str]]:
     """Return module -> the modules that have its names now, all without `losh.`."""
-    return tomllib.loads(Path(__file__).with_name("moved.toml").read_text(encoding="utf-8"))
+    return {current_name(old): new for old, new in _table("moved.toml").items()}
 
 
 def moved_names(module: str) -> Callable[[str], Any]:
@@ -39,6 +57,9 @@ class MovedModules:
     def find_spec(self, fullname: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
         if not fullname.startswith("losh."):
             return None
+        if (new := "losh." + current_name(fullname.removeprefix("losh."))) != fullname:
+            found = find_spec(new)
+            return found and ModuleSpec(fullname, cast(Any, _Alias(found)), origin=found.origin)
         if not any(f"losh.{old}.".startswith(f"{fullname}.") for old in successors()):
             return None
         spec, loader = PathFinder.find_spec(fullname, path), cast(Any, self)
@@ -53,6 +74,23 @@ class MovedModules:
 
     def exec_module(self, module: ModuleType) -> None:
         vars(module).setdefault("__getattr__", moved_names(module.__name__))
+
+
+class _Alias:
+    """Loads a module under its old name by giving the one of the new name."""
+
+    def __init__(self, spec: ModuleSpec) -> None:
+        self.spec = spec
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = import_module(self.spec.name)
+
+    def get_code(self, fullname: str) -> CodeType:
+        """Let `python -m` run it."""
+        return cast(Any, self.spec.loader).get_code(self.spec.name)
 
 
 class _WithMovedNames(SourceFileLoader):

@@ -8,9 +8,9 @@ import torch
 from torch import Tensor, nn
 
 from losh.legacy.parameters import MTTR_SIZES
-from losh.model.cross_attention import CrossBlock
-from losh.model.losh import LoSh
-from losh.model.structures import Tokens
+from losh.networks.losh.cross_attention import CrossBlock
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.structures import Tokens
 
 UNRECORDED_LOSSES = {
     "reference": 5.0,

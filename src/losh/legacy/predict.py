@@ -1,7 +1,7 @@
 """Names that `losh.predict.model` had in earlier releases."""
 
+from losh.masking.segmenters.factory import Options
 from losh.predict.model import Model
-from losh.segmenters.factory import Options
 
 PROTOCOL = Options.protocol
 ZeroShotModel = Model

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from losh.moving_shapes.language import AXES, MOTION_WORDS
-from losh.moving_shapes.scene import Scene, Shape
-from losh.moving_shapes.truth import Meaning, Relation, referents
+from losh.data.moving_shapes.language import AXES, MOTION_WORDS
+from losh.data.moving_shapes.scene import Scene, Shape
+from losh.data.moving_shapes.truth import Meaning, Relation, referents
 
 
 @dataclass(frozen=True)

@@ -7,17 +7,17 @@ from typing import Any, Protocol, runtime_checkable
 import numpy as np
 import torch
 
-from losh.candidates.candidate import Candidate, Expressions, Ranking, Target
-from losh.candidates.regions import Region, region_of
-from losh.candidates.rules import ChoiceRule
-from losh.inference.interface import TrackedObject
-from losh.media.videos import F, Video
-from losh.params import ZeroShotParams
-from losh.pretrained import grounding_dino
-from losh.pretrained.prompts import Prompt
-from losh.segmenters.segmenter import Segmenter
-from losh.zero_shot.find import make_model
-from losh.zero_shot.finders import judge
+from losh.core.media.videos import F, Video
+from losh.core.params import ZeroShotParams
+from losh.masking.candidates.candidate import Candidate, Expressions, Ranking, Target
+from losh.masking.candidates.regions import Region, region_of
+from losh.masking.candidates.rules import ChoiceRule
+from losh.masking.inference.interface import TrackedObject
+from losh.masking.segmenters.segmenter import Segmenter
+from losh.masking.zero_shot.find import make_model
+from losh.masking.zero_shot.finders import judge
+from losh.networks.pretrained import grounding_dino
+from losh.networks.pretrained.prompts import Prompt
 
 View, view_of, Rule, live_tracker = Region, region_of, ChoiceRule, make_model
 

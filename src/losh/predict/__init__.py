@@ -1,4 +1,4 @@
-"""The user's own clips: read them, mask what sentences refer to, write videos and masks.
+"""The user's own clips: read them, mask what sentences refer to, write videos and labels.
 
-Nothing here decides a stage's output.
+It imports `masking` and the folders below that. Nothing here decides a stage's output.
 """

@@ -7,10 +7,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from losh.download.check_folder import SPLIT_NAMES, SPLITS
-from losh.download.folder_media import visible
+from losh.core.runtime.files import atomic_write
+from losh.core.tables import read_typed_table, tidy
+from losh.data.download.check_folder import SPLIT_NAMES, SPLITS
+from losh.data.download.folder_media import visible
+from losh.data.exports.files import MOVIES
 from losh.errors import UserError
-from losh.exports.files import MOVIES
 from losh.predict.clips import IMAGES
 from losh.predict.dataset import masks_of, name_of
 from losh.predict.outputs import KINDS, OutputPaths
@@ -19,8 +21,6 @@ from losh.predict.predict import Request, Session, Summary
 from losh.predict.ranges import Range
 from losh.predict.settings import check_model_file, check_sentences
 from losh.predict.writers import Unwritable
-from losh.runtime.files import atomic_write
-from losh.tables import read_typed_table, tidy
 
 NAME = "{video}"
 """In an output's path: the video's name."""

@@ -6,9 +6,9 @@ from itertools import islice
 import cv2
 import numpy as np
 
-from losh.candidates.candidate import Candidate, FoundObject
-from losh.media.drawing import overlay
-from losh.media.resizing import resize_frame, resize_mask
+from losh.core.media.drawing import overlay
+from losh.core.media.resizing import resize_frame, resize_mask
+from losh.masking.candidates.candidate import Candidate, FoundObject
 from losh.predict.clips import Clip
 from losh.predict.corrections import Choice
 from losh.predict.video import BACKGROUND, COLOURS, INK, legend

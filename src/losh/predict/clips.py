@@ -17,8 +17,7 @@ import numpy as np
 from PIL import ExifTags, Image, ImageOps, ImageSequence
 from PIL.TiffImagePlugin import IMAGELENGTH, IMAGEWIDTH, TiffImageFile
 
-from losh.errors import UserError, reason
-from losh.media.decoding import (
+from losh.core.media.decoding import (
     CUT_SHORT,
     TRANSPARENT_NOTE,
     VideoDecoder,
@@ -30,8 +29,9 @@ from losh.media.decoding import (
     video_notes,
     video_streams,
 )
-from losh.media.decoding import DEFAULT_RATE as DEFAULT_RATE
-from losh.media.videos import frames_from
+from losh.core.media.decoding import DEFAULT_RATE as DEFAULT_RATE
+from losh.core.media.videos import frames_from
+from losh.errors import UserError, reason
 from losh.predict.ranges import Bound, Range
 from losh.predict.seeking import FrameIndex
 

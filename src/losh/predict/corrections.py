@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from losh.errors import UserError
-from losh.pretrained.prompts import Prompt
+from losh.networks.pretrained.prompts import Prompt
 
 if TYPE_CHECKING:
-    from losh.candidates.candidate import Candidate, Ranking, Target
+    from losh.masking.candidates.candidate import Candidate, Ranking, Target
     from losh.predict.clips import Clip
 
 AUTO = "auto"

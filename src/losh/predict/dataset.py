@@ -11,20 +11,20 @@ from pathlib import Path
 
 import numpy as np
 
-from losh.datasets.folder import MASKS, VIDEOS, read_runs
-from losh.datasets.formats import mask_of_code
-from losh.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
-from losh.download.folder_media import inspect, visible
+from losh.core.media.decoding import NOTHING, natural
+from losh.core.media.masks import encode_mask
+from losh.core.runtime.files import atomic_write, content_digest, link
+from losh.core.runtime.spreadsheets import write_table
+from losh.core.tables import Table, read_typed_table, tidy
+from losh.data.datasets.folder import MASKS, VIDEOS, read_runs
+from losh.data.datasets.formats import mask_of_code
+from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
+from losh.data.download.folder_media import inspect, visible
 from losh.errors import UserError
-from losh.media.decoding import NOTHING, natural
-from losh.media.masks import encode_mask
 from losh.predict.clips import IMAGES, MaskedFrame, spans
 from losh.predict.job import Job, Write
 from losh.predict.outputs import OutputPaths
 from losh.predict.ownership import is_own, seal_of
-from losh.runtime.files import atomic_write, content_digest, link
-from losh.runtime.spreadsheets import write_table
-from losh.tables import Table, read_typed_table, tidy
 
 COLUMNS = ("video", "expression", "object", "split", MADE_BY)
 Row = dict[str, str]

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import numpy as np
 
-from losh.candidates.candidate import Ranking
+from losh.masking.candidates.candidate import Ranking
 from losh.predict.clips import Clip, MaskedFrame
 from losh.predict.settings import Expression
 from losh.short_text.wording import inverse_of

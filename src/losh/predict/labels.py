@@ -10,12 +10,12 @@ import cv2
 import numpy as np
 import yaml
 
-from losh.media.masks import encode_mask
+from losh.core.media.masks import encode_mask
+from losh.core.runtime.files import content_digest
 from losh.predict.clips import IMAGES, Frame, MaskedFrame
 from losh.predict.job import Job, Write
 from losh.predict.outputs import json_lists
 from losh.predict.ownership import MARK, marked_jpeg, seal_of
-from losh.runtime.files import content_digest
 
 MAX_OUTLINES = 100
 """Pieces and holes of one polygon, the longest ones (our choice): joining takes quadratic time."""

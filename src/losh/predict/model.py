@@ -9,9 +9,13 @@ from typing import cast, overload
 import numpy as np
 import torch
 
-from losh.candidates.candidate import Ranking, Target
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
-from losh.inference.interface import TrackedObject
+from losh.masking.candidates.candidate import Ranking, Target
+from losh.masking.inference.interface import TrackedObject
+from losh.masking.segmenters.factory import Options, make_segmenter
+from losh.masking.zero_shot.model import CandidateModel
 from losh.predict.clips import ArrayClip, Clip, Frame, MaskedFrame, open_clip
 from losh.predict.inverse import FOREGROUND, Subjects, rank
 from losh.predict.settings import (
@@ -21,10 +25,6 @@ from losh.predict.settings import (
     check_sentences,
     default_model,
 )
-from losh.runtime.machine import pick_device
-from losh.runtime.tagger import NoTagger
-from losh.segmenters.factory import Options, make_segmenter
-from losh.zero_shot.model import CandidateModel
 
 Frames = np.ndarray | torch.Tensor | Sequence[np.ndarray] | str | Path
 

@@ -14,10 +14,10 @@ from typing import Any, NamedTuple
 import numpy as np
 from PIL import Image
 
+from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.predict.ownership import is_own, marked_png, seal_of
 from losh.predict.video import CUTOUTS, MATTES
-from losh.runtime.files import atomic_write
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
 """A mask's path in its folder: a frame, of several sentences below the sentence's number."""

@@ -11,7 +11,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from losh.runtime.files import content_digest
+from losh.core.runtime.files import content_digest
 
 MARK = "losh predict"
 VIDEO_MARK = {"comment": MARK}

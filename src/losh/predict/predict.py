@@ -14,8 +14,13 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.memory import check_memory
+from losh.core.runtime.progress import Progress
 from losh.errors import UserError
-from losh.model.header import is_zero_shot_file
+from losh.masking.zero_shot import MODELS
+from losh.networks.losh.header import is_zero_shot_file
+from losh.networks.pretrained.prompts import Prompt
 from losh.predict.candidate_picture import draw_candidates
 from losh.predict.clips import Clip, MaskedFrame, open_clip, spans
 from losh.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
@@ -35,14 +40,9 @@ from losh.predict.settings import (
 )
 from losh.predict.writers import UNCALIBRATED as UNCALIBRATED
 from losh.predict.writers import write_outputs
-from losh.pretrained.prompts import Prompt
-from losh.runtime.files import atomic_write
-from losh.runtime.memory import check_memory
-from losh.runtime.progress import Progress
-from losh.zero_shot import MODELS
 
 if TYPE_CHECKING:
-    from losh.candidates.candidate import Target
+    from losh.masking.candidates.candidate import Target
     from losh.predict.model import Model
 
 CORRECT_IT = "to correct a choice: --candidates FILE.png shows all; then --pick, --point or --box"

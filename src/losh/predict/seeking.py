@@ -18,7 +18,7 @@ from typing import Any
 import av
 import numpy as np
 
-from losh.media.decoding import NOT_CODED, VideoDecoder
+from losh.core.media.decoding import NOT_CODED, VideoDecoder
 from losh.predict.ranges import Range
 
 KEY_GAP = 8

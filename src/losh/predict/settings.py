@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, get_args
 
+from losh.core.runtime.hub import PREFIX
+from losh.core.runtime.limits import check_length
 from losh.errors import UserError
-from losh.runtime.hub import PREFIX
-from losh.runtime.limits import check_length
-from losh.zero_shot import MODELS
+from losh.masking.zero_shot import MODELS
 
 if TYPE_CHECKING:
-    from losh.params import ZeroShotParams
+    from losh.core.params import ZeroShotParams
 
 PARAMS = Path("params.yaml")
 DEFAULT_MODEL = Path("data/model/model.safetensors")
@@ -79,7 +79,7 @@ class Settings:
         Raises:
             UserError: the file names the section and is not YAML, or a key or value is wrong.
         """
-        from losh.configuration import read_yaml
+        from losh.core.configuration import read_yaml
 
         section = None
         # Another tool's params.yaml need not even parse. UTF-16 has a zero beside each letter.
@@ -99,8 +99,8 @@ class Settings:
 def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:
     from pydantic import ValidationError
 
-    from losh.params import ZeroShotParams
-    from losh.params.section import explain
+    from losh.core.params import ZeroShotParams
+    from losh.core.params.section import explain
 
     try:
         return ZeroShotParams.model_validate(

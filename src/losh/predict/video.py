@@ -15,9 +15,9 @@ import numpy as np
 from av.video.reformatter import ColorPrimaries, ColorRange, Colorspace, ColorTrc
 from PIL import Image, ImageDraw, ImageFont
 
+from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.predict.clips import Clip, Frame, sound_track
-from losh.runtime.files import atomic_write
 
 X264 = {"crf": "18", "preset": "veryfast", "bf": "0"}
 """Close to the source, and fast. Without B-frames packets are in the order of their times, and the

@@ -11,10 +11,11 @@ import av
 import cv2
 import numpy as np
 
+from losh.core.media.drawing import overlay
+from losh.core.media.masks import encode_mask
+from losh.core.media.resizing import resize_frame, resize_mask
+from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
-from losh.media.drawing import overlay
-from losh.media.masks import encode_mask
-from losh.media.resizing import resize_frame, resize_mask
 from losh.predict.clips import MaskedFrame
 from losh.predict.dataset import dataset_entry, write_runs
 from losh.predict.job import Job, Write
@@ -22,7 +23,6 @@ from losh.predict.labels import write_coco, write_yolo
 from losh.predict.outputs import KINDS, STILLS, OutputPaths, json_lists, mask_folder, write_masks
 from losh.predict.ownership import VIDEO_MARK, marked_jpeg, marked_png
 from losh.predict.video import COLOURS, CUTOUTS, MATTES, OVERLAY, Encoding, encoded, legend
-from losh.runtime.files import atomic_write
 
 UNCALIBRATED = (
     "0 to 1, not calibrated. losh_sam2, boxes and points: SAM 2's confidence that the object is in "

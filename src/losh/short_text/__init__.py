@@ -1,1 +1,4 @@
-"""Stage parse_text: derive each expression's short form, which names only its subject."""
+"""Reading sentences: the short expression, which names only the subject, and places and motion.
+
+It imports `core`.
+"""

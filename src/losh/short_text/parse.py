@@ -12,12 +12,12 @@ from urllib.parse import quote
 
 import pandas as pd
 
+from losh.core.params import ShortTextParams
+from losh.core.runtime.files import atomic_write, resolve_in_repo
+from losh.core.runtime.spreadsheets import write_table
+from losh.core.tables import Table, read_typed_table, tidy
 from losh.errors import UserError, reason
-from losh.params import ShortTextParams
-from losh.runtime.files import atomic_write, resolve_in_repo
-from losh.runtime.spreadsheets import write_table
 from losh.short_text.shorten import Mode, folded, shorten
-from losh.tables import Table, read_typed_table, tidy
 
 COLUMNS = ["split", "video", "expression_id", "expression_set", "instance", "text", "short_text"]
 ALIKE = "alike"

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from itertools import pairwise, takewhile
 from typing import Literal
 
-from losh.runtime.limits import check_length
-from losh.runtime.progress import Progress
+from losh.core.runtime.limits import check_length
+from losh.core.runtime.progress import Progress
 from losh.short_text import words as lists
 from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from losh.runtime.parallel import WorkerRequirements, map_items
-from losh.runtime.tagger import load_tagger
+from losh.core.runtime.parallel import WorkerRequirements, map_items
+from losh.core.runtime.tagger import load_tagger
 from losh.short_text.colours import COLOURS as COLOURS
 
 

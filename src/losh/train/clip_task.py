@@ -5,11 +5,11 @@ from typing import Any
 import torch
 
 from losh.bases.task import Task
-from losh.clips.batches import Batch, make_batch, micro_batches
-from losh.clips.dataset import LoadedClip
-from losh.inference.text_cache import TextCache
-from losh.model.losh import LoSh
-from losh.params import TrainParams
+from losh.core.params import TrainParams
+from losh.data.clips.batches import Batch, make_batch, micro_batches
+from losh.data.clips.dataset import LoadedClip
+from losh.masking.inference.text_cache import TextCache
+from losh.networks.losh.losh import LoSh
 from losh.train.criterion import Counts, Criterion, TrainingStep
 
 

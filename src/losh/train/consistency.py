@@ -9,10 +9,10 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from losh.clips.dataset import FLOW_STRIDE
+from losh.core.params import ConsistencyParams
+from losh.data.clips.dataset import FLOW_STRIDE
 from losh.errors import UserError
-from losh.model.structures import ClipFlow, VideoFeats, size_of
-from losh.params import ConsistencyParams
+from losh.networks.losh.structures import ClipFlow, VideoFeats, size_of
 
 RELATIVE, ABSOLUTE = 0.01, 0.5 / FLOW_STRIDE**2
 """Constants of the forward-backward check: ratio and slack of Sundaram et al., ECCV 2010. Their

@@ -6,17 +6,17 @@ import torch
 from scipy.optimize import linear_sum_assignment
 from torch import Tensor, nn
 
-from losh.bases.contract import RVOSPipeline
-from losh.model.losh import Text
-from losh.model.losses import (
+from losh.core.params import ConsistencyParams, LossParams
+from losh.networks.losh.contract import RVOSPipeline
+from losh.networks.losh.losh import Text
+from losh.networks.losh.losses import (
     Loss,
     intersection_coefficient,
     intersection_loss,
     matched_pairs,
     resized,
 )
-from losh.model.structures import ClipFlow, Clips, Indices, LoShOutput, Targets
-from losh.params import ConsistencyParams, LossParams
+from losh.networks.losh.structures import ClipFlow, Clips, Indices, LoShOutput, Targets
 from losh.train.consistency import consistency_loss
 
 Counts = dict[str, float]

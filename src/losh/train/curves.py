@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from losh.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write
 
 
 def write_curves(history: list[dict[str, float]], out: Path) -> None:

@@ -12,23 +12,10 @@ import torch
 from pydantic import ValidationError
 from safetensors.torch import save_file
 
-from losh.clips.samples import Sample, build_samples, read_expressions
-from losh.errors import UserError
-from losh.inference.predictor import TextCache
-from losh.legacy.model_files import match_cross_blocks
-from losh.media.stores import FrameStore
-from losh.model.checkpoint import (
-    FORMAT,
-    METADATA,
-    read_model_file,
-    require_same_encoders,
-    sections_of,
-)
-from losh.model.losh import LoSh
-from losh.model.text_encoder import SentenceFeatures
-from losh.params import ModelParams, Params, PipelineParams
-from losh.runtime.distributed import Processes
-from losh.runtime.files import (
+from losh.core.media.stores import FrameStore
+from losh.core.params import ModelParams, Params, PipelineParams
+from losh.core.runtime.distributed import Processes
+from losh.core.runtime.files import (
     atomic_write,
     content_digest,
     link,
@@ -38,7 +25,20 @@ from losh.runtime.files import (
     sha256_of,
     write_json,
 )
-from losh.runtime.stage import fingerprint, library_versions, stage_params
+from losh.core.runtime.stage import fingerprint, library_versions, stage_params
+from losh.data.clips.samples import Sample, build_samples, read_expressions
+from losh.errors import UserError
+from losh.legacy.model_files import match_cross_blocks
+from losh.masking.inference.predictor import TextCache
+from losh.networks.losh.checkpoint import (
+    FORMAT,
+    METADATA,
+    read_model_file,
+    require_same_encoders,
+    sections_of,
+)
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.text_encoder import SentenceFeatures
 from losh.short_text.sides import mirror_words
 from losh.train.curves import draw_curves
 

@@ -9,8 +9,8 @@ from typing import Any
 from torch import nn
 from torch.optim import AdamW, Muon, Optimizer
 
-from losh.model.streams import TwoStreams
-from losh.params import TrainParams
+from losh.core.params import TrainParams
+from losh.networks.losh.streams import TwoStreams
 
 WIDE = 64
 """Least inputs and outputs of a layer that Muon trains. Narrower ones read features or write

@@ -18,16 +18,16 @@ from torch.utils.data import Dataset
 from tqdm import tqdm
 
 from losh.bases.task import Task
-from losh.clips.batches import GlobalBatches, load_batches
-from losh.clips.dataset import ClipRequest, readable
+from losh.core.params import TrainParams
+from losh.core.runtime.distributed import Processes, read_later
+from losh.core.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
+from losh.core.runtime.machine import pick_precision, seconds
+from losh.data.clips.batches import GlobalBatches, load_batches
+from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError
-from losh.inference.predictor import TextCache
-from losh.model.losh import LoSh
-from losh.model.streams import TwoStreams
-from losh.params import TrainParams
-from losh.runtime.distributed import Processes, read_later
-from losh.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
-from losh.runtime.machine import pick_precision, seconds
+from losh.masking.inference.predictor import TextCache
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.streams import TwoStreams
 from losh.train.clip_task import ClipTask
 from losh.train.criterion import Counts
 from losh.train.optimizers import make_optimizer

@@ -11,23 +11,23 @@ from typing import Any
 import torch
 
 from losh.bases import training_class
-from losh.clips.augmentation import AugmentedClips
-from losh.clips.batches import GlobalBatches
-from losh.clips.samples import Sample, group_samples, without_copies
+from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FrameStore
+from losh.core.params import Params, TrainParams
+from losh.core.runtime.distributed import Processes, require_shared_folder, start, stop
+from losh.core.runtime.files import link, resolve_in_repo, write_json
+from losh.core.runtime.machine import whole_number
+from losh.core.runtime.progress import Progress
+from losh.core.runtime.stage import SCRATCH, keep_newest, locked, prune, stage_digest
+from losh.data.clips.augmentation import AugmentedClips
+from losh.data.clips.batches import GlobalBatches
+from losh.data.clips.samples import Sample, group_samples, without_copies
 from losh.errors import UserError
-from losh.inference.cached import open_features
-from losh.inference.overlap import Overlap
-from losh.inference.predictor import Predictor
-from losh.media.resizing import InputSize
-from losh.media.stores import FrameStore
-from losh.model.checkpoint import build_model, save_model
-from losh.model.structures import FrameSizes, size_of
-from losh.params import Params, TrainParams
-from losh.runtime.distributed import Processes, require_shared_folder, start, stop
-from losh.runtime.files import link, resolve_in_repo, write_json
-from losh.runtime.machine import whole_number
-from losh.runtime.progress import Progress
-from losh.runtime.stage import SCRATCH, keep_newest, locked, prune, stage_digest
+from losh.masking.inference.cached import open_features
+from losh.masking.inference.overlap import Overlap
+from losh.masking.inference.predictor import Predictor
+from losh.networks.losh.checkpoint import build_model, save_model
+from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.curves import draw_curves, write_curves
 from losh.train.inputs import (
     load_train_samples,

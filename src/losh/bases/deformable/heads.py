@@ -13,7 +13,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.model.layers import MLP
+from losh.networks.losh.layers import MLP
 
 PRIOR = 0.01
 """Initial probability that a query is the object."""

@@ -14,8 +14,9 @@ import torch.nn.functional as F
 from torch import Tensor
 from torchvision.ops import box_convert, masks_to_boxes, sigmoid_focal_loss
 
-from losh.bases.contract import Objective
-from losh.model.losses import (
+from losh.core.params import OneObjectLosses
+from losh.networks.losh.contract import Objective
+from losh.networks.losh.losses import (
     ALPHA,
     GAMMA,
     Loss,
@@ -26,8 +27,7 @@ from losh.model.losses import (
     matched_pairs,
     target_masks,
 )
-from losh.model.structures import Indices, LayerPred, Targets, tensor_like
-from losh.params import OneObjectLosses
+from losh.networks.losh.structures import Indices, LayerPred, Targets, tensor_like
 
 CLASS, BOX, GIOU, FOCAL, DICE = 2.0, 5.0, 2.0, 2.0, 5.0
 """Weights of the matching cost; published. They do not follow the losses' weights, since a loss may

@@ -1,7 +1,7 @@
 """The common pipeline of ReferFormer and SgMg.
 
 Deformable encoder and decoder, queries made of the sentence, masks by dynamic convolutions. Shape
-letters as in losh.model.structures; S is the number of cells of all levels.
+letters as in losh.networks.losh.structures; S is the number of cells of all levels.
 """
 
 from abc import abstractmethod
@@ -13,7 +13,6 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.bases.contract import RVOSPipeline
 from losh.bases.deformable.heads import (
     box_heads,
     cell_offsets,
@@ -29,11 +28,19 @@ from losh.bases.deformable.transformer import (
     cell_centres,
     valid_parts,
 )
+from losh.core.params import DeformableParams, ModelParams
 from losh.errors import UserError
-from losh.model.layers import Attention, group_norm, sine_position, text_position
-from losh.model.structures import LayerPred, TextFeats, Tokens, VideoFeats, resize_pad, size_of
-from losh.model.text_encoder import TextEncoder
-from losh.params import DeformableParams, ModelParams
+from losh.networks.losh.contract import RVOSPipeline
+from losh.networks.losh.layers import Attention, group_norm, sine_position, text_position
+from losh.networks.losh.structures import (
+    LayerPred,
+    TextFeats,
+    Tokens,
+    VideoFeats,
+    resize_pad,
+    size_of,
+)
+from losh.networks.losh.text_encoder import TextEncoder
 
 CENTRE = -0.5
 """Offset of a cell's centre from its far edge: position codes are of the centres."""

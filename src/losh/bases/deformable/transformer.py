@@ -18,9 +18,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.model.layers import Attention, feed_forward
-from losh.model.structures import Tokens, tensor_like
-from losh.params import DeformableParams
+from losh.core.params import DeformableParams
+from losh.networks.losh.layers import Attention, feed_forward
+from losh.networks.losh.structures import Tokens, tensor_like
 
 
 def valid_parts(pad: Tensor, shapes: Sequence[tuple[int, int]]) -> Tensor:

@@ -13,15 +13,22 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.bases.contract import RVOSPipeline, StraightToOriginal
 from losh.bases.light.objective import LightObjective
 from losh.bases.light.parameters import Parameters
 from losh.bases.light.proposals import MASK_STRIDE, Proposals, link_frames, redundancy
-from losh.frozen.recipe import ALIGNED_STRIDE, STRIDE
-from losh.model.layers import DecoderLayer, EncoderLayer, TextProjection, sine_position
-from losh.model.structures import InputFormat, LayerPred, TextFeats, Tokens, VideoFeats, size_of
-from losh.model.text_encoder import TextEncoder
-from losh.params import ModelParams
+from losh.core.params import ModelParams
+from losh.networks.losh.contract import RVOSPipeline, StraightToOriginal
+from losh.networks.losh.layers import DecoderLayer, EncoderLayer, TextProjection, sine_position
+from losh.networks.losh.structures import (
+    InputFormat,
+    LayerPred,
+    TextFeats,
+    Tokens,
+    VideoFeats,
+    size_of,
+)
+from losh.networks.losh.text_encoder import TextEncoder
+from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE, STRIDE
 
 POOL = ALIGNED_STRIDE // STRIDE
 """Patches along a side of the transformer's cells."""

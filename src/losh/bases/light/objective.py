@@ -6,11 +6,18 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from losh.bases.contract import Objective
 from losh.bases.light.parameters import Losses
 from losh.bases.light.proposals import MASK_STRIDE
-from losh.model.losses import Loss, covered, dice_loss, focal_loss, matched_masks, target_masks
-from losh.model.structures import Indices, LayerPred, Targets, size_of
+from losh.networks.losh.contract import Objective
+from losh.networks.losh.losses import (
+    Loss,
+    covered,
+    dice_loss,
+    focal_loss,
+    matched_masks,
+    target_masks,
+)
+from losh.networks.losh.structures import Indices, LayerPred, Targets, size_of
 
 SHARPNESS = 4
 """Power of a query's relative Dice coefficient that counts as its share of being right."""

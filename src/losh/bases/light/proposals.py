@@ -10,9 +10,9 @@ import torch.nn.functional as F
 from scipy.optimize import linear_sum_assignment
 from torch import Tensor, nn
 
-from losh.frozen.recipe import STRIDE
-from losh.model.losses import resized
-from losh.model.structures import size_of
+from losh.networks.losh.losses import resized
+from losh.networks.losh.structures import size_of
+from losh.networks.pretrained.frozen.recipe import STRIDE
 
 MASK_STRIDE = 4
 EMBEDDING = 8

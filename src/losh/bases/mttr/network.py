@@ -13,9 +13,10 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.bases.contract import EnlargeAndCut, Objective, RVOSPipeline
 from losh.bases.mttr.parameters import Losses, Parameters
-from losh.model.layers import (
+from losh.core.params import ModelParams
+from losh.networks.losh.contract import EnlargeAndCut, Objective, RVOSPipeline
+from losh.networks.losh.layers import (
     DecoderLayer,
     EncoderLayer,
     TextProjection,
@@ -23,7 +24,7 @@ from losh.model.layers import (
     sine_position,
     xavier_matrices,
 )
-from losh.model.losses import (
+from losh.networks.losh.losses import (
     Loss,
     covered,
     dice_loss,
@@ -33,7 +34,7 @@ from losh.model.losses import (
     resized,
     target_masks,
 )
-from losh.model.structures import (
+from losh.networks.losh.structures import (
     Indices,
     LayerPred,
     Targets,
@@ -42,8 +43,7 @@ from losh.model.structures import (
     VideoFeats,
     size_of,
 )
-from losh.model.text_encoder import TextEncoder
-from losh.params import ModelParams
+from losh.networks.losh.text_encoder import TextEncoder
 
 GROUPS = 8  # of the spatial decoder's norms; released
 

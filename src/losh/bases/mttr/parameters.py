@@ -4,7 +4,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from losh.params import Fraction, NotNegative, PipelineParams, Section
+from losh.core.params import Fraction, NotNegative, PipelineParams, Section
 
 
 class Losses(Section):

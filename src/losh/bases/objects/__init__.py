@@ -1,1 +1,4 @@
-"""How LoSh over objects (`losh.chooser`) is trained: examples, generated sentences, losses."""
+"""The chooser: a small LoSh that reads a sentence and chooses among candidate objects.
+
+Here lie its network, inputs, cached scenes and training. losh_sam2 chooses by it.
+"""

@@ -3,9 +3,18 @@
 from dataclasses import dataclass, field, replace
 from random import Random
 
+from losh.bases.objects.inputs import (
+    UNLABELLED,
+    Box,
+    Motion,
+    Object,
+    Question,
+    head_of,
+    names,
+    read,
+)
+from losh.bases.objects.scenes import area
 from losh.bases.objects.vocabulary import PARTS
-from losh.chooser.inputs import UNLABELLED, Box, Motion, Object, Question, head_of, names, read
-from losh.chooser.scenes import area
 from losh.short_text.things import WORN_OR_CARRIED
 from losh.short_text.wording import heading_of, is_still
 

@@ -11,10 +11,10 @@ from itertools import pairwise
 from random import Random
 
 from losh.bases.objects import vocabulary as words
+from losh.bases.objects.appearance import COLOURS, colours_of, sex_of
 from losh.bases.objects.examples import WAYS, Example, inside, jittered, piece_of
-from losh.chooser.appearance import COLOURS, colours_of, sex_of
-from losh.chooser.inputs import UNLABELLED, Object, Question, read
-from losh.chooser.scenes import area
+from losh.bases.objects.inputs import UNLABELLED, Object, Question, read
+from losh.bases.objects.scenes import area
 
 MEASURES: dict[str, Callable[[Object], float]] = {
     "left": lambda one: -(one.box[0] + one.box[2]) / 2,

@@ -8,12 +8,12 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from losh.bases.objects.examples import Example
+from losh.bases.objects.inputs import Batch, Texts
+from losh.bases.objects.network import NEVER, Chooser, Prediction
 from losh.bases.objects.parameters import Losses
-from losh.chooser.inputs import Batch, Texts
-from losh.chooser.network import NEVER, Chooser, Prediction
-from losh.model.losses import intersection_loss
-from losh.model.structures import Tensors
-from losh.params import LossParams
+from losh.core.params import LossParams
+from losh.networks.losh.losses import intersection_loss
+from losh.networks.losh.structures import Tensors
 
 
 @dataclass(frozen=True)

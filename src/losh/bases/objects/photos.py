@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from random import Random
 
 from losh.bases.objects import examples as change
+from losh.bases.objects.appearance import CUES
 from losh.bases.objects.examples import Example
-from losh.chooser.appearance import CUES
-from losh.chooser.inputs import Question, read
-from losh.chooser.scenes import RIGHT, TRIES, SceneStore, Sentence, box_iou, foreign
+from losh.bases.objects.inputs import Question, read
+from losh.bases.objects.scenes import RIGHT, TRIES, SceneStore, Sentence, box_iou, foreign
 from losh.short_text.wording import places_of
 
 BESIDE = 0.3

@@ -10,19 +10,18 @@ import numpy as np
 import torch
 
 from losh.bases.objects import examples as change
+from losh.bases.objects.answers import answer
+from losh.bases.objects.appearance import colours_of, sex_of
 from losh.bases.objects.examples import Example
+from losh.bases.objects.files import load_chooser, require_encoders, save_chooser
 from losh.bases.objects.generator import Generator
+from losh.bases.objects.inputs import Question, collate, read, size_of
+from losh.bases.objects.mirror import mirror
+from losh.bases.objects.network import Chooser
 from losh.bases.objects.objective import Answers, TrainingStep
 from losh.bases.objects.parameters import Parameters
 from losh.bases.objects.photos import Photos
-from losh.bases.task import OwnTraining
-from losh.chooser.answers import answer
-from losh.chooser.appearance import colours_of, sex_of
-from losh.chooser.files import load_chooser, require_encoders, save_chooser
-from losh.chooser.inputs import Question, collate, read, size_of
-from losh.chooser.mirror import mirror
-from losh.chooser.network import Chooser
-from losh.chooser.scenes import (
+from losh.bases.objects.scenes import (
     RIGHT,
     SceneStore,
     Sentence,
@@ -31,13 +30,14 @@ from losh.chooser.scenes import (
     foreign,
     true_objects,
 )
-from losh.chooser.words import WordVectors
-from losh.clips.dataset import ClipRequest
+from losh.bases.objects.words import WordVectors
+from losh.bases.task import OwnTraining
+from losh.core.params import Params
+from losh.core.runtime.distributed import Processes
+from losh.data.clips.dataset import ClipRequest
 from losh.errors import UserError
-from losh.model.files import FROZEN
-from losh.params import Params
-from losh.pretrained.weights import find_weights
-from losh.runtime.distributed import Processes
+from losh.networks.losh.files import FROZEN
+from losh.networks.pretrained.weights import find_weights
 
 PARTS = (0, 0.5, 0.88, 1)
 """A CPU takes a step's short, middling and long questions apart, since padding costs it time."""

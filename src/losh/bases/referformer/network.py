@@ -10,11 +10,12 @@ from typing import cast
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.bases.contract import EnlargeAndCut, MaskRule, StraightToOriginal
 from losh.bases.deformable.objective import Grid, OneObject
 from losh.bases.deformable.pipeline import CENTRE, DeformablePipeline, words_with_position
 from losh.bases.referformer.parameters import Parameters
-from losh.model.layers import (
+from losh.core.params import ModelParams, PipelineParams
+from losh.networks.losh.contract import EnlargeAndCut, MaskRule, StraightToOriginal
+from losh.networks.losh.layers import (
     DecoderLayer,
     TextProjection,
     feed_forward,
@@ -23,9 +24,8 @@ from losh.model.layers import (
     sine_position,
     xavier_matrices,
 )
-from losh.model.structures import InputFormat, TextFeats, VideoFeats
-from losh.model.text_encoder import TextEncoder
-from losh.params import ModelParams, PipelineParams
+from losh.networks.losh.structures import InputFormat, TextFeats, VideoFeats
+from losh.networks.losh.text_encoder import TextEncoder
 
 MASK_STRIDE = 4
 

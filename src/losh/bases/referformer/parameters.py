@@ -2,7 +2,7 @@
 
 from pydantic import Field
 
-from losh.params import DeformableParams, OneObjectLosses
+from losh.core.params import DeformableParams, OneObjectLosses
 
 
 class Parameters(DeformableParams):

@@ -16,13 +16,14 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.bases.contract import StraightToOriginal
 from losh.bases.deformable.objective import Grid, OneObject
 from losh.bases.deformable.pipeline import DeformablePipeline
 from losh.bases.sgmg.parameters import Losses, Parameters
-from losh.model.layers import TextProjection
-from losh.model.losses import Loss, matched_masks, matched_pairs
-from losh.model.structures import (
+from losh.core.params import ModelParams
+from losh.networks.losh.contract import StraightToOriginal
+from losh.networks.losh.layers import TextProjection
+from losh.networks.losh.losses import Loss, matched_masks, matched_pairs
+from losh.networks.losh.structures import (
     Indices,
     InputFormat,
     LayerPred,
@@ -30,8 +31,7 @@ from losh.model.structures import (
     TextFeats,
     VideoFeats,
 )
-from losh.model.text_encoder import TextEncoder
-from losh.params import ModelParams
+from losh.networks.losh.text_encoder import TextEncoder
 
 PATCH = 4
 """Rows and columns of logits in a cell: channel 4 dy + dx is row dy and column dx (pixel

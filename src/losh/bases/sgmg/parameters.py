@@ -2,7 +2,7 @@
 
 from pydantic import Field
 
-from losh.params import DeformableParams, NotNegative, OneObjectLosses
+from losh.core.params import DeformableParams, NotNegative, OneObjectLosses
 
 
 class Losses(OneObjectLosses):

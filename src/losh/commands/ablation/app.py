@@ -52,6 +52,6 @@ def shares(
     """Print each part's share of the gradient."""
     require_repository("losh ablation")
     from losh.commands.ablation.shares import shares as run
-    from losh.params import load_params
+    from losh.core.params import load_params
 
     print(run(load_params(), model, batches).round(3).to_string())

@@ -13,9 +13,9 @@ import yaml
 from losh import bases
 from losh.commands.ablation.rows import BASE, PREFIX, ROWS, RULE, SEED, SWITCHES, WEIGHTS, name_of
 from losh.commands.experiments import Experiment, cached_output
+from losh.core.runtime.stage import fingerprint
 from losh.errors import UserError
-from losh.report.scores import as_text, flat
-from losh.runtime.stage import fingerprint
+from losh.evaluate.report.scores import as_text, flat
 
 GROUP = ["base", "row", "changes", "weights", "dataset"]
 """Columns that identify a run except its seed."""

@@ -8,12 +8,12 @@ from typing import Any
 
 from losh import bases
 from losh.commands.experiments import dvc, references
+from losh.core.params import Params, load_params, parse_yaml
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.stage import fingerprint
 from losh.errors import UserError
-from losh.params import Params, load_params, parse_yaml
-from losh.report.earlier import git
-from losh.report.scores import as_text
-from losh.runtime.files import atomic_write
-from losh.runtime.stage import fingerprint
+from losh.evaluate.report.earlier import git
+from losh.evaluate.report.scores import as_text
 
 BASE, SEED, RULE = "model.base", "train.seed", "evaluate.rule"
 SWITCHES = {

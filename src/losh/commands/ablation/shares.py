@@ -6,16 +6,16 @@ import pandas as pd
 import torch
 from torch import Tensor, nn
 
-from losh.clips.batches import make_batch
-from losh.clips.dataset import ClipDataset, readable
-from losh.clips.samples import group_samples
+from losh.core.media.resizing import InputSize
+from losh.core.params import Params
+from losh.data.clips.batches import make_batch
+from losh.data.clips.dataset import ClipDataset, readable
+from losh.data.clips.samples import group_samples
 from losh.errors import UserError
-from losh.inference.cached import open_features
-from losh.inference.predictor import TextCache
-from losh.media.resizing import InputSize
-from losh.model.checkpoint import load_model
-from losh.model.losh import LoSh
-from losh.params import Params
+from losh.masking.inference.cached import open_features
+from losh.masking.inference.predictor import TextCache
+from losh.networks.losh.checkpoint import load_model
+from losh.networks.losh.losh import LoSh
 from losh.train.criterion import Criterion
 from losh.train.inputs import load_train_samples, validation_videos
 

@@ -15,9 +15,9 @@ from losh.commands.ablation import results
 from losh.commands.ablation.results import COLUMNS, GROUP, MAIN_SCORES, SCORES
 from losh.commands.ablation.rows import ROWS
 from losh.commands.experiments import cached_output, read_experiments
+from losh.core.runtime.files import atomic_write, write_json
 from losh.errors import UserError
 from losh.evaluate import bootstrap
-from losh.runtime.files import atomic_write, write_json
 
 Samples = Callable[[str, str], pd.DataFrame | None]
 """(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""

@@ -6,10 +6,11 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from losh.backbones.backbone import Backbone
-from losh.bases.contract import Objective, RVOSPipeline, StraightToOriginal
-from losh.model.losses import Loss, dice_loss, resized, target_masks
-from losh.model.structures import (
+from losh.core.params import ModelParams
+from losh.networks.backbones.backbone import Backbone
+from losh.networks.losh.contract import Objective, RVOSPipeline, StraightToOriginal
+from losh.networks.losh.losses import Loss, dice_loss, resized, target_masks
+from losh.networks.losh.structures import (
     Indices,
     InputFormat,
     LayerPred,
@@ -18,8 +19,7 @@ from losh.model.structures import (
     Tokens,
     VideoFeats,
 )
-from losh.model.text_encoder import TextEncoder
-from losh.params import ModelParams
+from losh.networks.losh.text_encoder import TextEncoder
 
 from .parameters import Losses, Parameters
 
@@ -129,7 +129,7 @@ class ToyLayer(nn.Sequential):
 
 
 class Toy(RVOSPipeline):
-    """See `losh.bases.contract.RVOSPipeline`."""
+    """See `losh.networks.losh.contract.RVOSPipeline`."""
 
     min_side = 28
 

@@ -1,6 +1,6 @@
 """The toy pipeline's own section of params.yaml."""
 
-from losh.params import NotNegative, PipelineParams, Section
+from losh.core.params import NotNegative, PipelineParams, Section
 
 
 class Losses(Section):

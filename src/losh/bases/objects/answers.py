@@ -1,0 +1,86 @@
+"""From the network's logits to an answer: one object, several or none."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+import numpy as np
+import torch
+
+from losh.bases.objects.inputs import Question, collate, size_of
+from losh.bases.objects.mirror import mirror
+from losh.bases.objects.network import Chooser
+from losh.bases.objects.words import WordVectors
+
+BATCH = 128
+PRESENT = 0.4
+"""Nothing fits below this probability of presence. It leaves 1 % of the val sentences empty."""
+JOINT_RULES = {
+    "product": torch.mul,
+    "intersection": torch.minimum,
+    "mean": lambda a, b: (a + b) / 2,
+}
+"""`evaluate.rule` -> how the two streams' probabilities are combined."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """What a sentence means among N objects."""
+
+    if_present: np.ndarray
+    """[N]: the probability that each is meant, given that some are."""
+    present: float
+    several: bool
+
+    @property
+    def probabilities(self) -> np.ndarray:
+        """[N]: the probability that each object is meant."""
+        return self.present * self.if_present
+
+    @property
+    def best(self) -> int:
+        """The likeliest object, even if nothing fits."""
+        return int(self.if_present.argmax())
+
+    @property
+    def chosen(self) -> list[int]:
+        """The objects that are meant."""
+        if self.present < PRESENT:
+            return []
+        members = np.flatnonzero(self.if_present > 0.5).tolist() if self.several else []
+        return members or [self.best]
+
+
+@torch.inference_mode()
+def answer(
+    model: Chooser, vectors: WordVectors, questions: Sequence[Question], rule: str = "long"
+) -> list[Answer]:
+    """Answer questions, in float32 and in eval mode.
+
+    Each is also asked in a mirror, where `mirror` allows it, and the two answers are averaged.
+    So neither side is favoured.
+
+    Args:
+        rule: `long`, or one of `JOINT_RULES`.
+    """
+    model.eval()
+    device, answers = model.base.centre.device, {}
+    order = sorted(range(len(questions)), key=lambda i: size_of(questions[i]))
+    for start in range(0, len(order), BATCH):
+        part = order[start : start + BATCH]
+        asked = [questions[i] for i in part]
+        mirrored = [replace(q, objects=[replace(one) for one in q.objects]) for q in asked]
+        for question in mirrored:
+            mirror(question)
+        inputs = [x.to(device) for x in collate(asked + mirrored, vectors)]
+        with torch.autocast(device.type, enabled=False):
+            long, *short = model(*inputs, joint=rule != "long")
+        table = long.if_present()
+        if short:
+            table = JOINT_RULES[rule](table, short[0].if_present())
+        table, presence, number = (
+            x.unflatten(0, (2, -1)).mean(0) for x in (table, long.present.sigmoid(), long.several)
+        )
+        columns = table.cpu().numpy(), presence.tolist(), (number > 0).tolist()
+        for i, row, present, several in zip(part, *columns, strict=True):
+            answers[i] = Answer(row[: len(questions[i].objects)], present, several)
+    return [answers[i] for i in range(len(questions))]

@@ -1,0 +1,65 @@
+"""The chooser's model file: our safetensors format, with the frozen encoders named in it."""
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from pydantic import ValidationError
+from torch import Tensor
+
+from losh.bases.objects.network import Chooser
+from losh.errors import UserError, first_line
+from losh.networks.losh.files import FROZEN, read_stored, sections_of, write_stored
+from losh.networks.losh.header import CHOOSES_FOR
+
+ADVICE = "Give embedded, rules, or a model file of the recipe losh_objects"
+
+
+def save_chooser(path: Path, model: Chooser, config: dict[str, Any]) -> None:
+    """Write the weights and the configuration.
+
+    Args:
+        config: `model` and `pipeline` (the sections of params.yaml), `frozen_encoders` (parameter
+            -> version), and what it was trained on.
+    """
+    write_stored(path, model, config | {CHOOSES_FOR: "losh_sam2"})
+
+
+def read_chooser(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
+    """As `read_stored`, but refuse, by a UserError, a file that holds no chooser."""
+    if not path.is_file():
+        raise UserError(f"the chooser {path} is missing", ADVICE)
+    config, state = read_stored(path, weights)
+    if CHOOSES_FOR not in config:
+        raise UserError(f"{path} is a model that reads frames, not a chooser", ADVICE)
+    return config, state
+
+
+def load_chooser(path: Path) -> tuple[Chooser, dict[str, Any]]:
+    """Rebuild a chooser on the CPU, in eval mode, with its configuration.
+
+    Raises:
+        UserError: the file is missing, or holds something else.
+    """
+    config, state = read_chooser(path)
+    try:
+        widths = len(state["base.centre"]), state["base.probes"].shape[1]
+        model = Chooser(*sections_of(config), *widths)
+        model.load_state_dict(state)
+    except (KeyError, RuntimeError, ValidationError) as error:
+        raise UserError(f"{path} is not a whole chooser ({first_line(error)})", ADVICE) from None
+    return model.eval(), config
+
+
+def require_encoders(path: Path, config: dict[str, Any], versions: Mapping[str, str]) -> None:
+    """Refuse, by a UserError, other frozen encoders than the chooser was trained with.
+
+    Args:
+        versions: parameter -> the commit or digest of the weights that it names now.
+    """
+    for key, version in versions.items():
+        if (trained := config[FROZEN][key]) != version:
+            raise UserError(
+                f"{path} was trained with another {key} (version {trained}, not {version})",
+                "Restore that encoder, train again, or set zero_shot.chooser to rules",
+            )

@@ -1,0 +1,240 @@
+"""The network's input: a sentence with its objects, and padded batches of them.
+
+Shape letters: B sentences, N objects, S words, V distinct words of a batch, C their channels.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import NamedTuple
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from losh.bases.objects.appearance import CLASSES, CUES, MOST_THINGS
+from losh.bases.objects.words import MOST_WORDS, WordVectors, words_of
+from losh.networks.losh.structures import Tensors
+from losh.short_text.sides import Role, only_sides
+from losh.short_text.wording import (
+    PLACES,
+    class_of,
+    heading_of,
+    is_negated,
+    is_still,
+    places_of,
+    things_of,
+)
+
+Box = tuple[float, float, float, float]
+"""Left, top, right and bottom as shares of the frame."""
+UNLABELLED = "thing"
+"""The label of a region that no detector has named."""
+FOUND = 0.35
+"""Objects that the phrase detector finds with this confidence count as one class."""
+FLAGS = (
+    *("heading", "still", "negated", "ordinal", *PLACES),
+    *("plural", "several_things", "no_thing", "known_class", "searched", "video"),
+)
+"""What is known of a sentence and its scene before the network reads it."""
+ORDINALS = {
+    word: number
+    for words in ("first second third fourth fifth sixth", "1st 2nd 3rd 4th 5th 6th")
+    for number, word in enumerate(words.split(), 1)
+}
+
+
+class Motion(NamedTuple):
+    """An object over time; the defaults are those of a picture."""
+
+    absence: float = 0.0
+    """Share of the searched frames that do not show it."""
+    liveliness: float = 0.0
+    """log(1 + its speed relative to the camera, in multiples of optical flow's noise)."""
+    direction: float = 0.0
+    """Of that motion: -1 to the left, 1 to the right."""
+    across: float = 0.0
+    """How far its box moves to the right from first to last, as a share of the frame."""
+    down: float = 0.0
+    growth: float = 0.0
+    """Logarithm of its last side over its first."""
+
+
+PICTURE = Motion()
+
+
+def motion_of(boxes: np.ndarray, absence: float, speed: float, rightward: float) -> Motion:
+    """Describe an object's motion.
+
+    Args:
+        boxes: [K, 4], in the order of time.
+        speed, rightward: relative to the camera, in multiples of optical flow's noise.
+    """
+    first, last = boxes[0], boxes[-1]
+    across, down = (last[:2] + last[2:] - first[:2] - first[2:]) / 2
+    sides = [max(np.prod(box[2:] - box[:2]), 1e-6) ** 0.5 for box in (first, last)]
+    growth = np.clip(np.log(sides[1] / sides[0]), -1, 1)
+    return Motion(absence, min(np.log1p(speed), 3), rightward / (speed + 1), across, down, growth)
+
+
+@dataclass(slots=True, eq=False)
+class Object:
+    """A candidate as the network sees it."""
+
+    label: str
+    box: Box
+    """The mean over frames."""
+    confidence: float = 1.0
+    """The class detector's, 0 to 1."""
+    found: float = 0.0
+    """The phrase detector's that this is what the sentence names, 0 to 1."""
+    motion: Motion = PICTURE
+    cues: tuple[float, ...] = (0.0,) * 2 * len(CUES)
+    """`CUES` of the long text, then of the short one."""
+
+
+@dataclass(slots=True)
+class Question:
+    """A sentence and the objects, at least one, among which it chooses."""
+
+    long: str
+    short: str
+    objects: list[Object]
+    seen: bool = False
+    """Whether the objects have appearance cues."""
+    searched: bool = False
+    """Whether the phrase detector has looked for what the sentence names."""
+
+
+@dataclass(frozen=True)
+class Texts(Tensors):
+    """The sentences of one stream."""
+
+    words: Tensor
+    """[B, S] long: rows of `Batch.vectors`; 0 is padding."""
+    things: Tensor
+    """[B, 3] long: the head nouns of what is to be masked."""
+    named: Tensor
+    """[B, N]: 1 where an object's label is the class of one of them."""
+    flags: Tensor
+    """[B, len(FLAGS)]."""
+
+
+@dataclass(frozen=True)
+class Batch(Tensors):
+    """Questions, padded. Padded objects have the label 0."""
+
+    vectors: Tensor
+    """[V, C]; row 0 is zero."""
+    labels: Tensor
+    """[B, N] long: rows of `vectors`."""
+    groups: Tensor
+    """[B, N] long: equal for objects of one class."""
+    boxes: Tensor
+    """[B, N, 4]."""
+    confidences: Tensor
+    """[B, N, 2]: of the class detector and of the phrase detector."""
+    motion: Tensor
+    """[B, N, 6]."""
+    cues: Tensor
+    """[B, N, 2 * len(CUES)]."""
+    seen: Tensor
+    """[B]."""
+    length: int
+    """Most objects and words of one question."""
+
+
+class _Reading(NamedTuple):
+    words: list[str]
+    things: tuple[str, ...]
+    flags: tuple[float, ...]
+
+    def flag(self, name: str) -> float:
+        return self.flags[FLAGS.index(name)]
+
+
+@lru_cache(maxsize=2**18)
+def read(text: str) -> _Reading:
+    """Return a text's words, the things that it asks for, and the `FLAGS` that the text decides."""
+    # The network would take the "right" of "right beside" for a side.
+    words = words_of(only_sides(text, *set(Role) - {Role.NO_SIDE}))[:MOST_WORDS]
+    things = tuple(things_of(text)[:MOST_THINGS])
+    # Things are singular, so one that the text lacks stood there in the plural.
+    plural = any(head not in words for thing in things for head in words_of(thing)[-1:])
+    ordinal, places = next((ORDINALS[w] for w in words if w in ORDINALS), 0), places_of(text)
+    flags = (
+        *(heading_of(text), is_still(text), is_negated(text), ordinal),
+        *(place in places for place in PLACES),
+        *(plural, len(things) > 1, not things, any(map(_is_known, things))),
+    )
+    return _Reading(words, things, flags)
+
+
+@lru_cache(maxsize=2**16)
+def _is_known(thing: str) -> bool:
+    return class_of(thing, ["person", *(name for name in CLASSES if name in thing)]) is not None
+
+
+def head_of(thing: str) -> str:
+    """Return the last word of a noun phrase."""
+    return thing.rpartition(" ")[2]
+
+
+@lru_cache(maxsize=2**16)
+def names(things: tuple[str, ...], label: str) -> bool:
+    """Whether a label is the class of one of the things."""
+    return any(class_of(thing, (label,)) for thing in things)
+
+
+def size_of(question: Question) -> int:
+    """Count a question's tokens; batches of like sizes waste less on padding."""
+    return len(question.objects) + max(len(read(x).words) for x in (question.long, question.short))
+
+
+def collate(questions: Sequence[Question], vectors: WordVectors) -> tuple[Batch, Texts, Texts]:
+    """Return the objects, the long texts and the short texts, on the CPU."""
+    rows: dict[str, int] = {}
+    count = max(len(one.objects) for one in questions)
+
+    def row(word: str) -> int:
+        return rows.setdefault(word, len(rows) + 1)
+
+    def padded(lists: list[list], length: int, filler: object = 0) -> np.ndarray:
+        return np.array([values + [filler] * (length - len(values)) for values in lists])
+
+    def texts(sentences: list[str]) -> Texts:
+        readings = [read(sentence) for sentence in sentences]
+        pairs = list(zip(readings, questions, strict=True))
+        words = [[row(word) for word in one.words] for one in readings]
+        things = [[row(head_of(thing)) for thing in one.things] for one in readings]
+        named = [[names(r.things, one.label) for one in q.objects] for r, q in pairs]
+        flags = [(*r.flags, q.searched, any(any(o.motion) for o in q.objects)) for r, q in pairs]
+        return Texts(
+            torch.from_numpy(padded(words, max(1, *map(len, words)))),
+            torch.from_numpy(padded(things, MOST_THINGS)),
+            torch.from_numpy(padded(named, count)).float(),
+            torch.tensor(flags, dtype=torch.float32),
+        )
+
+    long, short = texts([q.long for q in questions]), texts([q.short for q in questions])
+    labels = torch.from_numpy(padded([[row(o.label) for o in q.objects] for q in questions], count))
+    numbers = [
+        [(*one.box, one.confidence, one.found, *one.motion, *one.cues) for one in q.objects]
+        for q in questions
+    ]
+    table = padded(numbers, count, (0.0,) * len(numbers[0][0])).astype(np.float32)
+    widths = [4, 2, len(Motion._fields), 2 * len(CUES)]
+    boxes, confidences, motion, cues = torch.from_numpy(table).split(widths, 2)
+    known = np.stack([vectors[word] for word in rows])
+    batch = Batch(
+        torch.from_numpy(np.pad(known, ((1, 0), (0, 0)))),
+        labels,
+        labels.masked_fill(confidences[..., 1] >= FOUND, -1),
+        boxes,
+        confidences,
+        motion,
+        cues,
+        torch.tensor([float(q.seen) for q in questions]),
+        max(map(size_of, questions)),
+    )
+    return batch, long, short

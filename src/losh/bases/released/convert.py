@@ -1,0 +1,232 @@
+"""Conversion of released checkpoints to our model files and back, exact to the bit.
+
+A released file is a `torch.save` of the weights, or of a dict that holds them under the format's
+key, next to options, optimiser and the like. Names of fine-tuned copies may have
+DistributedDataParallel's prefix `module.`. Files written with transformers before 4.31 hold one
+integer buffer more.
+"""
+
+import argparse
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, cast
+
+import torch
+from torch import Tensor
+
+from losh.bases.released.formats import FORMATS, ReleasedFormat, Shapes
+from losh.core.runtime.files import (
+    UNREADABLE,
+    atomic_write,
+    content_digest,
+    load_tensors,
+    reason_of,
+)
+from losh.errors import UserError
+from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
+from losh.networks.backbones.weights import misfits
+from losh.networks.losh.checkpoint import load_model, model_from, read_model_file, save_model
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.text_encoder import encoder_config
+
+POSITION_IDS = "embeddings.position_ids"
+TABLE, INDEX = "relative_position_bias_table", "relative_position_index"
+PLAIN: list[Callable[..., Any] | tuple[Callable[..., Any], str]] = [argparse.Namespace]
+"""Classes that a released file may hold besides tensors and plain values: its options. Loading them
+runs no code."""
+
+
+def read_released(path: Path) -> dict[str, Tensor]:
+    """Return the weights of a released checkpoint file, on the CPU, with the released names.
+
+    Raises:
+        UserError: a missing file, or one that is not a checkpoint. Nothing but tensors, plain
+            values and options is unpickled.
+    """
+    try:
+        with torch.serialization.safe_globals(PLAIN):
+            content = load_tensors(path, mmap=True)
+    except FileNotFoundError:
+        raise UserError(f"{path} is missing") from None
+    except UNREADABLE as error:
+        what = f"{path} is not a checkpoint that can be read safely ({reason_of(error)})"
+        raise UserError(what, "Use a file of the released code") from None
+    return extract_weights(content, str(path))
+
+
+def extract_weights(content: Any, where: str = "the checkpoint") -> dict[str, Tensor]:
+    """Return the weights in a checkpoint's content, without the prefix `module.`.
+
+    They are under `model_state_dict` or `model`, or are the content itself.
+    """
+    keys = sorted({form.weights_key for form in FORMATS.values()})
+    state = content
+    for key in keys:
+        if isinstance(content, dict) and isinstance(content.get(key), dict):
+            state = content[key]
+    tensors = isinstance(state, dict) and all(isinstance(v, Tensor) for v in state.values())
+    if not tensors or not state:
+        raise UserError(
+            f"{where} holds no state dict",
+            f"Use a file with {' or '.join(f'`{key}`' for key in keys)}, or the weights alone",
+        )
+    return {name.removeprefix("module."): value for name, value in state.items()}
+
+
+def import_released(
+    source: Path | dict[str, Any], text_config: dict[str, Any] | None = None
+) -> tuple[LoSh, dict[str, Any]]:
+    """Return a released checkpoint as a model, and the configuration of its model file.
+
+    Args:
+        source: the file, or its content.
+        text_config: the text encoder's Hugging Face configuration; None: RoBERTa of the weights'
+            sizes (heads of 64 channels).
+
+    Raises:
+        UserError: weights that are missing, surplus or of another shape, all of them listed.
+    """
+    state = read_released(source) if isinstance(source, Path) else extract_weights(source)
+    form = next((form for form in FORMATS.values() if form.mark in state), None)
+    if form is None:
+        marks = ", ".join(f"{form.mark} ({form.title})" for form in FORMATS.values())
+        raise UserError(
+            f"the checkpoint has no weight that tells its format: {marks}",
+            "Give a file of the released code",
+        )
+    state.pop(form.text + POSITION_IDS, None)
+    config = infer_config(Shapes(state, form), text_config)
+    with torch.device("meta"):  # without storage: the weights are assigned
+        model = model_from(config)
+    faults = misfits(export_released(model, form), state)
+    if not faults:
+        weights = {name: state[form.released_name(name)].float() for name in model.state_dict()}
+        model.load_state_dict(weights, assign=True)
+        # Position indices and second names of a weight follow from the others.
+        expected = export_released(model, form)
+        faults = [f"other values in {key}" for key in state if not _same(state[key], expected[key])]
+    if faults:
+        raise UserError(
+            f"the checkpoint does not fit {form.title} ({len(faults)} keys): {'; '.join(faults)}"
+        )
+    return model, config
+
+
+def _same(given: Tensor, expected: Tensor) -> bool:
+    return torch.equal(given.to(expected.dtype), expected)
+
+
+def infer_config(shapes: Shapes, text_config: dict[str, Any] | None) -> dict[str, Any]:
+    """Return the configuration of our model file for a released checkpoint.
+
+    Raises:
+        UserError: a weight that every released checkpoint has is missing.
+    """
+    form, text_config = shapes.format, text_config or shapes.text_encoder()
+    published = text_config["hidden_size"] == 768 and text_config["vocab_size"] == 50265
+    return {
+        "model": {
+            "base": form.base,
+            "backbone": shapes.backbone(),
+            "text_encoder": "roberta-base" if published else "roberta",
+            "short_stream": form.short_stream,
+            "cross_attention": False,
+            "cross_attention_blocks": 1,
+            "cross_attention_place": "inside",
+        },
+        "pipeline": form.pipeline(shapes),
+        "text_encoder_config": text_config,
+        **dict(zip(("window", "short_side", "long_side"), form.input, strict=True)),
+    }
+
+
+def export_released(model: LoSh, form: ReleasedFormat) -> dict[str, Tensor]:
+    """Return the model's weights with the released names, and its aliases and integer buffers.
+
+    Args:
+        form: of the model's base pipeline.
+
+    Raises:
+        UserError: the format cannot hold the model: it has cross-attention, a motion branch, or
+            another backbone.
+    """
+    state = {}
+    for name, value in model.state_dict().items():
+        theirs = form.released_name(name)
+        state[theirs] = value
+        if theirs.endswith(TABLE):
+            attention = cast(WindowAttention, model.get_submodule(name.rpartition(".")[0]))
+            state[theirs.replace(TABLE, INDEX)] = relative_position_index(attention.window)
+    if not form.resnets and not any(name.endswith(INDEX) for name in state):
+        raise UserError(
+            "the released format has no backbone but Video-Swin",
+            "Export a model with a Video-Swin backbone",
+        )
+    boxes = {name: value for name, value in state.items() if name.startswith("bbox_embed.")}
+    return state | {f"transformer.decoder.{name}": value for name, value in boxes.items()}
+
+
+def import_checkpoint(
+    source: Path, out: Path, text_encoder: str | None = None, **given: int | None
+) -> str:
+    """Convert a released checkpoint file to our model file (`losh import-checkpoint`).
+
+    It gets the checkpoint's time of change, which tells later whether it is made of that file.
+
+    Returns:
+        A line that says what the file is, and which sizes are assumed.
+
+    Args:
+        text_encoder: folder or name on the Hugging Face hub of the encoder that it was trained
+            with: its configuration and its tokenizer are used, its weights are in the file. None:
+            roberta-base, or a RoBERTa of the weights' sizes.
+        given: `window` (frames), `short_side`, `long_side` (px) of the training, which a released
+            file does not hold; None: the published ones.
+    """
+    changed = source.stat().st_mtime_ns if source.exists() else 0
+    text_config = None if text_encoder is None else encoder_config(text_encoder).to_diff_dict()
+    model, config = import_released(source, text_config)
+    if text_encoder is not None:
+        config["model"]["text_encoder"] = text_encoder
+    config |= {"resize_filter": "pil_bilinear"}
+    chosen = {name: value for name, value in given.items() if value is not None}
+    config |= chosen | {"imported": {"code": _code(), "text_encoder": text_encoder, **chosen}}
+    save_model(out, model, config)
+    os.utime(out, ns=(changed, changed))
+    sizes = [
+        f"{name} {config[name]}{'' if given.get(name) else ' (assumed)'}"
+        for name in ("window", "short_side", "long_side")
+    ]
+    backbone = config["model"]["backbone"]["name"]
+    return f"{config['model']['base']} on {backbone}; {', '.join(sizes)}"
+
+
+def refresh_import(source: Path, out: Path) -> bool:
+    """Convert `source` again, with the same options, if other code made `out`; return whether."""
+    config, _ = read_model_file(out, weights=False)
+    options = config.get("imported")
+    if options is None:  # formats 1 to 3 do not say which values were given: keep all
+        options = {name: config.get(name) for name in ("window", "short_side", "long_side")}
+        if config["model"]["text_encoder"] not in ("roberta-base", "roberta"):
+            options["text_encoder"] = config["model"]["text_encoder"]
+    if options.pop("code", None) == _code():
+        return False
+    import_checkpoint(source, out, **options)
+    return True
+
+
+def _code() -> str:
+    return content_digest(Path(__file__).parent)
+
+
+def export_checkpoint(source: Path, out: Path) -> None:
+    """Convert our model file to a released checkpoint file (`losh export-checkpoint`)."""
+    model, config = load_model(source, tokenizer=False)
+    base = config["model"]["base"]
+    if base not in FORMATS:
+        raise UserError(f"the base pipeline {base} has no released format", "Keep our model file")
+    form = FORMATS[base]
+    state = export_released(model, form)
+    with atomic_write(out) as part:
+        torch.save({form.weights_key: state}, part)

@@ -1,0 +1,284 @@
+"""Stage check: refuse what is wrong, and write the digests of the files that parameters name.
+
+It runs first, before any output is touched.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from losh.core.configuration import read_yaml
+from losh.core.params import Params
+from losh.core.runtime.files import content_digest, resolve_in_repo, write_json
+from losh.core.runtime.hub import PREFIX, fetch_model
+from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
+from losh.core.runtime.stage import missing_params
+from losh.core.runtime.tagger import fetch_tagger
+from losh.errors import UserError
+from losh.masking.zero_shot import MODELS
+from losh.networks.pretrained.frozen.named import frozen_weights
+from losh.train.features.check import check_features
+from losh.train.features.plan import recipes
+
+STAGES = (
+    "download",
+    "parse_text",
+    "compute_flow",
+    "compute_features",
+    "find_candidates",
+    "train",
+    "evaluate",
+)
+"""Each has its own file, so that a changed file reruns only the stages that read it.
+
+`download` reads no such file: its constant one makes DVC run `check` first.
+"""
+
+OUTPUTS = (
+    "",
+    "inputs",
+    "raw",
+    "frames",
+    "flow",
+    "features",
+    "short_text",
+    "candidates",
+    "model",
+    "evaluate",
+)
+"""Folders of data/ that DVC writes."""
+
+
+def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
+    """Check every file that the parameters name; write `out`/<stage>.json for each stage.
+
+    A stage's file holds `{"files": {parameter: SHA-256 of the file or folder}}`; DVC depends on it
+    to notice changed contents under the same name. compute_flow's also says whether a loss reads
+    flow, find_candidates's which model runs.
+
+    Hub models are fetched now, so that a wrong name or a missing network is found before any work.
+
+    Raises:
+        UserError: a file is missing, a model cannot be fetched, an environment variable is not a
+            number, OpenCV cannot be imported, or a folder of outputs is a link out of the
+            repository.
+    """
+    require_watched_params()
+    check_numbers()
+    check_device()
+    problem = opencv_problem()
+    if problem:
+        raise UserError(f"OpenCV {problem}")
+    refuse_links(out.parent)
+    named = list(named_files(params))
+    for file in named:
+        require(file, out.parent / "model")
+    import_released(params)
+    check_features(params)
+    for name in hub_models(params):
+        fetch_model(name)
+    fetch_tagger()
+    read = {"train.start_from": params.start_file}  # of a released checkpoint, its conversion
+    digest_of = {file.key: content_digest(read.get(file.key, file.path)) for file in named}
+    for stage in STAGES:
+        content: dict[str, Any] = {
+            "files": {file.key: digest_of[file.key] for file in named if stage in file.stages}
+        }
+        if stage == "compute_flow":
+            content["datasets"] = params.flow_datasets
+        if stage == "compute_features":
+            content["recipes"] = recipes(params)
+        if stage == "find_candidates":
+            content["model"] = params.zero_shot_model
+        write_json(out / f"{stage}.json", content)
+
+
+def require_watched_params(path: Path = Path("params.yaml")) -> None:
+    """Refuse a params.yaml without a key that dvc.yaml names: DVC knows no defaults.
+
+    Raises:
+        UserError: names the keys and the command that adds them.
+    """
+    missing = missing_params(read_yaml(path)) if path.is_file() else []
+    if missing:
+        raise UserError(
+            f"{path} lacks {', '.join(missing)}, which DVC needs",
+            "Run `losh upgrade`; your values and comments stay",
+        )
+
+
+def import_released(params: Params) -> None:
+    """Write a model file beside a released checkpoint that `train.start_from` names.
+
+    Raises:
+        UserError: another model file is there.
+    """
+    if params.train.start_from is None or params.zero_shot_model is not None:
+        return
+    source, out = resolve_in_repo(Path(params.train.start_from)), params.start_file
+    if source == out:
+        return
+    # `import_checkpoint` gives its output the time of its source.
+    if out.exists() and out.stat().st_mtime_ns != source.stat().st_mtime_ns:
+        raise UserError(
+            f"{out} exists, but is not made of {source} as it is now",
+            "Name it in train.start_from, or remove it",
+        )
+    from losh.bases.released.convert import (  # slow, and seldom needed
+        import_checkpoint,
+        refresh_import,
+    )
+
+    if not out.exists():
+        print(f"{source}: {import_checkpoint(source, out)}")
+        print(f"wrote {out}. Other sizes: `losh import-checkpoint`")
+    elif refresh_import(source, out):
+        print(f"wrote {out} again: the code that converts {source} has changed")
+
+
+def refuse_links(data: Path) -> None:
+    """Refuse an output folder that is a link out of the repository, which DVC does not accept.
+
+    DVC would fail only after a stage has done its work. data/sources may be a link.
+
+    Raises:
+        UserError: names the link.
+    """
+    for folder in (data / name for name in OUTPUTS):
+        outside = not folder.resolve().is_relative_to(data.parent.resolve())
+        if folder.is_symlink() and outside:
+            raise UserError(
+                f"{folder} is a symbolic link out of the repository, where DVC keeps no outputs",
+                "Put the whole repository on that disk, or DVC's cache alone: "
+                "`dvc cache dir --local FOLDER`",
+            )
+
+
+@dataclass(frozen=True)
+class NamedFile:
+    """A file or folder that a parameter names."""
+
+    key: str
+    """The parameter, such as `flow.checkpoint`."""
+    path: Path
+    """Its path."""
+    stages: tuple[str, ...]
+    """The stages that read it."""
+    advice: str
+    """What the parameter takes, for the error where the file is missing."""
+    is_model: bool = False
+    """Whether it is the folder of a model, where the key does not tell."""
+
+
+def named_files(params: Params) -> Iterator[NamedFile]:
+    """Return every file that `params` names, whether it exists or not.
+
+    Names that a library resolves (a hub's, ptlflow's, torchvision's) are not files, and `embedded`
+    is part of the code.
+    """
+    if params.short_text.overrides is not None:
+        yield NamedFile(
+            "short_text.overrides",
+            resolve_in_repo(Path(params.short_text.overrides)),
+            ("parse_text",),
+            "Give a CSV with the columns long,short, or null",
+        )
+    flow = Path(params.flow.checkpoint)
+    if flow.suffix or len(flow.parts) > 1:
+        yield NamedFile(
+            "flow.checkpoint",
+            resolve_in_repo(flow),
+            ("compute_flow",),
+            "Give embedded, a ptlflow checkpoint's name or a file's path",
+        )
+    if params.model.backbone.is_frozen:
+        for frozen in frozen_weights(params.model):
+            if frozen.is_folder and frozen.key != "model.text_encoder":
+                advice = "Give a hub name@commit, or the folder of a model"
+                yield NamedFile(frozen.key, frozen.folder, ("train", "evaluate"), advice, True)
+    elif params.model.backbone.checkpoint not in (None, "embedded", "torchvision", "timm"):
+        yield NamedFile(
+            "model.backbone.checkpoint",
+            resolve_in_repo(Path(params.model.backbone.checkpoint)),
+            ("train",),
+            "Give embedded, torchvision, a file's path or null",
+        )
+    name = params.model.text_encoder
+    encoder = resolve_in_repo(Path(name))
+    if name != "embedded" and (encoder.is_dir() or is_path(name)):
+        yield NamedFile(
+            "model.text_encoder",
+            encoder,
+            ("train", "evaluate"),  # the tokenizer is read from it each time
+            "Give embedded, the folder of a Hugging Face encoder, or a name such as roberta-base",
+        )
+    for key in MODELS.get(params.zero_shot_model or "", ()):
+        weights = resolve_in_repo(Path(getattr(params.zero_shot, key)))
+        if weights.is_dir():
+            advice = "Give a hub name, or the folder of a model"
+            yield NamedFile(f"zero_shot.{key}", weights, ("find_candidates",), advice)
+    if params.evaluate.refine and (sam2 := resolve_in_repo(Path(params.zero_shot.sam2))).is_dir():
+        yield NamedFile("zero_shot.sam2", sam2, ("evaluate",), "Give a hub name, or SAM 2's folder")
+    chooser = params.zero_shot.chooser or "rules"
+    is_file = chooser not in ("rules", "embedded") and not chooser.startswith(PREFIX)
+    if is_file and params.zero_shot_model is not None:
+        advice = "Give embedded, rules, or a copy of a model file of the recipe losh_objects"
+        path = resolve_in_repo(Path(chooser))
+        yield NamedFile("zero_shot.chooser", path, ("find_candidates",), advice)
+    if params.evaluate.chooser is not None:
+        yield NamedFile(
+            "evaluate.chooser",
+            resolve_in_repo(Path(params.evaluate.chooser)),
+            ("evaluate",),
+            "Give a copy of data/model/model.safetensors of a training, or null",
+        )
+    if params.train.start_from is not None and params.zero_shot_model is None:
+        yield NamedFile(
+            "train.start_from",
+            resolve_in_repo(Path(params.train.start_from)),
+            ("train",),
+            "Give a released checkpoint, a copy of data/model/model.safetensors, or null",
+        )
+
+
+def hub_models(params: Params) -> Iterator[str]:
+    """Return the models of the Hugging Face hub that the run will load."""
+    if params.evaluate.refine and not resolve_in_repo(Path(params.zero_shot.sam2)).is_dir():
+        yield params.zero_shot.sam2
+    if params.zero_shot_model is not None:
+        names = [getattr(params.zero_shot, key) for key in MODELS[params.zero_shot_model]]
+        yield from (name for name in names if not resolve_in_repo(Path(name)).is_dir())
+    elif params.train.epochs > 0:
+        name, backbone = params.model.text_encoder, params.model.backbone
+        if name != "embedded" and not (is_path(name) or resolve_in_repo(Path(name)).is_dir()):
+            yield name
+        if backbone.checkpoint == "timm" and "." in backbone.name:  # else only timm knows the tag
+            yield backbone.name
+
+
+def is_path(name: str) -> bool:
+    """Whether a text encoder's name can only be a path: the hub's are `name` or `owner/name`."""
+    return name.startswith((".", "/", "~")) or name.count("/") > 1
+
+
+def require(named: NamedFile, replaced: Path) -> None:
+    """Refuse a missing file, and one in the folder that the stage train replaces.
+
+    Raises:
+        UserError: names the parameter, the path and what the parameter takes.
+    """
+    # The file itself may be a link: into this folder, or out of it into DVC's cache.
+    places, replaced = (named.path, named.path.parent), resolve_in_repo(replaced).resolve()
+    if any(place.resolve().is_relative_to(replaced) for place in places):
+        raise UserError(
+            f"params.yaml: {named.key} names {named.path}, which DVC deletes before it trains",
+            "Copy it to another folder, such as checkpoints/",
+        )
+    folder = named.is_model or named.key.startswith(("model.text_encoder", "zero_shot."))
+    folder &= named.key != "zero_shot.chooser"
+    if not (named.path.is_dir() if folder else named.path.is_file()):
+        kind = "folder" if folder else "file"
+        raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", named.advice)
+    if folder and not (named.path / "config.json").is_file():
+        raise UserError(f"params.yaml: {named.key}: {named.path} has no config.json", named.advice)

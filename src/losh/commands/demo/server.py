@@ -1,0 +1,87 @@
+"""Serve the demo's page on this machine."""
+
+import importlib.util
+import os
+import sys
+import tempfile
+import threading
+from functools import partial
+from pathlib import Path
+
+from losh.commands.demo.page import SENTENCE, build_page
+from losh.errors import UserError, first_line
+from losh.predict.model import load
+from losh.predict.predict import introduce
+from losh.predict.settings import Settings
+
+INSTALL = "pip install 'gradio>=6.24,<7'"
+MAX_QUEUE = 16
+"""Visitors in the queue at most; one clip is masked at a time."""
+
+
+def serve(
+    model: Path,
+    settings: Settings,
+    host: str,
+    port: int | None,
+    open_browser: bool,
+    max_megabytes: float,
+    max_seconds: float,
+    max_side: int | None = None,
+) -> None:
+    """Load the model, show the page, and wait until the command is stopped.
+
+    All uploads and results are in one temporary folder, which goes with the command.
+
+    Args:
+        port: None: the first free one from 7860.
+
+    Raises:
+        UserError: Gradio is not installed, the model is missing, or the port is taken.
+    """
+    if importlib.util.find_spec("gradio") is None:
+        raise UserError("`losh demo` needs Gradio, which is not installed", f"Run: {INSTALL}")
+    loaded = load(model, settings=settings)
+    loaded.expressions(SENTENCE)  # loads the text parser: seconds that no visitor waits
+    introduce(loaded, partial(print, flush=True))
+    # A browser in the terminal would cover the command's own output.
+    display = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
+    with tempfile.TemporaryDirectory(prefix="losh-demo-") as folder:
+        # Gradio reads both when it is imported; without the first it asks the network.
+        os.environ["GRADIO_ANALYTICS_ENABLED"] = "False"
+        os.environ["GRADIO_TEMP_DIR"] = f"{folder}/uploads"
+        results = Path(folder) / "results"
+        page = build_page(loaded, results, max_megabytes, max_seconds, max_side, model.name)
+        try:
+            _, url, _ = page.queue(max_size=MAX_QUEUE).launch(
+                server_name=host,
+                server_port=port,
+                inbrowser=open_browser and display,
+                max_file_size=round(max_megabytes * 1_000_000),
+                # Nothing leaves the machine.
+                share=False,
+                enable_monitoring=False,
+                mcp_server=False,
+                run_history=False,
+                footer_links=[],
+                ssr_mode=False,
+                pwa=False,
+                quiet=True,
+                prevent_thread_lock=True,
+                **page.look,
+            )
+            print(f"the page is at {url} (Ctrl-C ends it)", flush=True)
+            if host not in ("127.0.0.1", "localhost", "::1"):
+                print(
+                    f"warning: whoever reaches this machine at {host} can use the page: it has no "
+                    "password and no encryption",
+                    file=sys.stderr,
+                )
+            threading.Event().wait()
+        except OSError as error:
+            raise UserError(
+                f"the page cannot listen at {host}:{port or 7860} ({first_line(error)})",
+                "Give another --port or --host",
+            ) from None
+        finally:
+            page.close(verbose=False)

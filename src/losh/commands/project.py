@@ -1,0 +1,113 @@
+"""The workflow without src/: what a project of `losh init` holds, and its stage installed_code.
+
+Its graph is derived from our dvc.yaml. Where a stage depends on files of src/losh there, here it
+depends on their digest, data/code/<stage>.json, which installed_code writes before each run. So an
+upgrade of the package reruns the stages whose code changed, and no others.
+"""
+
+import hashlib
+import json
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from losh.core.params import load_params
+from losh.core.runtime.files import write_json
+from losh.core.runtime.layout import ROOT, SOURCE
+from losh.core.runtime.stage import stage_digest
+from losh.errors import UserError, friendly
+
+COPIED = (
+    *(".dvc/.gitignore", ".dvc/config", ".dvc/plots_page.html", ".dvcignore", ".gitignore"),
+    *("examples", "recipes", "scripts/slurm", "stages"),
+)
+RECORD = ".losh.json"
+"""Digests of the files as `losh init` wrote them: they tell an upgrade from the user's edits."""
+HEADER = "# Written by `losh init`. data/code/ holds the digest of each stage's installed code.\n"
+
+
+def project_files() -> dict[str, bytes]:
+    """Return the files of a new project by their paths, without params.yaml."""
+    paths = [path for name in COPIED for path in (ROOT / name, *sorted((ROOT / name).rglob("*")))]
+    files = {
+        path.relative_to(ROOT).as_posix(): path.read_bytes()
+        for path in paths
+        if path.is_file() and path.suffix != ".pyc"
+    }
+    graph = HEADER + yaml.safe_dump(project_graph(), sort_keys=False, width=100)
+    return files | {"dvc.yaml": graph.encode()}
+
+
+def project_graph() -> dict[str, Any]:
+    """Return our dvc.yaml with digests in place of src/losh, and the stage that writes them."""
+    graph = _our_graph()
+    for name, entry in graph["stages"].items():
+        stage = entry.get("do", entry)
+        others = [dep for dep in stage["deps"] if not Path(dep).is_relative_to(SOURCE)]
+        stage["deps"] = [*others, _digest_file(name)]
+    first = {
+        "desc": "Write the digest of each stage's code in the installed package",
+        "cmd": "python -m losh.commands.project",
+        "always_changed": True,
+        "outs": [{_digest_file(name): {"persist": True}} for name in graph["stages"]],
+    }
+    return graph | {"stages": {"installed_code": first, **graph["stages"]}}
+
+
+def output_paths() -> set[str]:
+    """Return the files and folders in which DVC deletes what it finds before a stage runs."""
+    stages = [entry.get("do", entry) for entry in project_graph()["stages"].values()]
+    outs = [out for s in stages for kind in ("outs", "metrics", "plots") for out in s.get(kind, [])]
+    names = [out if isinstance(out, str) else next(iter(out)) for out in outs]
+    return {name.partition("/${")[0] for name in names}
+
+
+def digests(files: dict[str, bytes]) -> dict[str, str]:
+    """Return each file's SHA-256."""
+    return {name: hashlib.sha256(content).hexdigest() for name, content in files.items()}
+
+
+def read_record(folder: Path) -> dict[str, str]:
+    """Return the digests of a project's files as `losh init` wrote them.
+
+    Raises:
+        UserError: the record is missing or damaged.
+    """
+    try:
+        return dict(json.loads((folder / RECORD).read_bytes()))
+    except (OSError, ValueError, TypeError):
+        raise UserError(
+            f"{folder / RECORD} is missing or damaged",
+            "Name a project that `losh init` made, or restore the file with git",
+        ) from None
+
+
+def write_code_digests() -> None:
+    """Write data/code/<stage>.json for each stage of the project in the working folder.
+
+    Raises:
+        UserError: the installed version has another graph or other scripts than the project got.
+    """
+    before = read_record(Path())
+    for name, digest in digests(project_files()).items():
+        if name.startswith(("dvc.yaml", "stages/")) and before.get(name) != digest:
+            raise UserError(
+                f"{name} is of another version of losh than the installed one",
+                "Run `losh init . --update`",
+            )
+    sections = load_params().model_dump()
+    for name in _our_graph()["stages"]:
+        write_json(Path(_digest_file(name)), {"code": stage_digest(name, **sections)})
+
+
+def _our_graph() -> dict[str, Any]:
+    return yaml.safe_load((ROOT / "dvc.yaml").read_text(encoding="utf-8"))
+
+
+def _digest_file(stage: str) -> str:
+    return f"data/code/{stage}.json"
+
+
+if __name__ == "__main__":
+    friendly(write_code_digests)()

@@ -1,0 +1,145 @@
+"""Read params.yaml: the sections of `losh.core.params` with those of the base pipelines."""
+
+import re
+import sys
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from pydantic import ValidationError
+from pydantic_core import to_jsonable_python
+from ruamel.yaml import YAML, YAMLError
+
+from losh import bases
+from losh.core.params import Params, PipelineParams
+from losh.core.params.section import Section, explain
+from losh.errors import UserError
+from losh.legacy.parameters import translate
+from losh.masking.zero_shot import MODELS
+
+
+def parse_yaml(text: str) -> Any:
+    """Parse YAML 1.2, as DVC does: `1e-4` is a number, and a key given twice is an error."""
+    return YAML(typ="safe").load(text)
+
+
+def load_params(path: Path = Path("params.yaml")) -> Params:
+    """Read and check params.yaml.
+
+    Raises:
+        UserError: a missing file, bad YAML, or the first wrong key, type or value, named with what
+            it takes.
+    """
+    return check_params(read_yaml(path), str(path))
+
+
+def read_text(path: Path) -> str:
+    """Read a YAML file's text, which DVC takes in UTF-8 only.
+
+    Raises:
+        UserError: it is missing or has another encoding.
+    """
+    try:
+        return path.read_text(encoding="utf-8-sig")
+    except FileNotFoundError:
+        raise UserError(f"{path} is missing", "Run from the repository's root") from None
+    except UnicodeDecodeError:
+        raise UserError(f"{path} is not UTF-8 text", "Save it as UTF-8") from None
+
+
+def read_yaml(path: Path) -> Any:
+    """Read a YAML file's values, unchecked.
+
+    Raises:
+        UserError: a missing file or bad YAML, with its line.
+    """
+    text = read_text(path)
+    if re.search("^<{7} ", text, re.MULTILINE):
+        raise UserError(f"{path} has the marks of a merge conflict", "Resolve it first")
+    try:
+        return parse_yaml(text)
+    except YAMLError as error:
+        mark = getattr(error, "problem_mark", None)
+        where = f"{path}:{mark.line + 1}" if mark else str(path)
+        # Of a key given twice the message goes on with both values.
+        why = str(getattr(error, "problem", error)).partition(" with value ")[0]
+        raise UserError(f"{where} is not valid YAML ({why})", "Fix that line") from None
+
+
+def check_params(raw: Any, where: str = "params.yaml") -> Params:
+    """Check parameters that are already parsed; `where` names their origin in the error.
+
+    Keys of earlier formats are translated, with a note.
+    """
+    raw, changes = translate(raw)
+    if changes:
+        _note_once(f"{where} has an earlier format ({'; '.join(changes)}). Run `losh upgrade`")
+    known = bases.names()
+    sections = dict(raw) if isinstance(raw, dict) else raw
+    try:
+        if isinstance(raw, dict):
+            if "pipelines" in raw:
+                raise UserError(f"{where}: pipelines is not a parameter", "Remove it")
+            own = {name: sections.pop(name) for name in known if name in raw}
+            sections["pipelines"] = {
+                name: check_pipeline(name, value, where) for name, value in own.items()
+            }
+            base = raw["model"].get("base") if isinstance(raw.get("model"), dict) else None
+            if base is not None and not (isinstance(base, str) and base in own):
+                raise _no_pipeline(base, where)
+            train = raw.get("train")
+            if base is not None and isinstance(train, dict) and train.get("epochs", 0) is None:
+                ready = str(train.get("start_from")) in MODELS
+                epochs = 0 if ready else sections["pipelines"][base].epochs
+                if epochs is None:
+                    raise UserError(
+                        f"{where}: train.epochs is null, and so is {base}.epochs", "Set one of them"
+                    )
+                sections["train"] = train | {"epochs": epochs}
+        return Params.model_validate(sections)
+    except ValidationError as error:
+        raise UserError(f"{where}: {explain(error)}") from None
+
+
+def check_pipeline(name: str, raw: Any, where: str) -> PipelineParams:
+    """Check a base pipeline's own section, or what a checkpoint says of it."""
+    try:
+        return bases.parameters_class(name).model_validate(raw)
+    except ValidationError as error:
+        raise UserError(f"{where}: {explain(error, name)}") from None
+
+
+def _no_pipeline(base: Any, where: str) -> UserError:
+    """Make the error where `model.base` names no pipeline, or one without its section."""
+    known = bases.names()
+    if base in known:
+        return UserError(
+            f"{where}: model.base is {base}, but there is no section {base}",
+            "Add that of the shipped params.yaml with `losh upgrade`",
+        )
+    return UserError(
+        f"{where}: model.base: {base!r} is not a base pipeline", f"Take one of {', '.join(known)}"
+    )
+
+
+def add_defaults(values: dict[str, Any]) -> None:
+    """Add in place the keys that the values of a params.yaml leave to the schema's defaults.
+
+    Entries of `datasets` stay as they are, and so do absent sections of base pipelines.
+    """
+    _add_defaults(values, Params)
+    for name in bases.names():
+        _add_defaults(values.get(name), bases.parameters_class(name))
+
+
+def _add_defaults(values: Any, section: type[Section]) -> None:
+    for name, field in section.model_fields.items() if isinstance(values, dict) else ():
+        if name not in values and not field.is_required():
+            values[name] = to_jsonable_python(field.get_default(call_default_factory=True))
+        elif isinstance(field.annotation, type) and issubclass(field.annotation, Section):
+            _add_defaults(values.get(name), field.annotation)
+
+
+@cache
+def _note_once(text: str) -> None:
+    print(f"note: {text}", file=sys.stderr)

@@ -1,0 +1,87 @@
+"""Videos that are read frame by frame: their interface, and those of a stored dataset."""
+
+import inspect
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any, Protocol, TypeVar
+
+import numpy as np
+
+from losh.core.media.stores import FrameStore
+
+Size = tuple[int, int]
+"""Height and width in pixels."""
+
+
+class Picture(Protocol):
+    """A frame, with whatever else its source knows of it."""
+
+    @property
+    def image(self) -> np.ndarray:
+        """uint8 [H, W, 3] RGB."""
+
+
+F = TypeVar("F", bound=Picture, covariant=True)
+
+
+class Video(Protocol[F]):
+    """A source of frames that can be read more than once."""
+
+    @property
+    def count(self) -> int:
+        """The number of frames."""
+
+    @property
+    def size(self) -> Size:
+        """Size of the first frame."""
+
+    def frames(self) -> Iterator[F]:
+        """Yield all frames in order; each call begins with the first one.
+
+        A source that can seek also takes `start=0`, the first frame to yield: see `frames_from`.
+        """
+
+
+def frames_from(video: Video[F], start: int) -> Iterator[F]:
+    """Yield a video's frames from frame `start` on; one that cannot seek is read from its first."""
+    frames: Any = video.frames
+    if "start" in inspect.signature(frames).parameters:
+        return frames(start=start)
+    return islice(frames(), start, None)
+
+
+@dataclass(frozen=True)
+class StoredFrame:
+    """A frame of a stored video."""
+
+    image: np.ndarray
+    """uint8 [H, W, 3] RGB."""
+
+
+@dataclass(frozen=True)
+class StoredVideo:
+    """The stored frames of a dataset's video: all, or those of windows (A2D-Sentences)."""
+
+    store: FrameStore
+    name: str
+
+    @property
+    def indices(self) -> list[int]:
+        """Each frame's index in the original video."""
+        return self.store.videos[self.name]["stored"]
+
+    @property
+    def count(self) -> int:
+        """The number of frames."""
+        return len(self.indices)
+
+    @property
+    def size(self) -> Size:
+        """Size of the first frame."""
+        height, width = self.store.frame(self.name, self.indices[0]).shape[:2]
+        return height, width
+
+    def frames(self, start: int = 0) -> Iterator[StoredFrame]:
+        """Yield the frames in order, from the one at `start` in `indices`."""
+        return (StoredFrame(self.store.frame(self.name, t)) for t in self.indices[start:])

@@ -1,0 +1,231 @@
+"""The typed schema of params.yaml: every key, its type and its range, checked before any work."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pydantic import SerializeAsAny, field_validator, model_validator
+
+from losh.core.params.data import (
+    DATASET_NAME,
+    DatasetParams,
+    FlowParams,
+    FolderParams,
+    FramesParams,
+    MovingShapesParams,
+    PairsParams,
+    PublishedParams,
+    ShortTextParams,
+)
+from losh.core.params.evaluate import EvaluateParams
+from losh.core.params.model import (
+    BackboneParams,
+    DeformableParams,
+    ModelParams,
+    OneObjectLosses,
+    PipelineParams,
+)
+from losh.core.params.section import Fraction, NotNegative, Section, explain
+from losh.core.params.training import (
+    AugmentationParams,
+    ColourParams,
+    ConsistencyParams,
+    CropParams,
+    LossParams,
+    TrainParams,
+)
+from losh.core.params.zero_shot import ZeroShotParams
+from losh.core.runtime.files import resolve_in_repo
+from losh.masking.zero_shot import MODELS
+
+if TYPE_CHECKING:
+    from losh.core.configuration import check_params, check_pipeline, load_params, parse_yaml
+
+RELEASED = (".pth", ".pt", ".tar", ".ckpt")
+"""Endings of released checkpoints."""
+
+
+class Params(Section):
+    """The whole of params.yaml."""
+
+    datasets: dict[str, DatasetParams]
+    """One entry per dataset, each with its own stages."""
+    frames: FramesParams
+    """Stage extract_frames: how videos are stored."""
+    flow: FlowParams
+    """Stage compute_flow: optical flow by RAFT."""
+    short_text: ShortTextParams
+    """Stage parse_text: the short expression of each long one."""
+    model: ModelParams
+    """Stages train and evaluate: the network and LoSh's parts in it."""
+    pipelines: dict[str, SerializeAsAny[PipelineParams]]
+    """The sections that have a base pipeline's name, by that name."""
+    train: TrainParams
+    """Stage train."""
+    zero_shot: ZeroShotParams = ZeroShotParams()
+    """Stage find_candidates: zero-shot models, named by train.start_from."""
+    evaluate: EvaluateParams
+    """Stage evaluate."""
+
+    @property
+    def pipeline(self) -> PipelineParams:
+        """The section of the base pipeline that `model.base` names."""
+        return self.pipelines[self.model.base]
+
+    @property
+    def flow_datasets(self) -> list[str]:
+        """The datasets whose optical flow a loss of the training reads."""
+        trains = self.train.epochs > 0 and self.pipeline.reads_frames
+        reads = trains and self.train.losses.consistency > 0
+        return self.train.datasets if reads else []
+
+    @property
+    def caches_frames(self) -> bool:
+        """Whether compute_features runs a frozen backbone."""
+        trains = self.train.epochs > 0 and self.pipeline.reads_frames
+        return trains and self.train.cache_features and self.model.backbone.is_frozen
+
+    @property
+    def caches_scenes(self) -> bool:
+        """Whether compute_features detects objects for a base that chooses among them."""
+        return not self.pipeline.reads_frames and self.zero_shot_model is None
+
+    @property
+    def zero_shot_model(self) -> str | None:
+        """The zero-shot model that runs, of `losh.masking.zero_shot.MODELS`, or None."""
+        return self.train.start_from if self.train.start_from in MODELS else None
+
+    @property
+    def start_file(self) -> Path:
+        """The model file of `train.start_from`: beside a released checkpoint, see stage check."""
+        path = resolve_in_repo(Path(str(self.train.start_from)))
+        return path.with_suffix(".safetensors") if path.suffix in RELEASED else path
+
+    def by_section(self) -> dict[str, Any]:
+        """Return all values as in params.yaml: section -> key -> value."""
+        values = self.model_dump()
+        return values | values.pop("pipelines")
+
+    @field_validator("datasets", mode="before")
+    @classmethod
+    def names_are_safe(cls, datasets: object) -> object:
+        for name in datasets if isinstance(datasets, dict) else ():
+            if not (isinstance(name, str) and DATASET_NAME.fullmatch(name)):
+                raise ValueError(
+                    f"{name!r} cannot be a dataset's name, because it names DVC's stages and "
+                    "folders. Take letters, digits, _ and -, with a letter first"
+                )
+        return datasets
+
+    @model_validator(mode="after")
+    def names_are_known(self) -> Params:
+        if not self.datasets:
+            raise ValueError(
+                "datasets is empty. Name at least one, or start from a recipe (`losh recipe`)"
+            )
+        for name in self.train.datasets:
+            if name not in self.datasets:
+                raise ValueError(
+                    f"train.datasets names {name!r}, which `datasets` does not have "
+                    f"({', '.join(self.datasets)})"
+                )
+        if self.train.augmentation.clips == "sparse" and self.frames.window == 2:
+            raise ValueError(
+                "train.augmentation.clips is sparse, and frames.window is 2: a sparse clip has a "
+                "frame, one before and one after it. Set frames.window to 3 or more, or to 1"
+            )
+        return self
+
+    @model_validator(mode="after")
+    def sizes_fit_the_base(self) -> Params:
+        base, pipeline = self.model.base, self.pipeline
+        if self.model.blocks_inside > pipeline.encoder_layers:
+            raise ValueError(
+                "model.cross_attention_blocks is at most "
+                f"{base}.encoder_layers ({pipeline.encoder_layers})"
+            )
+        highest = max(self.model.cross_attention_levels or [0])
+        if highest >= pipeline.encoder_levels:
+            raise ValueError(
+                f"model.cross_attention_levels names {highest}, but the encoder of {base} has "
+                f"levels 0 to {pipeline.encoder_levels - 1}. Take these, or null"
+            )
+        changes = self.train.augmentation
+        for key, sides in {
+            "short_side": [self.train.short_side],
+            "augmentation.short_sides": changes.short_sides,
+            "augmentation.crop.final_short_sides": changes.crop.final_short_sides,
+        }.items():
+            if min(sides, default=pipeline.min_side) < pipeline.min_side:
+                raise ValueError(
+                    f"train.{key} is {min(sides)} px, but {base} needs at least "
+                    f"{pipeline.min_side}. Raise it"
+                )
+        return self
+
+    @model_validator(mode="after")
+    def something_is_learnt(self) -> Params:
+        of_the_base = getattr(self.pipeline, "losses", None)
+        weights = {
+            key: value
+            for losses in (self.train.losses, of_the_base)
+            if isinstance(losses, Section)
+            for key, value in losses.model_dump().items()
+            if isinstance(value, float) and key != "no_object"
+        }
+        if not self.model.short_stream:
+            weights.pop("intersection", None)
+        if isinstance(of_the_base, Section) and not any(weights.values()):
+            raise ValueError(f"all losses have weight 0 ({', '.join(weights)}). Give one a weight")
+        return self
+
+    @model_validator(mode="after")
+    def weights_fit_the_backbone(self) -> Params:
+        name, checkpoint = self.model.backbone.name, self.model.backbone.checkpoint
+        backbone = self.model.backbone
+        is_aligned = backbone.is_frozen and backbone.aligned == self.model.text_encoder
+        if self.pipeline.needs_aligned and not is_aligned and self.train.epochs > 0:
+            raise ValueError(
+                f"model.base {self.model.base} needs the backbone dinov2 or siglip, and one SigLIP "
+                "as model.backbone.aligned and model.text_encoder. See `losh recipe losh_jhmdb`"
+            )
+        if backbone.is_frozen:
+            return self
+        missing, instead = "embedded", "torchvision"
+        if name == "video_swin":
+            missing, instead = instead, missing
+        if checkpoint == missing:
+            raise ValueError(
+                f"model.backbone.checkpoint: there are no {missing} weights of {name}. Set it to "
+                f"{instead}, a file's path or null"
+            )
+        return self
+
+    @model_validator(mode="after")
+    def levels_exist(self) -> Params:
+        levels = self.model.backbone.levels(self.pipeline)
+        for level in self.train.consistency.levels:
+            if level >= levels:
+                raise ValueError(
+                    f"train.consistency.levels names {level}, but {self.model.backbone.name} has "
+                    f"levels 0 to {levels - 1}"
+                )
+        if self.train.backbone_frozen_stages > levels:
+            raise ValueError(
+                f"train.backbone_frozen_stages is {self.train.backbone_frozen_stages}, but "
+                f"{self.model.backbone.name} has {levels} stages"
+            )
+        if self.flow_datasets and not self.train.consistency_has_weights:
+            raise ValueError(
+                "train.losses.consistency is above 0, but all that it trains is frozen. Set it to 0"
+            )
+        return self
+
+
+def __getattr__(name: str) -> Any:
+    # Reading a file needs the base pipelines' sections, and those import this package.
+    if name in ("check_params", "check_pipeline", "load_params", "parse_yaml"):
+        return getattr(import_module("losh.core.configuration"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,0 +1,190 @@
+"""Sections about data: datasets, frames, flow, short_text."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Literal
+
+from pydantic import Field, model_validator
+
+from losh.core.params.section import BatchSize, Fraction, JpegQuality, OnError, Section, Seed, Side
+from losh.data.datasets import published
+
+DATASET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
+"""A dataset's name becomes that of DVC's stages and of folders, and a word of shell commands."""
+FLOW_CHECKPOINTS = {
+    "raft_small": ("embedded", "things"),
+    "raft": ("chairs", "things", "sintel", "kitti"),
+}
+"""RAFT's network -> the names of its checkpoints: ours and ptlflow's."""
+Clips = Annotated[int, Field(ge=1, le=1_000_000)]
+
+
+class MovingShapesParams(Section):
+    """The generated dataset."""
+
+    kind: Literal["moving_shapes"]
+    """Other kinds of dataset have other keys (docs/parameters.md)."""
+    seed: Seed
+    """Seed of the generator."""
+    train_videos: Clips
+    """Clips generated for training."""
+    test_videos: Clips
+    """Clips generated for testing."""
+    num_frames: int = Field(ge=8, le=10_000)
+    """Frames per clip."""
+    height: int = Field(ge=64, le=320, multiple_of=8)
+    """Pixels."""
+    width: int = Field(ge=64, le=576, multiple_of=8)
+    """Pixels."""
+    ambiguous: float = Field(default=0.33, ge=0, le=0.5)
+    """Share of sentences whose described appearance fits two objects."""
+    misleading: Fraction = 0.33
+    """Share of training sentences that mention another object or a shared action."""
+    training_actions: Fraction = 0.0
+    """Share of training clips in which the action alone identifies the object. Test clips lack this
+    shortcut."""
+
+    @model_validator(mode="after")
+    def shares_fit(self) -> MovingShapesParams:
+        if self.ambiguous + self.misleading > 1:
+            raise ValueError(
+                f"ambiguous and misleading are shares of the same sentences, and add up to "
+                f"{self.ambiguous + self.misleading:g}. Lower one of them"
+            )
+        return self
+
+
+class PublishedParams(Section):
+    """A published dataset that the user has, as archives or as an unpacked folder."""
+
+    kind: Literal[tuple(published.kinds())]  # type: ignore[valid-type]
+    """Which published dataset this is."""
+    source: str | None = None
+    """Folder, archive or folder of archives, or hf://datasets/OWNER/NAME; null: $LOSH_NAME, else
+    data/sources/NAME."""
+    seed: Seed = 0
+    """Seed for choices that the publication leaves open, such as JHMDB's three scored frames."""
+    verify: Literal["names", "decode"] = "names"
+    """names: check names and sizes; decode: decode every file."""
+    require_sample_list: bool = False
+    """JHMDB-Sentences: stop if the published list of scored frames is missing; false draws frames
+    instead. Published: true"""
+    split: Literal["published", "halves", "dev"] = "published"
+    """JHMDB-Sentences. published: all clips are scored; halves: train on the dev half, score the
+    test half (ours); dev: train on 3/4 of the dev half, score the rest. Published: published"""
+    train_frames: int = Field(default=1, ge=1, le=40)
+    """JHMDB-Sentences: annotated frames of a training clip, evenly spaced."""
+
+    without_picture: Literal["skip", "boxes"] = "skip"
+    """RefCOCO/+/g: what to do with an image whose file is missing. boxes: the base objects trains
+    and is scored on its true boxes."""
+
+    @model_validator(mode="after")
+    def only_refcoco_has_boxes(self) -> PublishedParams:
+        if self.without_picture == "boxes" and not self.kind.startswith("refcoco"):
+            raise ValueError("without_picture is for the kinds refcoco, refcoco_plus and refcocog")
+        return self
+
+    @model_validator(mode="after")
+    def only_jhmdb_has_a_sample_list(self) -> PublishedParams:
+        for key in ("require_sample_list", "split", "train_frames"):
+            is_set = getattr(self, key) != type(self).model_fields[key].default
+            if is_set and self.kind != "jhmdb_sentences":
+                raise ValueError(f"{key} is for the kind jhmdb_sentences only")
+        return self
+
+
+class PairsParams(Section):
+    """Two clips of JHMDB-Sentences side by side (docs/datasets.md)."""
+
+    kind: Literal["jhmdb_pairs"]
+    """Pairs of JHMDB's clips."""
+    source: str | None = None
+    """JHMDB-Sentences' folder; null: $LOSH_NAME, else that of the dataset jhmdb_sentences."""
+    seed: Seed = 0
+    """Seed of the pairs, their sides and their frames."""
+    split: Literal["halves", "dev"] = "halves"
+    """halves: train on the dev half, score the test half; dev: train on 3/4 of the dev half, score
+    the rest."""
+    train_pairs: int = Field(default=240, ge=0, le=10_000)
+    """Number of training pairs drawn from the whole dev half."""
+    same_action: Fraction = 0.0
+    """Share of training pairs in which both people do the same action."""
+    test_pairs: int = Field(default=160, ge=1, le=10_000)
+    """Scored pairs, half of each kind."""
+    frames: int = Field(default=1, ge=1, le=40)
+    """Annotated frames of a pair."""
+
+
+class FolderParams(Section):
+    """A folder of the user's own videos, masks and expressions (docs/own_data.md)."""
+
+    kind: Literal["folder"]
+    """Your own folder."""
+    source: str | None = None
+    """The folder; null: $LOSH_NAME, else data/sources/NAME."""
+
+
+DatasetParams = Annotated[
+    MovingShapesParams | PublishedParams | PairsParams | FolderParams, Field(discriminator="kind")
+]
+
+
+class FramesParams(Section):
+    """How videos are stored."""
+
+    window: int = Field(ge=1, le=64)
+    """Frames that the model sees at once. Published: 10"""
+    short_side: Side | None
+    """Shrink decoded frames to this short side in px; null keeps their size. Published JPEGs are
+    never resized."""
+    jpeg_quality: JpegQuality
+    """JPEG quality of decoded frames. lossless stores PNGs, which are about five times larger.
+    Published: raw frames, equal to lossless"""
+    keep: Literal["windows", "all"] = "windows"
+    """Which frames of a sparsely annotated training video to store. windows: those near an
+    annotation. Sparse clips need all."""
+    on_error: OnError
+    """What to do with an unreadable video or mask. The index lists those that were skipped."""
+
+
+class FlowParams(Section):
+    """How RAFT computes optical flow."""
+
+    model: Literal["raft_small", "raft"]
+    """Network, by ptlflow's name."""
+    checkpoint: str
+    """embedded (our RAFT-small), a ptlflow checkpoint name (things, sintel, kitti), or a path."""
+    short_side: int = Field(ge=64, le=1080)
+    """Short side in px at which RAFT runs; smaller frames are enlarged."""
+    iterations: int = Field(ge=1, le=64)
+    """RAFT's refinement steps."""
+    stored_stride: int = Field(ge=1, le=8)
+    """Flow is stored at 1/stride of the size at which RAFT runs."""
+    batch_size: BatchSize
+    """Frame pairs per batch."""
+    on_error: OnError
+    """What to do with a flow field that holds NaN."""
+
+    @model_validator(mode="after")
+    def the_model_has_the_checkpoint(self) -> FlowParams:
+        known = FLOW_CHECKPOINTS[self.model]
+        is_name = not re.search(r"[./\\]", self.checkpoint)
+        if is_name and self.checkpoint not in known:
+            raise ValueError(f"checkpoint must be {', '.join(known)} or a path with {self.model}")
+        return self
+
+
+class ShortTextParams(Section):
+    """How the short expression is derived from the long one."""
+
+    mode: Literal["subject", "subject_with_position"]
+    """subject keeps the subject and its appearance; subject_with_position also keeps its place.
+    Published: subject_with_position"""
+    prefer_published: bool
+    """Use the annotation's own short text where the dataset has one."""
+    overrides: str | None
+    """CSV with columns long,short that overrides the rule; null: none."""
+    on_error: OnError
+    """What to do with an empty expression."""

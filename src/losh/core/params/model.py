@@ -1,0 +1,193 @@
+"""The section model, and what the sections of base pipelines share."""
+
+from __future__ import annotations
+
+from typing import Annotated, ClassVar, Literal
+
+from pydantic import Field, model_validator
+
+from losh.core.params.section import Count, Epochs, Fraction, NotNegative, Section, Side
+
+Heads = Annotated[int, Field(ge=1, le=256)]
+Blocks = Annotated[int, Field(ge=1, le=256)]
+
+
+class BackboneParams(Section):
+    """The visual encoder."""
+
+    name: str = Field(pattern=r"^(video_swin(_[tsb])?|resnet50|resnet101|dinov2|siglip|timm/.+)$")
+    """video_swin (sizes below), video_swin_t, video_swin_s, video_swin_b, resnet50, resnet101,
+    timm/NAME, or frozen: dinov2, siglip."""
+    checkpoint: str | None
+    """embedded (our video_swin), torchvision (its ImageNet or Kinetics weights), timm, a path, or
+    null (random); dinov2, siglip: a hub name@commit or a folder."""
+    embed_dim: int = Field(default=96, ge=1, le=4096)
+    """video_swin: channels of the first stage, doubled in each further one. dinov2, siglip:
+    channels of the adapter."""
+    depths: list[Blocks] = Field(default=[2, 2, 6])
+    """Blocks per stage (video_swin)."""
+    num_heads: list[Heads] = Field(default=[3, 6, 12])
+    """Attention heads per stage, which divide its channels (video_swin)."""
+    window_size: list[Blocks] = Field(default=[8, 7, 7], min_length=3, max_length=3)
+    """Frames, rows and columns of an attention window (video_swin)."""
+    drop_path: Fraction = 0.1
+    """Stochastic depth of the last block (any video_swin). Published: 0.1"""
+    motion_channels: int = Field(default=0, ge=0)
+    """Channels of our 3-D convolutions at the finest level (any video_swin); 0: none. Published: 0
+    """
+    feature_dropout: Fraction = 0.0
+    """Share of the frozen channels that training drops in each clip (dinov2, siglip)."""
+    aligned: str | None = None
+    """The SigLIP model that gives the base light its text-aligned embeddings: a hub name@commit or
+    a folder."""
+    aligned_side: Side = 192
+    """Short side in px of that model's input."""
+
+    @property
+    def is_frozen(self) -> bool:
+        """Whether it is a frozen transformers encoder with a trained adapter."""
+        return self.name in ("dinov2", "siglip")
+
+    @model_validator(mode="after")
+    def stages_agree(self) -> BackboneParams:
+        if self.is_frozen:
+            return self
+        if len(self.depths) != len(self.num_heads):
+            raise ValueError("depths and num_heads need one number per stage each")
+        if any(self.embed_dim * 2**stage % heads for stage, heads in enumerate(self.num_heads)):
+            raise ValueError(
+                "num_heads must divide the channels of each stage: embed_dim, twice that..."
+            )
+        return self
+
+    def levels(self, pipeline: PipelineParams | type[PipelineParams]) -> int:
+        """Count the feature maps that `pipeline` gets, 0 the finest, without building it."""
+        return len(self.depths) if self.name == "video_swin" else pipeline.backbone_stages
+
+
+class ModelParams(Section):
+    """The network and LoSh's parts in it."""
+
+    base: str
+    """Base pipeline that LoSh wraps, by the name of its section: mttr, referformer, sgmg, light,
+    objects."""
+    backbone: BackboneParams
+    """The visual encoder."""
+    text_encoder: str
+    """embedded (our small RoBERTa), or a Hugging Face encoder's name or path; SigLIP's name needs
+    @commit. Published: roberta-base"""
+    short_stream: bool
+    """Also run the short expression through the network; false trains the base pipeline alone.
+    Published: true"""
+    cross_attention: bool
+    """Long-short cross-attention; needs short_stream. Published: true"""
+    cross_attention_blocks: Count
+    """Number of encoder layers that are followed by a cross-attention block (ours); at most the
+    base's encoder_layers."""
+    cross_attention_place: Literal["inside", "after"]
+    """inside: between encoder layers (the paper's figure); after: once, on the encoder's output
+    (ours)."""
+    cross_attention_levels: list[Annotated[int, Field(ge=0, le=7)]] | None = Field(
+        default=None, min_length=1
+    )
+    """Encoder levels that take part in cross-attention, 0 the finest (ours); null: all. Words
+    always take part."""
+
+    @property
+    def blocks_inside(self) -> int:
+        """Cross-attention blocks between encoder layers; 0 where they are off or after it."""
+        crosses = self.short_stream and self.cross_attention
+        inside = crosses and self.cross_attention_place == "inside"
+        return self.cross_attention_blocks if inside else 0
+
+
+class PipelineParams(Section):
+    """What every base pipeline's own section of params.yaml has; each pipeline adds to it.
+
+    The section has the pipeline's name, and its class is `Parameters` in
+    losh/bases/<name>/parameters.py.
+    """
+
+    backbone_stages: ClassVar[int] = 3
+    """How many stages of a published backbone the pipeline uses."""
+    needs_aligned: ClassVar[bool] = False
+    """Whether it compares `model.backbone.aligned` with the text encoder's sentence."""
+    reads_frames: ClassVar[bool] = True
+    """False if it chooses among the objects that frozen networks have found."""
+
+    d_model: int = Field(ge=4, le=8192, multiple_of=4)
+    """Channels of the transformer, a multiple of num_heads. Published: 256"""
+    num_heads: Heads
+    """Attention heads. Published: 8"""
+    ffn_dim: int = Field(ge=1, le=65536)
+    """Hidden channels of feed-forward layers. Published: 2048"""
+    dropout: Fraction
+    """Dropout rate. Published: 0.1"""
+    encoder_layers: int = Field(ge=1, le=64)
+    """Encoder layers, shared by both streams. Published: 3"""
+    decoder_layers: int = Field(ge=1, le=64)
+    """Decoder layers. Published: 3"""
+    num_queries: int = Field(ge=1, le=10000)
+    """Object queries. Published: 50"""
+    epochs: Epochs | None = None
+    """Number of epochs, used if train.epochs is null."""
+
+    @property
+    def encoder_levels(self) -> int:
+        """How many feature levels the encoder has."""
+        return 1
+
+    @property
+    def min_side(self) -> int:
+        """Smallest side of an input, in pixels."""
+        return 1
+
+    @model_validator(mode="after")
+    def heads_fit(self) -> PipelineParams:
+        if self.d_model % self.num_heads:
+            raise ValueError("d_model must be a multiple of num_heads")
+        return self
+
+
+class OneObjectLosses(Section):
+    """Weights of one stream's losses in pipelines that look for one object; 0 switches one off."""
+
+    reference: NotNegative
+    """Focal loss of "this query is the referred object". Published: 2.0"""
+    box: NotNegative
+    """L1 of centre, width and height. Published: 5.0"""
+    giou: NotNegative
+    """1 - generalised IoU of boxes. Published: 2.0"""
+    focal: NotNegative
+    """Focal loss of masks. Published: 2.0"""
+    dice: NotNegative
+    """Dice loss of masks. Published: 5.0"""
+    encoder_reference: NotNegative = 0.0
+    """Reference loss on the encoder's visual cells (ours). Published: 0"""
+    encoder_reference_streams: Literal["long", "both"] = "long"
+    """Streams that get this loss. With both, they share the long expression's target."""
+
+
+class DeformableParams(PipelineParams):
+    """What the sections of pipelines with a deformable encoder also have."""
+
+    backbone_stages: ClassVar[int] = 4
+
+    encoder_layers: int = Field(ge=1, le=64)
+    """Deformable encoder layers, shared by both streams. Published: 4"""
+    decoder_layers: int = Field(ge=1, le=64)
+    """Deformable decoder layers. Published: 4"""
+    num_queries: int = Field(ge=1, le=10000)
+    """Object queries. Published: 5"""
+    feature_levels: int = Field(ge=1, le=8)
+    """Encoder levels from stride 8 on; stride-2 convolutions make those that the backbone lacks.
+    Published: 4"""
+    points: int = Field(ge=1, le=64)
+    """Points that a query samples per level and head. Published: 4"""
+    losses: OneObjectLosses
+    """Weights of one stream's losses; 0 switches a loss off."""
+
+    @property
+    def encoder_levels(self) -> int:
+        """How many feature levels the encoder has."""
+        return self.feature_levels

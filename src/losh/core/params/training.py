@@ -1,0 +1,267 @@
+"""The section train."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from pydantic import Field, model_validator
+
+from losh.core.params.evaluate import EvaluateParams as EvaluateParams
+from losh.core.params.section import (
+    BatchSize,
+    Epochs,
+    Fraction,
+    NotNegative,
+    OnError,
+    Positive,
+    Precision,
+    Section,
+    Seed,
+    Side,
+)
+from losh.core.params.zero_shot import ZeroShotParams as ZeroShotParams
+from losh.masking.zero_shot import MODELS
+
+
+class LossParams(Section):
+    """LoSh's own losses; those of one stream are in the base pipeline's section."""
+
+    intersection: NotNegative
+    """Long-short intersection; needs model.short_stream. Published: 0.8"""
+    intersection_form: Literal["hard", "soft"]
+    """hard: probabilities up to 0.5 get no gradient, as released; soft: all do (ours)."""
+    ambiguous_short: Literal["released", "union", "skip"] = "released"
+    """Target of a short text that fits several objects. released: the long text's object; union:
+    all of them (ours); skip: no loss (ours)."""
+    consistency: NotNegative
+    """Forward-backward visual consistency; the published weight is unknown."""
+    auxiliary: bool
+    """Losses on every decoder layer, not only the last. Published: true"""
+
+
+class ConsistencyParams(Section):
+    """How the consistency loss is computed."""
+
+    levels: list[Annotated[int, Field(ge=0, le=3)]] = Field(min_length=1)
+    """Backbone levels, 0 the finest."""
+    distance: Literal["cosine", "l1"]
+    """Distance between features."""
+    occlusion: bool
+    """Count only pixels that the forward-backward check finds visible."""
+    stop_gradient: Literal["none", "target", "neighbour"]
+    """Which frame's features get no gradient."""
+
+
+class ColourParams(Section):
+    """Photometric distortion (losh.data.clips.transform)."""
+
+    probability: Fraction = 0.0
+    """Probability of each change: brightness, contrast, saturation and hue. Published: 0.5"""
+    brightness: float = Field(default=32.0, ge=0, le=255)
+    """Largest value added or subtracted, of 255. Published: 32"""
+    contrast: Fraction = 0.5
+    """Contrast is scaled by a factor between 1 minus and 1 plus this value. Published: 0.5
+    (ReferFormer), 0.2 (SgMg)"""
+    saturation: Fraction = 0.5
+    """The same for saturation. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
+    hue: float = Field(default=18.0, ge=0, le=180)
+    """Largest change in degrees. Published: 18 (ReferFormer), 0 (SgMg)"""
+    drawn_for: Literal["frame", "clip"] = "frame"
+    """clip: one change for all frames, as the consistency loss needs (ours). Published: frame"""
+    permutation: Fraction = 0.0
+    """Probability that the channels are permuted. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
+    clip: Literal["never", "after_brightness", "always"] = "never"
+    """When to clip pixel values to 0 to 255. With never they wrap around. Published: never
+    (ReferFormer), after_brightness (SgMg)"""
+    when: Literal["before_resizing", "after_resizing"] = "before_resizing"
+    """When to distort; after_resizing is faster. Published: after_resizing for SgMg on
+    Refer-YouTube-VOS"""
+
+    @property
+    def is_on(self) -> bool:
+        """Whether a frame may change."""
+        return self.probability > 0 or self.permutation > 0
+
+
+class CropParams(Section):
+    """A resize, a crop and another resize, drawn for each clip (losh.data.clips.augmentation)."""
+
+    probability: Fraction = 0.0
+    """Probability that a clip is cropped. Published: 0.5"""
+    short_sides: list[Side] = Field(default=[400, 500, 600], min_length=1)
+    """Short sides in px, of which one is drawn before the crop. The long side has no limit.
+    Published: [400, 500, 600]"""
+    sides: list[Side] = Field(default=[384, 600], min_length=2, max_length=2)
+    """Smallest and largest side of the crop, in px. Published: [384, 600]"""
+    keeps: Literal["some", "whole"] = "some"
+    """some: replace a clip whose crop misses the object; whole: keep the object's whole box if
+    possible (ours). Published: some"""
+    final_short_sides: list[Side] = Field(default=[])
+    """Short sides in px, of which one is drawn after the crop; []:
+    train.augmentation.short_sides."""
+    final_long_side: Side | None = None
+    """Largest long side in px after the crop; null: train.augmentation.long_side."""
+
+    @model_validator(mode="after")
+    def crops_fit(self) -> CropParams:
+        if self.sides[0] > self.sides[1]:
+            raise ValueError(f"sides is the smallest and the largest side, not {self.sides}")
+        if self.sides[0] > min(self.short_sides):
+            raise ValueError(
+                f"a crop has sides of at least {self.sides[0]} px, which is larger than a frame "
+                f"with a short side of {min(self.short_sides)}. Lower sides or raise short_sides"
+            )
+        return self
+
+
+class AugmentationParams(Section):
+    """What training changes in a clip besides `flip`; all off unless switched on."""
+
+    clips: Literal["windows", "sparse"] = "windows"
+    """windows: consecutive frames; sparse: a frame, a neighbour on each side, and other frames of
+    the video. Published: sparse"""
+    reach: int = Field(default=3, ge=1, le=64)
+    """Largest distance in frames from a sparse clip's frame to its neighbours. The consistency loss
+    needs 1 (ours). Published: 3"""
+    reverse: Fraction = 0.0
+    """Probability that a clip runs backwards. Published: 0.3 (SgMg on Refer-YouTube-VOS)"""
+    short_sides: list[Side] = Field(default=[])
+    """Short sides in px, of which one is drawn per clip; []: train.short_side. Published: [288,
+    320, 352, 392, 416, 448, 480, 512]"""
+    long_side: Side | None = None
+    """Largest long side in px where short_sides is used; null: train.long_side. Published: 640"""
+    crop: CropParams = CropParams()
+    """A resize, a crop and a resize, drawn once per clip."""
+    colour: ColourParams = ColourParams()
+    """Photometric distortion."""
+
+    @model_validator(mode="after")
+    def sides_agree(self) -> AugmentationParams:
+        crop = self.crop
+        for name, limit, sides in (
+            ("long_side", self.long_side, self.short_sides),
+            ("crop.final_long_side", crop.final_long_side, crop.final_short_sides),
+        ):
+            if limit is not None and limit < max(sides, default=0):
+                raise ValueError(f"{name} is {limit}, less than a short side of {max(sides)}")
+        return self
+
+
+class TrainParams(Section):
+    """The training."""
+
+    start_from: str | None = None
+    """A model file or released checkpoint to start from; null: none. A zero-shot name (losh_sam2,
+    grounded_sam2, sam3, clipseg) skips training. Published: their pretraining (ReferFormer,
+    SgMg)"""
+    start_without: list[str] = Field(default=[])
+    """Leave out the weights of start_from whose names have these prefixes. Published:
+    [base.class_heads] (ReferFormer, SgMg)"""
+    datasets: list[str] = Field(min_length=1)
+    """Names from the section datasets."""
+    sampling_weights: list[Positive] | None
+    """How often each training dataset is sampled, one weight each; null: in proportion to their
+    sizes."""
+    epochs: int = Field(ge=0, le=100_000)
+    """Number of epochs; null: the base pipeline's, such as mttr.epochs; 0: use start_from's model
+    without training."""
+    batch_size: BatchSize
+    """Windows per step over all devices. Published: 12 (LoSh on A2D), 6 (MTTR)"""
+    last_batch: Literal["keep", "drop"]
+    """What to do with an epoch's incomplete last batch. Published: keep (MTTR, LoSh), drop
+    (ReferFormer, SgMg)"""
+    expressions_per_window: int = Field(ge=1, le=1024)
+    """Expressions of a window that share its visual features in a step (ours). Published: 1"""
+    short_side: Side
+    """Short side in px of the network's input. Published: 320"""
+    long_side: Side
+    """Largest long side in px; at least short_side. Published: 576"""
+    resize_filter: Literal["area", "pil_bilinear"]
+    """How frames are resized in training and evaluation; area is faster (ours). Published:
+    pil_bilinear"""
+    flip: Fraction
+    """Probability of a horizontal flip. Published: 0.5"""
+    augmentation: AugmentationParams = AugmentationParams()
+    """Off in MTTR and LoSh; the published values below are those of ReferFormer and SgMg."""
+    learning_rate: Positive
+    """Peak learning rate of all but the backbone and the text encoder. Published: 1.0e-4"""
+    muon_learning_rate: Positive | None = None
+    """Peak learning rate at which Muon trains the wide linear layers among those (ours); null:
+    AdamW trains all."""
+    backbone_learning_rate: NotNegative
+    """Peak learning rate of the backbone; 0 freezes it. Published: 1.0e-5"""
+    backbone_frozen_stages: int = Field(ge=0)
+    """Number of first backbone stages that are frozen (ours). Published: 0"""
+    text_encoder_learning_rate: NotNegative
+    """Peak learning rate of the text encoder; 0 freezes it, and each sentence is then encoded once.
+    Published: 0"""
+    weight_decay: NotNegative
+    """Decoupled weight decay. Published: 1.0e-4"""
+    clip_norm: Positive
+    """Largest norm of the gradient. Published: 0.1"""
+    warmup_steps: int = Field(ge=0)
+    """Steps in which the rates rise from 0 (ours). Published: 0"""
+    schedule: Literal["milestones", "cosine"]
+    """cosine: the rates fall to 0 at the end (ours). Published: milestones"""
+    milestones: list[Epochs]
+    """Epochs after which the rates are multiplied by gamma."""
+    gamma: float = Field(gt=0, le=1)
+    """Factor at each milestone. Published: 0.4"""
+    precision: Precision
+    """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
+    cache_features: bool = True
+    """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
+    cache_precision: Literal["fp32", "bf16"] = "fp32"
+    """Precision of cached features and detections; bf16 is faster where the device has it."""
+    checkpoint_blocks: bool = False
+    """Recompute the backbone's and the encoder's blocks in the backward pass: less memory, more
+    time, same result."""
+    seed: Seed
+    """Seed of weights, order, augmentation and dropout."""
+    validation_fraction: float = Field(ge=0, le=0.5)
+    """Share of the training videos held out to choose the best epoch; 0: keep the last epoch.
+    Published: 0"""
+    validation_every: Epochs
+    """Epochs between validations; the last epoch always has one."""
+    on_error: OnError
+    """What to do when a loss is not finite. Skipped steps are counted."""
+    losses: LossParams
+    """Weights of LoSh's losses; 0 switches a loss off."""
+    consistency: ConsistencyParams
+    """How the consistency loss is computed (ours; not published)."""
+
+    @model_validator(mode="after")
+    def parts_agree(self) -> TrainParams:
+        if self.long_side < self.short_side:
+            raise ValueError("long_side must be at least short_side")
+        twice = [name for name in self.datasets if self.datasets.count(name) > 1]
+        if twice:
+            raise ValueError(
+                f"datasets names {twice[0]} twice. Name it once; sampling_weights gives it a "
+                "larger share"
+            )
+        if self.epochs > 0 and self.start_from in MODELS:
+            raise ValueError(
+                f"start_from is {self.start_from}, which is not trained here. Set epochs to null"
+            )
+        if self.epochs == 0 and self.start_from is None:
+            raise ValueError(
+                "epochs is 0, but start_from names no model to take. Name a model file"
+            )
+        if self.start_without and self.start_from is None:
+            raise ValueError("start_without needs start_from. Name a model file, or give []")
+        if self.sampling_weights is not None and len(self.sampling_weights) != len(self.datasets):
+            raise ValueError("sampling_weights needs one number for each of train.datasets")
+        last = max(self.milestones, default=1)
+        if self.schedule == "milestones" and 0 < self.epochs < last:
+            raise ValueError(
+                f"milestones name epoch {last}, but there are {self.epochs} "
+                "epochs. Lower them, or give [] to keep the rates"
+            )
+        return self
+
+    @property
+    def consistency_has_weights(self) -> bool:
+        """Whether any weights that the consistency loss reaches are trained."""
+        trained = max(self.consistency.levels) >= self.backbone_frozen_stages
+        return self.backbone_learning_rate > 0 and trained

@@ -1,0 +1,79 @@
+"""The section zero_shot."""
+
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from losh.core.params.section import Fraction, Section
+
+NEVER_ABSENT = -1000
+Sam2Side = Annotated[int, Field(ge=64, le=2048, multiple_of=32)]
+
+
+class ZeroShotParams(Section):
+    """Stage find_candidates: zero-shot models named by train.start_from.
+
+    Weights are named by the hub's owner/name, owner/name@revision, or a folder.
+    """
+
+    prompt: Literal["long", "short"] = "short"
+    """Expression by which objects are looked for; evaluate.candidates chooses among them."""
+    clipseg: str = "CIDAS/clipseg-rd64-refined@999e0328d9e10b484360c477313983f9afdd7050"
+    """Weights of CLIPSeg. Hub name, name@revision or folder."""
+    detector: str = "IDEA-Research/grounding-dino-tiny@a2bb814dd30d776dcf7e30523b00659f4f141c71"
+    """Weights of GroundingDINO. It finds the objects of grounded_sam2, and picks the one that a
+    long expression means."""
+    sam2: str = "facebook/sam2.1-hiera-tiny@de431c4043854a71d8101e17995dfe596bf101a5"
+    """Weights of SAM 2, which outlines and tracks objects."""
+    sam3: str = "facebook/sam3@3c879f39826c281e95690f02c7821c4de09afae7"
+    """Weights of SAM 3; its licence must be accepted on the hub."""
+    sampled_frames: int = Field(default=8, ge=1, le=1000)
+    """Number of frames per video that GroundingDINO searches."""
+    threshold: Fraction = 0.3
+    """Score threshold of a detected box, and of a pixel with clipseg."""
+    max_objects: int = Field(default=10, ge=1, le=1000)
+    """Largest number of objects per prompt."""
+    quality: Literal["fast", "best", "auto"] | None = None
+    """best: SAM 2 as published (1024 px, every frame); fast: use the sam2_ keys; auto: best on
+    CUDA. null: fast in the stages; auto in losh predict unless a sam2_ key is changed."""
+    precision: Literal["fp32", "bf16", "auto"] | None = None
+    """Precision of losh_sam2 and SAM 2. auto: bf16 where the GPU or CPU has it natively. null: fp32
+    in the stages, auto in losh predict."""
+    cuts: bool | None = None
+    """losh_sam2, boxes and points: detect cuts, and track each shot by itself. After a cut or an
+    absence, the object must have its colours. null: false in the stages, true in losh predict."""
+    sam2_side: Sam2Side | None = None
+    """SAM 2's input side in px; null: 448, or 1024 for grounded_sam2."""
+    sam2_track_side: Sam2Side | None = None
+    """Track at this smaller side in px, in a tighter window; key frames keep sam2_side. null: off
+    in the stages; 384 in losh predict unless a sam2_ key is changed."""
+    sam2_memory: Annotated[int, Field(ge=1, le=6)] | None = None
+    """Recent frames that SAM 2 attends to; null: 2, for grounded_sam2 6."""
+    sam2_step: int = Field(default=4, ge=1, le=16)
+    """losh_sam2 and refinement: run SAM 2 on at least every Nth frame; optical flow fills the
+    gaps."""
+    class_detector: str = "facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
+    """losh_sam2: weights of any object detector of transformers."""
+    phrase_detector: str = "google/owlvit-base-patch32@cbc355fb364588351c5d51c7f74465e8e7ec6f72"
+    """losh_sam2: weights of OWL-ViT, for subjects outside that detector's classes."""
+    matcher: str = "google/siglip-base-patch16-224@7fd15f0689c79d79e38b1c2e2e2370a7bf2761ed"
+    """losh_sam2: weights of SigLIP, which compares regions with the expressions."""
+    chooser: str | None = None
+    """losh_sam2: what chooses among the candidates: embedded (our trained LoSh), a file of the
+    recipe losh_objects, or rules. null: rules in the stages, embedded in losh predict."""
+    key_frames: int = Field(default=5, ge=1, le=1000)
+    """losh_sam2: least number of frames in which objects are detected."""
+    detection_side: Annotated[int, Field(ge=64, le=2048)] | None = None
+    """losh_sam2: shorter side in px of the class detector's input; null: the frame's, kept within
+    320 to 480."""
+    least_prominence: Fraction = 0.0
+    """losh_sam2: skip a box whose area x score^4 is below this share of the frame's largest."""
+    close_ups: bool = False
+    """losh_sam2: show SAM 2 close-ups of four boxes per pass instead of the frame; faster for few
+    boxes."""
+    absent_below: float = Field(default=-12.0, ge=NEVER_ABSENT, le=1000)
+    """losh_sam2's rules: leave the masks empty if the best match has lower log odds. -1000:
+    never, also with a trained chooser."""
+    track_all: bool = False
+    """losh_sam2: track all candidates, not only the chosen ones. union and evaluate.chooser need
+    this."""

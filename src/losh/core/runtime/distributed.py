@@ -1,0 +1,236 @@
+"""One process or many: start them, join them, sum over them.
+
+`launch` starts the processes of one machine; torchrun those of several (docs/cluster.md).
+"""
+
+import atexit
+import logging
+import os
+import secrets
+import signal
+import sys
+import tempfile
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import torch
+import torch.distributed as dist
+import torch.multiprocessing as mp
+
+from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
+from losh.core.runtime.stage import recorded
+from losh.errors import UserError
+
+RENDEZVOUS = "LOSH_RENDEZVOUS"
+"""Environment variable: the address where the processes of `launch` meet; torchrun has its own."""
+
+PATIENCE = timedelta(days=1)
+"""Processes wait so long for each other: one may have the longest videos of a dataset."""
+
+
+@dataclass(frozen=True)
+class Processes:
+    """This process among `world` processes."""
+
+    rank: int
+    world: int
+    device: torch.device
+
+    @property
+    def is_main(self) -> bool:
+        """True for the process that shows progress and writes files."""
+        return self.rank == 0
+
+    def sum(self, values: torch.Tensor) -> torch.Tensor:
+        """Return the sum of a tensor over all processes; one alone need not move it to its GPU."""
+        if self.world > 1:
+            values = values.to(self.device, copy=True)
+            dist.all_reduce(values)
+        return values
+
+    def gather(self, value: object) -> list:
+        """Return the value of every process, in rank order."""
+        if self.world == 1:
+            return [value]
+        gathered: list = [None] * self.world
+        dist.all_gather_object(gathered, value)
+        return gathered
+
+    def main_sees(self, path: Path) -> bool:
+        """Return, in every process, whether the main one finds a file.
+
+        The others do not look: a network file system remembers for a while that it was missing.
+        """
+        return self.gather(self.is_main and path.exists())[0]
+
+    def wait(self) -> None:
+        """Wait until all processes are here."""
+        if self.world > 1:
+            dist.barrier()
+
+
+def start() -> Processes:
+    """Join the processes that `launch` or torchrun started, or be the only one."""
+    rank, world, local = (
+        int(os.environ.get(name, default))
+        for name, default in (("RANK", 0), ("WORLD_SIZE", 1), ("LOCAL_RANK", 0))
+    )
+    device = pick_device(local)
+    if device.type == "cuda":
+        torch.cuda.set_device(device)
+    if world > 1 and not dist.is_initialized():
+        backend = "nccl" if device.type == "cuda" else "gloo"
+        address = os.environ.get(RENDEZVOUS)
+        dist.init_process_group(
+            backend, timeout=PATIENCE, init_method=address, rank=rank, world_size=world
+        )
+    return Processes(rank, world, device)
+
+
+def stop() -> None:
+    """Leave the process group, if there is one."""
+    # Call this in `finally`. After an error NCCL would wait for operations that the others never
+    # join; without this call it drops them when the process ends.
+    failed = sys.exc_info()[0] is not None
+    if dist.is_initialized() and not (failed and dist.get_backend() == "nccl"):
+        dist.destroy_process_group()
+
+
+def read_later(values: torch.Tensor) -> Callable[[], list[float]]:
+    """Begin to copy a tensor to the CPU; return what waits for that alone, and gives its values."""
+    copy = values.to("cpu", non_blocking=values.is_cuda)  # nothing below waits for MPS
+    copied = torch.cuda.Event() if values.is_cuda else None
+    if copied is not None:
+        copied.record()
+
+    def read() -> list[float]:
+        if copied is not None:
+            copied.synchronize()
+        return copy.tolist()
+
+    return read
+
+
+def require_shared_folder(folder: Path, processes: Processes) -> None:
+    """Make `folder`, and check that all processes see the same one.
+
+    Raises:
+        UserError: on all of them: they name different folders, or a machine has a disk of its own.
+    """
+    folder.mkdir(parents=True, exist_ok=True)
+    if processes.world == 1:
+        return
+    if len(set(processes.gather(folder.name))) > 1:
+        raise UserError(
+            "the processes read different code, parameters or data",
+            "Give all machines the same copy of the repository",
+        )
+    # A new name each time: network file systems remember missing files.
+    token = folder / f".shared-{processes.gather(secrets.token_hex(8))[0]}"
+    if processes.is_main:
+        token.touch()
+    processes.wait()
+    is_shared = all(processes.gather(token.exists()))
+    if processes.is_main:
+        token.unlink()
+    if not is_shared:
+        raise UserError(
+            f"the machines do not share {folder}",
+            "Keep the repository on a disk that all of them see, under the same path",
+        )
+
+
+def processes_wanted(on_cpu: int = 1, batch_size: int | None = None) -> int:
+    """Return how many processes to run on this machine; results do not depend on it.
+
+    LOSH_PROCESSES, else one per visible GPU, else `on_cpu` or as many as there are cores; but no
+    more than the batch has clips. On MPS always one: processes cannot sum its tensors.
+    """
+    device = pick_device().type
+    if device == "mps":
+        return 1
+    wanted, on_gpus = whole_number("LOSH_PROCESSES"), device == "cuda"
+    if wanted is not None:
+        if on_gpus and wanted > torch.cuda.device_count():
+            raise UserError(
+                f"LOSH_PROCESSES is {wanted}, and there are {torch.cuda.device_count()} GPUs",
+                "Give at most one process for each, or set LOSH_DEVICE=cpu",
+            )
+        return wanted
+    available = torch.cuda.device_count() if on_gpus else min(on_cpu, core_count())
+    count = min(available, batch_size or available)
+    if on_gpus and count < available and "RANK" not in os.environ:
+        print(f"{count} of {available} GPUs are used: train.batch_size is {batch_size}")
+    return count
+
+
+def launch(work: Callable[[], object], count: int) -> None:
+    """Run `work` in `count` processes, or here if one is enough or torchrun is in charge.
+
+    If one process fails, the others end too. SIGTERM and Ctrl-C are passed on.
+
+    Args:
+        work: a `functools.partial` of a module's function; each process calls `start` in it.
+        count: the number of processes; on a CPU they share the cores.
+
+    Raises:
+        UserError: the first that a process raised.
+        SystemExit: the exit code of the process that failed, or 128 + the signal's number.
+    """
+    if count == 1 or "RANK" in os.environ:
+        work()
+        return
+    loopback = "lo0" if sys.platform == "darwin" else "lo"
+    os.environ.setdefault("OMP_NUM_THREADS", str(max(1, core_count() // count)))
+    os.environ.setdefault("GLOO_SOCKET_IFNAME", loopback)
+    os.environ.setdefault("NCCL_SOCKET_IFNAME", loopback)
+    os.environ["WORLD_SIZE"] = os.environ["LOCAL_WORLD_SIZE"] = str(count)
+    logging.getLogger("torch.multiprocessing.spawn").setLevel(logging.ERROR)
+    signals: list[int] = []
+
+    def pass_on(number: int, _: object) -> None:
+        signals.append(number)
+        for child in mp.active_children():
+            if child.pid:
+                os.kill(child.pid, number)
+
+    before = {number: signal.signal(number, pass_on) for number in (signal.SIGTERM, signal.SIGINT)}
+    errors = mp.get_context("spawn").SimpleQueue()
+    with tempfile.TemporaryDirectory() as folder:
+        os.environ[RENDEZVOUS] = f"file://{folder}/rendezvous"
+        try:
+            group = mp.start_processes(_run, (work, errors), count, join=False)
+            while not group.join():
+                pass
+        except (mp.ProcessRaisedException, mp.ProcessExitedException) as error:
+            if not errors.empty():
+                raise UserError(errors.get()) from None
+            if signals:
+                raise SystemExit(128 + signals[0]) from None
+            if isinstance(error, mp.ProcessRaisedException):
+                raise  # with the process's traceback
+            code = error.exit_code
+            raise SystemExit(code if code >= 0 else 128 - code) from None
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler)
+
+
+def _run(rank: int, work: Callable[[], object], errors: Any) -> None:
+    """Run `work` as process `rank` of a launch; PyTorch ends it when its parent dies."""
+    os.environ["RANK"] = os.environ["LOCAL_RANK"] = str(rank)
+    keep_freed_memory()
+    try:
+        with recorded():
+            work()
+    except BaseException as error:
+        if isinstance(error, UserError):
+            errors.put(str(error))
+        code = error.code if isinstance(error, SystemExit) else 1
+        # Threads of a process group that still lives can abort the interpreter's end (code 134).
+        # This skips it, after multiprocessing has ended the loaders and flushed the output.
+        atexit.register(os._exit, code if isinstance(code, int) else 1)
+        raise

@@ -1,0 +1,18 @@
+"""Where the workflow's files are: around src/ in a clone, inside the package in a wheel."""
+
+from pathlib import Path
+
+PACKAGE = Path(__file__).parents[2]
+SHIPPED = PACKAGE / "workflow"
+"""A wheel's copy of dvc.yaml, stages/, recipes/ and examples/; pyproject.toml puts it there."""
+ROOT = SHIPPED if SHIPPED.is_dir() else PACKAGE.parents[1]
+"""The folder with the dvc.yaml that belongs to this code."""
+SOURCE = "src/losh"
+"""What dvc.yaml calls the package."""
+
+
+def code_path(root: Path, name: str) -> Path:
+    """Return the file or folder that the dvc.yaml in `root` means by a dep."""
+    if root == SHIPPED and Path(name).is_relative_to(SOURCE):
+        return PACKAGE / Path(name).relative_to(SOURCE)
+    return root / name

@@ -1,0 +1,171 @@
+"""What the machine offers: cores, devices, memory; and the variables that limit it.
+
+Read from the machine and the environment, never from params.yaml: results do not depend on it.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import multiprocessing
+import os
+import re
+import subprocess
+import sys
+from typing import TYPE_CHECKING
+
+from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
+from losh.core.runtime.precision import pick_precision as pick_precision
+from losh.errors import UserError
+
+if TYPE_CHECKING:
+    import torch
+
+# M_MMAP_MAX, M_TRIM_THRESHOLD and M_TOP_PAD of glibc's malloc.h, with their values.
+KEEP_MEMORY = {-4: 0, -1: 2**31 - 1, -2: 64 * 2**20}
+
+
+def core_count() -> int:
+    """Count the cores that this process may use."""
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
+def cpu_has_bfloat16() -> bool:
+    """Return True if the CPU computes bfloat16 natively; emulated, it is slower than float32."""
+    import torch
+
+    capabilities = torch.cpu.get_capabilities()
+    native = any(capabilities.get(name) for name in ("avx512_bf16", "amx_bf16", "bf16"))
+    return native and torch.backends.mkldnn.is_available()  # oneDNN has the kernels
+
+
+def opencv_problem() -> str | None:
+    """Return why OpenCV cannot be imported, with both ways out; None if it can."""
+    command = [sys.executable, "-c", "import cv2"]
+    done = subprocess.run(command, capture_output=True, text=True)
+    if not done.returncode:
+        return None
+    return (
+        f"cannot be imported ({done.stderr.strip().splitlines()[-1]}). Install libgl1 "
+        "and libglib2.0-0 of your system, or "
+        "`pip install opencv-python-headless` in place of opencv-python"
+    )
+
+
+def worker_count(items: int) -> int:
+    """Return how many processes work on `items` independent items, this one included.
+
+    LOSH_WORKERS (0 and 1 are the same here), else one per core.
+    """
+    limit = whole_number("LOSH_WORKERS", least=0)
+    return max(1, min(core_count() if limit is None else limit, items))
+
+
+def asked_device() -> str:
+    """Return LOSH_DEVICE in lower case; empty if it is unset."""
+    return os.environ.get("LOSH_DEVICE", "").strip().lower()
+
+
+def pick_device(local_rank: int = 0) -> torch.device:
+    """Return what LOSH_DEVICE names (cpu, mps), else this process's CUDA device, else the CPU.
+
+    Warns once where the machine has a GPU that torch does not find.
+
+    Raises:
+        UserError: there is no MPS, or torch has no kernels for the GPU.
+    """
+    import torch  # takes seconds: stages that need no tensors do without
+
+    asked = asked_device()
+    if asked == "mps" and not torch.backends.mps.is_available():
+        raise UserError("LOSH_DEVICE is mps, but torch finds no Apple GPU", "Unset it")
+    if asked in ("cpu", "mps"):
+        return torch.device(asked)
+    if not torch.cuda.is_available():
+        _warn_of_driver()
+        return torch.device("cpu")
+    if problem := kernel_problem(local_rank):
+        raise UserError(problem)
+    # cuDNN's attention makes a plan for each new shape, and nearly every batch of ours has one.
+    torch.backends.cuda.enable_cudnn_sdp(False)
+    return torch.device("cuda", local_rank)
+
+
+@functools.cache
+def _warn_of_driver() -> None:
+    if multiprocessing.parent_process() is None and (problem := driver_problem()):
+        print(f"warning: the CPU is used: {problem}", file=sys.stderr)
+
+
+def check_device() -> None:
+    """Warn and raise as `pick_device` would in later stages; without a GPU, import no torch."""
+    asked = asked_device()
+    if asked == "cpu" or not (asked == "mps" or nvidia_driver()):
+        return
+    import torch
+
+    pick_device()
+    for gpu in range(torch.cuda.device_count())[1 : whole_number("LOSH_PROCESSES")]:
+        pick_device(gpu)
+
+
+def loader_workers(device: torch.device) -> int:
+    """Return how many processes load samples for one training or evaluating process.
+
+    LOSH_WORKERS, else up to 8 with a GPU. On a CPU 1, or 0 where several processes share the cores.
+    """
+    workers = whole_number("LOSH_WORKERS", least=0)
+    if workers is not None:
+        return workers
+    processes = int(os.environ.get("LOCAL_WORLD_SIZE", "1"))
+    if device.type == "cuda":
+        return min(8, max(1, core_count() // processes - 1))
+    return int(processes == 1)
+
+
+def keep_freed_memory() -> None:
+    """Make glibc keep freed memory for the next tensors of this process.
+
+    By default glibc returns large blocks to the system, and each page of the next tensor is faulted
+    in anew: about 15 % of a training step on a CPU, more than half of optical flow. Settings in the
+    environment (`MALLOC_...`, `GLIBC_TUNABLES`) come first.
+    """
+    mallopt = getattr(ctypes.CDLL(None), "mallopt", None)  # other libraries have none
+    if mallopt and not any(name.startswith(("MALLOC_", "GLIBC_TUN")) for name in os.environ):
+        for setting, value in KEEP_MEMORY.items():
+            mallopt(setting, value)
+
+
+def check_numbers() -> None:
+    """Raise a UserError if a variable that must hold a number does not."""
+    for name in ("LOSH_PROCESSES", "LOSH_CLIPS_PER_DEVICE"):
+        whole_number(name)
+    whole_number("LOSH_WORKERS", least=0)
+    for name in ("LOSH_SAVE_EVERY", "LOSH_CLUSTER_WAIT"):
+        seconds(name, 0.0)
+
+
+def whole_number(name: str, least: int = 1) -> int | None:
+    """Return the whole number in a variable, or None if it is unset or empty.
+
+    Raises:
+        UserError: it is not a whole number, or less than `least`.
+    """
+    text = os.environ.get(name, "").strip()
+    if not text:
+        return None
+    if not re.fullmatch("[0-9]{1,9}", text) or int(text) < least:
+        raise UserError(f"{name} is {text!r}", f"Give a whole number of at least {least}")
+    return int(text)
+
+
+def seconds(name: str, default: float) -> float:
+    """Return the seconds in a variable, or `default` if it is unset or empty.
+
+    Raises:
+        UserError: it is not a decimal number of at least 0.
+    """
+    text = os.environ.get(name, "").strip()
+    if text and not re.fullmatch(r"[0-9]{0,9}\.?[0-9]{1,9}", text):
+        raise UserError(f"{name} is {text!r}", "Give a number of seconds, 0 or more")
+    return float(text or default)

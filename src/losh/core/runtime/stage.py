@@ -1,0 +1,302 @@
+"""What every stage shares: parameters, errors, a record of time, work that survives a kill.
+
+DVC deletes a stage's outputs before it runs the stage again, but not scratch/: finished items wait
+in scratch/<stage>/, named by a fingerprint of inputs, parameters and code. A stage that was killed
+resumes. The code of a stage is what its `deps` in dvc.yaml name (`stage_digest`).
+"""
+
+import contextlib
+import fcntl
+import functools
+import hashlib
+import json
+import os
+import platform
+import resource
+import shutil
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import asdict, dataclass
+from importlib import metadata
+from pathlib import Path
+from typing import IO, Any
+
+import yaml
+
+from losh.core.configuration import check_params, read_yaml
+from losh.core.params import Params
+from losh.core.runtime.files import content_digest, write_json
+from losh.core.runtime.layout import ROOT, code_path
+from losh.core.runtime.machine import core_count, keep_freed_memory
+from losh.errors import UserError, friendly
+
+SCRATCH = Path("scratch")
+PARAMS = Path("params.yaml")
+CODE = ("stages/", "src/")
+"""Folders of code and embedded weights; other deps are a stage's inputs."""
+RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one of metrics/"
+"""DVC removes a stage's outputs before it runs the stage; its cache or git still has them."""
+RECORDS = SCRATCH / "stages"
+ABSENT = object()
+
+
+@friendly
+def run_stage(work: Callable[[Params], object]) -> None:
+    """Run a stage without arguments, with the parameters of params.yaml."""
+    keep_freed_memory()
+    try:
+        values = read_yaml(PARAMS)
+        params = check_params(values)
+        with recorded(), _unedited(values):
+            work(params)
+    except UserError as error:
+        raise UserError(str(error), RESTORE) from None
+
+
+@contextlib.contextmanager
+def _unedited(values: dict[str, Any]) -> Iterator[None]:
+    """Fail after the block if this stage's parameters or code were edited during it.
+
+    DVC reads both again when a stage ends, and would record the new ones as if they had been used.
+
+    Args:
+        values: of params.yaml, as the stage has read them.
+    """
+    stage, dataset = Path(sys.argv[0]).stem, "".join(sys.argv[1:2])
+    if stage not in _stages():  # a user's own script
+        yield
+        return
+    keys = [key.replace("${key}", dataset) for key in _of_stage(stage, "params", values)]
+    code = stage_digest(stage, **values)
+    yield
+    now = read_yaml(PARAMS)
+    edited = [name for key in keys for name in _edits(key, _value(values, key), _value(now, key))]
+    if stage_digest(stage, **values) != code:
+        edited.append("the code")
+    if edited:
+        raise UserError(
+            f"{', '.join(edited)} changed while {stage} ran, so DVC must not record its result",
+            "Undo that and run it again to take the finished work from scratch/, or run it again "
+            "with the change",
+        )
+
+
+def _edits(key: str, old: Any, new: Any) -> Iterator[str]:
+    """Yield the dotted keys whose values differ, each with its old value."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name in old | new:
+            yield from _edits(f"{key}.{name}", old.get(name, ABSENT), new.get(name, ABSENT))
+    elif old != new:
+        yield key if old is ABSENT or isinstance(old, dict) else f"{key} (was {json.dumps(old)})"
+
+
+def run_dataset_stage(work: Callable[[Params, str], object]) -> None:
+    """Run a stage whose only argument is the name of a dataset in params.yaml."""
+
+    def of_dataset(params: Params) -> None:
+        name = sys.argv[1] if len(sys.argv) == 2 else ""
+        if name not in params.datasets:
+            raise UserError(
+                f"{sys.argv[0]} takes the name of a dataset of params.yaml "
+                f"({', '.join(params.datasets)}), not {name!r}"
+            )
+        work(params, name)
+
+    run_stage(of_dataset)
+
+
+@dataclass(frozen=True)
+class StageRecord:
+    """Time and memory of a stage's last successful run on this machine."""
+
+    stage: str
+    """Its name in DVC: `train`, `evaluate@moving_shapes`."""
+    seconds: float
+    """Without Python's own start."""
+    memory_mb: int
+    """Peak of the largest process."""
+    gpu_memory_mb: int | None
+    """Peak of PyTorch's memory on the main process's GPU; None without one."""
+    processes: int
+    device: str
+    """The GPU's name, or `CPU`, and the cores that the process may use."""
+
+
+@contextlib.contextmanager
+def recorded(folder: Path = RECORDS) -> Iterator[None]:
+    """Write a record of the block to `folder` if it succeeds and this is the main process."""
+    start = time.monotonic()
+    yield
+    # A process that has launched others has the size of their world, and no rank.
+    launched = "WORLD_SIZE" in os.environ and "RANK" not in os.environ
+    if launched or os.environ.get("RANK", "0") != "0":
+        return
+    torch = sys.modules.get("torch")  # a stage without tensors has not imported it
+    gpu = torch.cuda if torch and torch.cuda.is_initialized() else None
+    with contextlib.suppress(OSError):  # no reason for a stage to fail
+        record = StageRecord(
+            stage="@".join([Path(sys.argv[0]).stem, *sys.argv[1:2]]),
+            seconds=round(time.monotonic() - start, 1),
+            memory_mb=round(_peak_memory() / 1e6),
+            gpu_memory_mb=round(gpu.max_memory_allocated() / 1e6) if gpu else None,
+            processes=int(os.environ.get("WORLD_SIZE", "1")),
+            device=f"{gpu.get_device_name() if gpu else 'CPU'}, {core_count()} cores",
+        )
+        write_json(folder / f"{record.stage}.json", asdict(record))
+
+
+def _peak_memory() -> int:
+    """Return the peak memory in bytes of this process or of the largest that it started.
+
+    Linux's getrusage includes what this process was before it became Python, a fork of DVC; VmHWM
+    does not (proc(5)).
+    """
+    if platform.system() == "Darwin":  # no /proc, and getrusage counts bytes
+        users = (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)
+        return max(resource.getrusage(who).ru_maxrss for who in users)
+    status = Path("/proc/self/status").read_text()
+    own = int(status.partition("VmHWM:")[2].split()[0])
+    return 1024 * max(own, resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
+
+
+def read_records(folder: Path = RECORDS) -> dict[str, StageRecord]:
+    """Return every record by its stage's name, without those of other versions."""
+    records = {}
+    for path in sorted(folder.glob("*.json")):
+        with contextlib.suppress(ValueError, TypeError):
+            record = StageRecord(**json.loads(path.read_text(encoding="utf-8")))
+            records[record.stage] = record
+    return records
+
+
+def fingerprint(*parts: Any) -> str:
+    """Return 16 hex digits that change when any of the JSON-able parts changes."""
+    text = json.dumps(parts, sort_keys=True, default=str)
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def library_versions(*names: str) -> dict[str, str]:
+    """Return the versions of those of the named distributions that are installed."""
+    versions = {}
+    for name in names:
+        with contextlib.suppress(metadata.PackageNotFoundError):
+            versions[name] = metadata.version(name)
+    return versions
+
+
+def stage_digest(stage: str, **sections: Any) -> str:
+    """Digest the code and weight files that a stage depends on: 16 hex digits.
+
+    Args:
+        stage: its name in dvc.yaml.
+        sections: of params.yaml; `model` has the base that `${model.base}` in dvc.yaml names.
+
+    Raises:
+        UserError: there is no dvc.yaml next to src/.
+    """
+    names = sorted(dep for dep in _of_stage(stage, "deps", sections) if dep.startswith(CODE))
+    existing = [name for name in names if code_path(ROOT, name).exists()]  # else DVC stops
+    return fingerprint([(name, content_digest(code_path(ROOT, name))) for name in existing])
+
+
+def stage_params(stage: str, **sections: Any) -> dict[str, Any]:
+    """Return the parameters that a stage depends on, by their dotted names in dvc.yaml."""
+    keys = _of_stage(stage, "params", sections)
+    return {key: functools.reduce(dict.__getitem__, key.split("."), sections) for key in keys}
+
+
+def missing_params(values: dict[str, Any]) -> list[str]:
+    """Return the keys that stages depend on and the values of a params.yaml lack."""
+    keys = {key for stage in _stages() for key in _of_stage(stage, "params", values)}
+    return sorted(key for key in keys if "${" not in key and _value(values, key) is ABSENT)
+
+
+def _value(values: Any, key: str) -> Any:
+    for part in key.split("."):
+        values = values.get(part, ABSENT) if isinstance(values, dict) else ABSENT
+    return values
+
+
+def _stages() -> dict[str, Any]:
+    path = ROOT / "dvc.yaml"
+    if not path.is_file():
+        raise UserError(
+            f"{path} is missing", "Run stages in a clone of the repository, with src/ and dvc.yaml"
+        )
+    return _parse(path.read_text(encoding="utf-8"))["stages"]
+
+
+_parse = functools.lru_cache(maxsize=1)(yaml.safe_load)
+
+
+def _of_stage(stage: str, part: str, sections: dict[str, Any]) -> list[str]:
+    entry = _stages()[stage]
+    base = sections.get("model", {}).get("base", "")
+    return [text.replace("${model.base}", base) for text in entry.get("do", entry).get(part, [])]
+
+
+def warn_if_changed(digest: str, stage: str, **sections: Any) -> None:
+    """Warn if the code was edited while the stage ran; for scripts that do not use `run_stage`.
+
+    Args:
+        digest: `stage_digest` when the stage began.
+        stage, sections: as for `stage_digest`.
+    """
+    if stage_digest(stage, **sections) != digest:
+        print(
+            "warning: the code changed while this stage ran, and DVC records the new code as if "
+            "it had been used. Run the stage again with `dvc repro -f` to be sure.",
+            file=sys.stderr,
+        )
+
+
+def prune(folder: Path, keep: set[str]) -> None:
+    """Remove the files of `folder` whose names are not in `keep`: items of earlier inputs."""
+    for path in folder.glob("*"):
+        if path.name not in keep and path.is_file():
+            path.unlink()
+
+
+def keep_newest(folders: Iterable[Path], count: int) -> None:
+    """Remove folders, but for the `count` that changed last and those that a process has locked."""
+    for path in sorted(folders, key=lambda path: path.stat().st_mtime_ns, reverse=True)[count:]:
+        with locked(path) as is_free:
+            if is_free:
+                shutil.rmtree(path, ignore_errors=True)
+                _lock_of(path).unlink(missing_ok=True)
+
+
+@contextlib.contextmanager
+def locked(folder: Path, wait: bool = False) -> Iterator[bool]:
+    """Lock a folder during the block, or until this process dies; yield whether that worked.
+
+    A POSIX lock belongs to this process alone: forked workers do not keep it. It never works where
+    the file system has no locks, so that nothing is removed there.
+
+    Args:
+        wait: for another process that has locked it.
+    """
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with _lock_of(folder).open("a") as file:
+        is_ours = _lock(file, fcntl.LOCK_NB)
+        if wait and is_ours is False:
+            print(f"waiting for another process that works in {folder}", flush=True)
+            is_ours = _lock(file)
+        yield bool(is_ours)
+
+
+def _lock(file: IO[str], option: int = 0) -> bool | None:
+    """Lock a file; return False if another process has, None if the file system has no locks."""
+    try:
+        fcntl.lockf(file, fcntl.LOCK_EX | option)
+    except (BlockingIOError, PermissionError):
+        return False
+    except OSError:
+        return None
+    return True
+
+
+def _lock_of(folder: Path) -> Path:
+    # Not in the folder, whose time says when its work last changed.
+    return folder.with_name(f".{folder.name}.lock")

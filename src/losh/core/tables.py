@@ -1,0 +1,182 @@
+"""Read a table as people type it and as spreadsheets save it."""
+
+import codecs
+import csv
+import io
+import re
+import unicodedata
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+from pathlib import Path
+
+from losh.core.runtime.spreadsheets import unescaped
+from losh.errors import reason
+
+SEPARATORS = ",;\t|"
+NO_SEPARATOR = "\x1f"
+"""For a table of one column, whose commas are text."""
+CODE_FENCE = re.compile(r"```\w*\s*")
+HEADER_WITHIN = 50
+"""Rows that are searched for the header."""
+WORKBOOKS = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
+"""The first bytes of .xlsx and .ods, and of .xls."""
+CODE_PAGES = {"cp1252": "Windows-1252", "mac_roman": "Mac Roman", "cp850": "DOS 850"}
+"""Of Excel's "CSV", "CSV (Macintosh)" and "CSV (MS-DOS)" in western languages."""
+GARBLED = re.compile(
+    r"[^\x00-\x7f\xa0-\xffŒœŠšŽž‘’“”„–—…€•™]|[¤¦¨¬¯¶¸]|[a-z][À-ÖØ-ÞŒŠŽ]|[\xa1-\xff]{4}|Ã[\xa1-\xbf]"
+)
+"""Signs of a wrong code page: rare symbols, a capital within a word, a word of accents alone."""
+SAVE_AGAIN = "save the file as CSV UTF-8"
+
+
+@dataclass
+class Table:
+    """What could be read of a table. Lines count from 1; 0 means the whole file."""
+
+    header: list[str] = field(default_factory=list)
+    """As it is written; empty if none was found."""
+    rows: dict[int, list[str]] = field(default_factory=dict)
+    """First line -> one cell per column, as it is written."""
+    title: list[list[str]] = field(default_factory=list)
+    """The rows above the header."""
+    separator: str = ","
+    faults: list[tuple[int, str]] = field(default_factory=list)
+    """(line, what is wrong and its fix); such rows are not in `rows`."""
+    notes: list[tuple[int, str]] = field(default_factory=list)
+    """(line, what was assumed or passed over)."""
+
+    @property
+    def columns(self) -> list[str]:
+        """The header's names in lower case."""
+        return [tidy(name).lower() for name in self.header]
+
+    def records(self) -> Iterator[tuple[int, dict[str, str]]]:
+        """Yield each row's line and its `tidy` cells by column."""
+        columns = self.columns
+        for line, cells in self.rows.items():
+            yield line, dict(zip(columns, map(tidy, cells), strict=True))
+
+
+def tidy(text: str) -> str:
+    """Return a text with single spaces, composed accents and no invisible marks."""
+    return " ".join(unicodedata.normalize("NFC", re.sub("[\0\u200b\ufeff]", "", text)).split())
+
+
+def read_typed_table(path: Path, required: Sequence[str], optional: Sequence[str] = ()) -> Table:
+    """Read a user's table; all that is wrong with it is in the result's `faults`.
+
+    The header is the first row that has the `required` columns, in any order and letter case,
+    with any of SEPARATORS or that of a line `sep=`. Other columns are kept, empty rows are not.
+    """
+    table = Table()
+    try:
+        text = _decode(path.read_bytes(), table)
+    except OSError as error:
+        return Table(faults=[(0, f"cannot be read ({reason(error)})")])
+    if table.faults:
+        return table
+    csv.field_size_limit(max(csv.field_size_limit(), len(text)))
+    lines = io.StringIO(text, newline="").readlines()
+    separators = SEPARATORS
+    if declared := re.match(r'"?sep=([^"\r\n ])', text, re.IGNORECASE):
+        separators, lines[0] = declared[1], ""
+    line = _find_header(lines, separators, required, table)
+    if twice := [name for name in (*required, *optional) if table.columns.count(name) > 1]:
+        table.faults.append((line, f"has two columns named {twice[0]}; rename one of them"))
+    if not table.faults:
+        _read_rows(lines, line, table)
+    return table
+
+
+def _decode(data: bytes, table: Table) -> str:
+    """Return a file's text. A guessed encoding is a note, with a word to check it by."""
+    if data.startswith(WORKBOOKS):
+        table.faults.append((0, f"is a workbook; {SAVE_AGAIN}"))
+        return ""
+    encoding = "utf-8-sig"
+    if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
+        encoding = "utf-32"
+    elif data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        encoding = "utf-16"
+    elif 0 in data[:2]:
+        encoding = "utf-16-le" if data[0] else "utf-16-be"
+    try:
+        return data.decode(encoding)
+    except UnicodeDecodeError as error:
+        line = len(error.object[: error.start + 1].splitlines())
+    for page, name in CODE_PAGES.items() if encoding == "utf-8-sig" else ():
+        text = data.decode(page, "replace")
+        if not GARBLED.search(text):
+            word = next(word for word in re.split("[ \r\n\t,;]", text) if not word.isascii())
+            table.notes.append((line, f"is read as {name}; if {word!r} is wrong, {SAVE_AGAIN}"))
+            return text
+    table.faults.append((line, f"is not UTF-8; {SAVE_AGAIN}"))
+    return ""
+
+
+def _find_header(lines: list[str], separators: str, required: Sequence[str], table: Table) -> int:
+    """Set the table's header and separator, and return the header's line."""
+    candidates = []
+    for separator in separators:
+        for line, cells in islice(_split(lines, separator), HEADER_WITHIN):
+            names = {tidy(cell).lower() for cell in cells or ()}
+            lacking = [name for name in required if name not in names]
+            candidates.append((lacking, line, separator, cells or []))
+    wanted = f"the header needs {','.join(required)}"
+    if not candidates:
+        table.faults.append((1, f"is empty; {wanted}"))
+        return 1
+    lacking, line, separator, cells = min(candidates, key=lambda row: (len(row[0]), row[1]))
+    if lacking:
+        found = lines[line - 1].strip()[:200]
+        table.faults.append((line, f"has no column {lacking[0]!r} in {found!r}; {wanted}"))
+    else:
+        table.header, table.separator = cells, separator
+    return line
+
+
+def _read_rows(lines: list[str], header_line: int, table: Table) -> None:
+    width = len(table.header)
+    found = dict(_split(lines, table.separator if width > 1 else NO_SEPARATOR))
+    table.title = [cells or [lines[n - 1].strip()] for n, cells in found.items() if n < header_line]
+    if table.title:
+        table.notes.append((header_line, "is the header; the lines above it are ignored"))
+    below = {line: cells for line, cells in found.items() if line > header_line}
+    # One row that is longer than the others has a separator in a text, even if it ends empty.
+    padded = all(len(cells) > width for cells in below.values() if cells)
+    for line, cells in below.items():
+        if cells is None:
+            what = "has a stray quotation mark; quote the whole text and double the marks in it"
+            table.faults.append((line, what))
+        elif len(cells) > width and (any(cells[width:]) or not padded):
+            advice = f"quote a text that holds {table.separator!r}"
+            table.faults.append((line, f"has {len(cells)} columns, not {width}; {advice}"))
+        else:
+            table.rows[line] = (cells + [""] * width)[:width]
+    while not any(cells[-1].strip() for cells in (table.header, *table.rows.values())):
+        for cells in (table.header, *table.rows.values()):
+            cells.pop()  # spreadsheets write empty columns at the end
+
+
+def _split(lines: list[str], separator: str) -> Iterator[tuple[int, list[str] | None]]:
+    """Yield the first line and the cells of each row that is not empty.
+
+    A quoted cell may go on for lines. A stray quotation mark gives None, and costs its line alone.
+    """
+    spaced = re.compile(rf'{re.escape(separator)} +"[^"]')
+    start = 0
+    while start < len(lines):
+        rest = (lines[number] for number in range(start, len(lines)))
+        skip = bool(spaced.search(lines[start]))
+        reader = csv.reader(rest, delimiter=separator, strict=True, skipinitialspace=skip)
+        try:
+            cells, length = next(reader), reader.line_num
+        except csv.Error:  # text after the closing mark is read as spreadsheets do
+            cells, length = next(csv.reader([lines[start]], reader.dialect, strict=False)), 1
+            if lines[start].count('"') % 2 or any('"' in cell for cell in cells):
+                yield start + 1, None
+                cells = []
+        if any(map(tidy, cells)) and not CODE_FENCE.fullmatch(lines[start]):
+            yield start + 1, [unescaped(cell) for cell in cells]
+        start += length

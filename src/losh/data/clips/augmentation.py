@@ -1,0 +1,310 @@
+"""Random augmentation of training clips: frames, sizes, crops, flips, colours, pseudo clips.
+
+Everything follows from the seed of a clip's request, so that a resumed training draws the same.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import cv2
+import numpy as np
+
+from losh.core.media.resizing import InputSize, network_size
+from losh.core.params import AugmentationParams
+from losh.data.clips.dataset import ClipDataset, ClipRequest, LoadedClip
+from losh.data.clips.samples import Sample
+from losh.data.clips.transform import Crop, Transform
+from losh.errors import UserError
+from losh.networks.pretrained.frozen.store import FeatureStore
+
+PICTURE, COLOUR = 1, 2
+"""Separate random streams, for copies of a picture and for colours: no other draw changes them."""
+ATTEMPTS = 100
+"""The draws of a clip before giving up, if its object is not visible."""
+NO_LIMIT = 1_000_000
+"""px: the long side before a crop is not limited (published)."""
+Box = tuple[tuple[float, float], tuple[float, float]]
+"""What a crop should contain: its first and last row, then columns, as fractions of the frame."""
+
+# Copies of a picture.
+BRIGHTNESS = 40  # largest change of a copy's grey levels
+HUE_SATURATION = 5  # largest change of its hue and saturation, of 255 levels
+PERSPECTIVE = 0.08  # standard deviation of each corner's shift inwards, relative to the side
+ROTATION = 20  # largest angle in degrees
+TRANSLATION = 0.1  # largest shift, relative to the sides
+BLUR = 0.25  # probability of motion blur
+KERNELS = (9, 11)  # lengths of the blur in px
+
+
+class AugmentedClips(ClipDataset):
+    """The clips of a training: each group of samples, augmented.
+
+    Args:
+        flip: probability of a horizontal flip.
+        params: all other augmentation.
+    """
+
+    def __init__(
+        self,
+        root: Path,
+        groups: list[list[Sample]],
+        input_size: InputSize,
+        flip: float,
+        params: AugmentationParams,
+        with_flow: bool = False,
+        features: Mapping[str, FeatureStore] | None = None,
+    ) -> None:
+        super().__init__(root, groups, input_size, with_flow, features)
+        self.flip, self.params = flip, params
+        self._of_dataset: dict[str, list[int]] = {}
+        for index, group in enumerate(groups):
+            self._of_dataset.setdefault(group[0].dataset, []).append(index)
+
+    def __getitem__(self, request: ClipRequest | int) -> LoadedClip | UserError:
+        """Return a clip augmented by the request's seed, or the error if it cannot be read.
+
+        If none of its objects is visible, another clip of the dataset replaces it (published).
+        """
+        if not isinstance(request, ClipRequest):
+            return super().__getitem__(request)
+        index, rng = request.index, np.random.default_rng(request.seed)
+        others = self._of_dataset[self.groups[index][0].dataset]
+        try:
+            for _ in range(ATTEMPTS):
+                clip = self._draw(self.groups[index], rng, request.seed)
+                if clip is not None:
+                    return clip
+                index = int(rng.choice(others))
+        except UserError as error:
+            return error
+        return UserError(
+            f"none of {ATTEMPTS} clips of {self.groups[index][0].dataset} shows its object",
+            "Lower train.augmentation.crop.probability, or set its `keeps` to whole",
+        )
+
+    def _draw(
+        self, group: list[Sample], rng: np.random.Generator, seed: tuple[int, ...]
+    ) -> LoadedClip | None:
+        """Draw a clip; None if none of its objects is visible.
+
+        Options that are off draw nothing, so that they do not change the other draws.
+        """
+        params = self.params
+        mirrored = bool(rng.random() < self.flip)
+        window, annotated = self._draw_window(group[0], rng)
+        group = [replace(sample, window=window, annotated=annotated) for sample in group]
+        frames, targets = self._read_window(group[0])
+        if group[0].picture:
+            copies = np.random.default_rng((*seed, PICTURE))
+            frames, targets = pseudo_clip(frames[0], targets[0], len(window), copies)
+        box = None
+        if params.crop.probability and params.crop.keeps == "whole":
+            box = box_of({sample.instance for sample in group}, targets)
+        transform = draw_transform(frames[0].shape[:2], self.input_size, params, rng, mirrored, box)
+        if params.colour.is_on:
+            transform = replace(transform, colour=params.colour, seed=(*seed, COLOUR))
+        may_be_absent = transform.crop is not None or params.clips == "sparse"
+        return self._load(group, frames, targets, transform, may_be_absent)
+
+    def _draw_window(
+        self, sample: Sample, rng: np.random.Generator
+    ) -> tuple[tuple[int, ...], tuple[int, ...]]:
+        """Draw the frames of a clip, and the positions of the annotated ones."""
+        window, annotated = sample.window, sample.annotated
+        length = len(window)
+        if self.params.clips == "sparse":
+            row = self.frames[sample.dataset].videos[sample.video]
+            anchor = window[annotated[0]]
+            drawn = sparse_window(anchor, row["usable_frames"], length, self.params.reach, rng)
+            window = tuple(drawn)
+            if len(annotated) == 1:  # the anchor alone; else all are
+                annotated = (window.index(anchor),)
+        if self.params.reverse and rng.random() < self.params.reverse:
+            window = window[::-1]
+            annotated = tuple(sorted(length - 1 - position for position in annotated))
+        return window, annotated
+
+
+def draw_transform(
+    frame: tuple[int, int],
+    usual: InputSize,
+    params: AugmentationParams,
+    rng: np.random.Generator,
+    mirrored: bool,
+    box: Box | None = None,
+) -> Transform:
+    """Draw how a clip's frames become the network's input.
+
+    Args:
+        frame: height and width as stored.
+        usual: for sizes that `params` does not have.
+        box: what a crop should contain.
+    """
+    shorts = params.short_sides or [usual.short_side]
+    limit = params.long_side or usual.long_side
+    crop = None
+    if params.crop.probability and rng.random() < params.crop.probability:
+        crop = _draw_crop(frame, params, rng, box)
+        frame = crop.height, crop.width
+        shorts = params.crop.final_short_sides or shorts
+        limit = params.crop.final_long_side or limit
+    size = network_size(*frame, _one_of(shorts, rng), limit)
+    return Transform(size, crop, mirrored, usual.resize_filter)
+
+
+def _draw_crop(
+    frame: tuple[int, int],
+    params: AugmentationParams,
+    rng: np.random.Generator,
+    box: Box | None,
+) -> Crop:
+    """Draw a crop as published: a resize, then each side, then the position.
+
+    The frame is resized to one of `short_sides`. Each side is uniform between the smallest and the
+    largest that fits. The crop contains the box, or lies inside of one that is larger.
+    """
+    before = network_size(*frame, _one_of(params.crop.short_sides, rng), NO_LIMIT)
+    smallest, largest = params.crop.sides
+    width, height = (int(rng.integers(smallest, min(side, largest) + 1)) for side in before[::-1])
+    starts, sides = [0, 0], [height, width]
+    for axis, whole in enumerate(before):
+        first, last = 0, whole - sides[axis]
+        if box is not None:
+            begin, end = int(box[axis][0] * whole), int(np.ceil(box[axis][1] * whole))
+            sides[axis] = min(whole, largest, max(sides[axis], end - begin))
+            low, high = sorted((end - sides[axis], begin))
+            first, last = max(0, low), min(whole - sides[axis], high)
+        starts[axis] = int(rng.integers(first, last + 1))
+    return Crop(before, *starts, *sides)
+
+
+def _one_of(sides: Sequence[int], rng: np.random.Generator) -> int:
+    return int(rng.choice(sides)) if len(sides) > 1 else sides[0]
+
+
+def box_of(instances: set[str], targets: list[dict[str, np.ndarray]]) -> Box | None:
+    """Return the box around some instances in all annotated frames; None if they have no pixels."""
+    masks = [mask for target in targets for name, mask in target.items() if name in instances]
+    if not np.any(masks):
+        return None
+    union = np.any(masks, axis=0)
+    rows, columns = (np.flatnonzero(union.any(axis)) for axis in (1, 0))
+    height, width = union.shape
+    return (rows[0] / height, (rows[-1] + 1) / height), (
+        columns[0] / width,
+        (columns[-1] + 1) / width,
+    )
+
+
+def sparse_window(
+    anchor: int, num_frames: int, length: int, reach: int, rng: np.random.Generator
+) -> list[int]:
+    """Draw the frames of a sparse clip, as published (ReferFormer, SgMg), in ascending order.
+
+    The clip has the anchor, one frame before it and one after it, each 1 to `reach` frames away
+    within the video. The others are drawn from the frames outside of these three; if these are too
+    few, from all frames; if all are too few, each is taken once and some again.
+
+    Args:
+        anchor: the frame that the clip is drawn around, 0-based.
+        num_frames: of the video.
+        length: T, frames of the clip; 1 is the anchor alone, 2 is not published.
+        reach: published: 3.
+    """
+    if length == 1:
+        return [anchor]
+    before, after = (int(step) for step in rng.integers(1, reach + 1, 2))
+    near = [anchor, max(0, anchor - before), min(num_frames - 1, anchor + after)]
+    count = length - 3
+    # The largest of the near frames is in the pool: it may come twice (published).
+    pool = np.r_[0 : min(near), max(near) : num_frames]
+    if count == 0:
+        far = []
+    elif len(pool) > count:
+        far = rng.choice(pool, count, replace=False).tolist()
+    elif num_frames >= count:
+        far = rng.choice(num_frames, count, replace=False).tolist()
+    else:
+        again = rng.choice(num_frames, count - num_frames, replace=count > 2 * num_frames)
+        far = [*range(num_frames), *again.tolist()]
+    return sorted(near + far)
+
+
+def pseudo_clip(
+    picture: np.ndarray, masks: dict[str, np.ndarray], frames: int, rng: np.random.Generator
+) -> tuple[list[np.ndarray], list[dict[str, np.ndarray]]]:
+    """Make a clip of `frames` frames: a picture and copies, as if the camera moved, in any order.
+
+    Published systems do this to train on images and videos together (ReferFormer). They use imgaug,
+    which is unmaintained and seeded from the clock there. Our ranges are the same; our draws are
+    seeded.
+
+    Args:
+        picture: uint8 [H, W, 3] RGB.
+        masks: instance -> bool [H, W]; they move with the picture.
+        frames: their number; 1 is the picture alone.
+        rng: decides everything.
+
+    Returns:
+        `frames` pictures, and as many sets of masks. Areas outside the picture are black.
+    """
+    made = [(picture, masks)]
+    height, width = picture.shape[:2]
+    while len(made) < frames:
+        motion = random_homography(height, width, rng)
+        copy = cv2.warpPerspective(recoloured(picture, rng), motion, (width, height))
+        if rng.random() < BLUR:
+            copy = cv2.filter2D(copy, -1, blur_kernel(rng))
+        moved = {
+            name: cv2.warpPerspective(
+                mask.astype(np.uint8), motion, (width, height), flags=cv2.INTER_NEAREST
+            ).astype(bool)
+            for name, mask in masks.items()
+        }
+        made.append((copy, moved))
+    order = rng.permutation(frames)
+    return [made[i][0] for i in order], [made[i][1] for i in order]
+
+
+def recoloured(picture: np.ndarray, rng: np.random.Generator) -> np.ndarray:
+    """Change brightness, or hue and saturation, or all three; uint8 [H, W, 3] RGB."""
+    both = rng.random() < 0.5
+    bright = both or rng.random() < 0.5
+    if bright:
+        added = int(rng.integers(-BRIGHTNESS, BRIGHTNESS + 1))
+        picture = (picture.astype(np.int16) + added).clip(0, 255).astype(np.uint8)
+    if both or not bright:
+        added = int(rng.integers(-HUE_SATURATION, HUE_SATURATION + 1))
+        hsv = cv2.cvtColor(picture, cv2.COLOR_RGB2HSV_FULL).astype(np.int16)
+        hsv[..., 0] = (hsv[..., 0] + added) % 256  # 256 levels are a full turn
+        hsv[..., 1] = (hsv[..., 1] + added).clip(0, 255)
+        picture = cv2.cvtColor(hsv.astype(np.uint8), cv2.COLOR_HSV2RGB_FULL)
+    return picture
+
+
+def random_homography(height: int, width: int, rng: np.random.Generator) -> np.ndarray:
+    """Draw the homography from a picture to its copy: float64 [3, 3], in px.
+
+    A perspective fills the frame with a part of the picture; rotation and shift follow.
+    """
+    frame = np.array([[0, 0], [width, 0], [width, height], [0, height]], np.float32)
+    inwards = np.abs(rng.normal(0, PERSPECTIVE, (4, 2))) % 0.5
+    signs = np.array([[1, 1], [-1, 1], [-1, -1], [1, -1]])
+    shown = (frame + inwards * signs * (width, height)).astype(np.float32)
+    turn, shift = np.eye(3), np.eye(3)
+    angle = float(rng.uniform(-ROTATION, ROTATION))
+    turn[:2] = cv2.getRotationMatrix2D((width / 2, height / 2), angle, 1.0)
+    shift[:2, 2] = rng.uniform(-TRANSLATION, TRANSLATION) * np.array([width, height])
+    return shift @ turn @ cv2.getPerspectiveTransform(shown, frame)
+
+
+def blur_kernel(rng: np.random.Generator) -> np.ndarray:
+    """Draw a line through the centre with linear weights, at any angle: float32 [k, k], sum 1."""
+    size = int(rng.choice(KERNELS))
+    slope = rng.random()
+    line = np.zeros((size, size), np.float32)
+    line[:, size // 2] = np.linspace(slope, 1 - slope, size)
+    turn = cv2.getRotationMatrix2D((size // 2, size // 2), float(rng.uniform(0, 360)), 1.0)
+    kernel = cv2.warpAffine(line, turn, (size, size))
+    return kernel / kernel.sum()

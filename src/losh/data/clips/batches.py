@@ -1,0 +1,292 @@
+"""Batches: which clips form each step, loading them ahead of the network, padding to one size."""
+
+import atexit
+import contextlib
+import multiprocessing
+import os
+import resource
+import signal
+import sys
+import threading
+from collections.abc import Generator, Iterator, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+from torch.utils.data import DataLoader, Dataset
+
+from losh.core.runtime.machine import loader_workers, whole_number
+from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
+from losh.data.clips.samples import Sample
+from losh.errors import UserError
+from losh.networks.losh.structures import (
+    IMAGENET,
+    ClipFlow,
+    Clips,
+    InputFormat,
+    Targets,
+    copy_to,
+    stack_padded,
+)
+
+OPEN_FILES = 65536
+"""That a process may have, where the system allows it."""
+
+
+class GlobalBatches:
+    """The global batches of an epoch; each process takes its part of every batch.
+
+    An epoch is a permutation of all items (windows with their expressions). With sampling weights
+    it has as many draws, each first of a dataset, then of an item. Both depend only on
+    (seed, epoch), not on resumes or the number of processes.
+
+    Args:
+        dataset_of: the dataset of each item.
+        keep_last: keep an incomplete last batch; otherwise it is dropped, unless it is the only
+            one. If it has fewer items than there are processes, the epoch's first items fill it,
+            as in PyTorch's DistributedSampler.
+    """
+
+    def __init__(
+        self,
+        dataset_of: list[str],
+        batch_size: int,
+        seed: int,
+        weights: dict[str, float] | None = None,
+        rank: int = 0,
+        world: int = 1,
+        keep_last: bool = False,
+    ) -> None:
+        self.batch_size = min(batch_size, len(dataset_of))
+        if self.batch_size < world:
+            raise UserError(
+                f"train.batch_size is {batch_size} and there are {len(dataset_of)} training "
+                f"windows, too few for {world} processes",
+                "Raise train.batch_size, or start fewer processes (LOSH_PROCESSES; with Slurm "
+                "LOSH_PROCESSES_PER_NODE)",
+            )
+        self.dataset_of = np.array(dataset_of)
+        self.seed, self.weights, self.rank, self.world = seed, weights, rank, world
+        self.keep_last = keep_last
+
+    @property
+    def steps(self) -> int:
+        """Optimiser steps per epoch."""
+        full, rest = divmod(len(self.dataset_of), self.batch_size)
+        return full + int(self.keep_last and rest > 0)
+
+    def epoch(self, epoch: int, first_step: int = 0) -> Iterator[list[ClipRequest]]:
+        """Yield this process's part of each step's global batch, from `first_step` on."""
+        order = self._permutation(epoch)
+        for step in range(first_step, self.steps):
+            first = step * self.batch_size
+            count = min(self.batch_size, len(order) - first)
+            positions = range(first, first + max(count, self.world))
+            yield [
+                ClipRequest(int(order[p % len(order)]), (self.seed, epoch, p))
+                for p in positions[self.rank :: self.world]
+            ]
+
+    def _permutation(self, epoch: int) -> np.ndarray:
+        rng = np.random.default_rng((self.seed, epoch))
+        if self.weights is None:
+            return rng.permutation(len(self.dataset_of))
+        names = sorted(self.weights)
+        share = np.array([self.weights[name] for name in names])
+        picks = rng.choice(len(names), size=len(self.dataset_of), p=share / share.sum())
+        order = np.empty(len(picks), np.int64)
+        for i, name in enumerate(names):
+            members = np.flatnonzero(self.dataset_of == name)
+            wanted = int((picks == i).sum())
+            # Whole permutations: no item repeats before all of its dataset have come.
+            rounds = [rng.permutation(members) for _ in range(-(-wanted // len(members)))]
+            order[picks == i] = np.concatenate(rounds)[:wanted] if rounds else []
+        return order
+
+
+def load_batches(
+    dataset: Dataset,
+    batches: Sequence[list[int]] | Sequence[list[ClipRequest]],
+    device: torch.device,
+) -> Generator[list[LoadedClip | UserError]]:
+    """Load the clips of each batch, in order, in as many processes as suit the network's device.
+
+    The processes end when the generator is exhausted or closed, and at the latest when this
+    process exits.
+    """
+    workers = loader_workers(device)
+    # Each loaded clip holds three open files, and the usual limit of 1,024 is soon reached.
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    most = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
+    with contextlib.suppress(OSError, ValueError):  # macOS has another limit besides
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, most), hard))
+    loader = DataLoader(
+        dataset,
+        batch_sampler=batches,
+        num_workers=workers,
+        collate_fn=list,
+        multiprocessing_context="fork" if workers else None,
+        worker_init_fn=_ignore_foreign_sigterm,
+    )
+    others = multiprocessing.active_children()
+    # Blocked signals stay blocked in a forked process, from its first moment.
+    blocked = {signal.SIGTERM, signal.SIGINT} if sys.platform == "linux" else set()
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, blocked)
+    try:
+        loaded = iter(loader)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+    started = [child for child in multiprocessing.active_children() if child not in others]
+
+    def end_workers() -> None:
+        for worker in started:
+            worker.terminate()
+
+    # An error keeps a generator alive in its traceback until Python exits. PyTorch's own function
+    # for that moment waits five seconds for each worker.
+    atexit.register(end_workers)
+    try:
+        yield from loaded
+    finally:
+        end_workers()
+        atexit.unregister(end_workers)
+
+
+def _ignore_foreign_sigterm(_: int) -> None:
+    """Ignore SIGTERM in a worker unless the main process sent it.
+
+    Slurm and systemd send SIGTERM to all processes of a job, and a terminal sends Ctrl-C to all.
+    A worker that died of it would take the batch for which the training waits before it saves its
+    state. A worker whose main process was killed ends too: PyTorch looks every five seconds.
+    """
+    if sys.platform != "linux":
+        return
+
+    def wait() -> None:
+        while signal.sigwaitinfo({signal.SIGTERM}).si_pid != os.getppid():
+            pass
+        os._exit(0)  # PyTorch raises an error for any other code
+
+    threading.Thread(target=wait, daemon=True).start()
+
+
+def micro_batches(loaded: list[LoadedClip]) -> list[list[LoadedClip]]:
+    """Divide a step into parts of equal numbers of frames and of annotated frames.
+
+    A part has at most LOSH_CLIPS_PER_DEVICE clips. Gradients add up over the parts. The sum is that
+    of the whole step, but for padding where clips differ in size.
+    """
+    limit = whole_number("LOSH_CLIPS_PER_DEVICE") or len(loaded)
+    groups: dict[tuple[int, ...], list[LoadedClip]] = {}
+    for clip in loaded:
+        # Cached clips have few sizes, and padding would be much of a light head's work.
+        size = clip.frames.shape[1:3] if clip.features else ()
+        groups.setdefault((clip.frames.shape[0], clip.masks.shape[1], *size), []).append(clip)
+    return [group[i : i + limit] for group in groups.values() for i in range(0, len(group), limit)]
+
+
+@dataclass
+class Batch:
+    """The input of a forward and backward pass, without the text features."""
+
+    clips: Clips
+    targets: list[Targets]
+    """One per expression."""
+    flow: ClipFlow | None
+    long: list[str]
+    """E expressions, clip by clip."""
+    short: list[str]
+    loaded: list[LoadedClip]
+
+    def samples(self) -> list[tuple[LoadedClip, Sample]]:
+        """Return each expression's clip and sample, in the order of `long`."""
+        return [(clip, sample) for clip in self.loaded for sample in clip.samples]
+
+
+def make_batch(
+    loaded: list[LoadedClip], device: torch.device, input_format: InputFormat = IMAGENET
+) -> Batch:
+    """Make a batch of clips with the same numbers of frames T and of annotated frames K.
+
+    The base pipeline's `input_format` says how they are normalised and padded.
+    """
+    frames, pad = pad_frames([clip.frames for clip in loaded], device, input_format)
+    annotated = torch.tensor([clip.samples[0].annotated for clip in loaded])
+    targets = []
+    for clip in loaded:
+        masks = copy_to(clip.masks, device)
+        targets += [
+            Targets(
+                masks if len(rows) == len(masks) else masks[rows],
+                rows.index(referred),
+                seen,
+                alike=tuple(rows.index(i) for i in alike if i in rows),
+            )
+            for rows, referred, seen, alike in zip(
+                clip.rows, clip.referred, clip.visible, clip.alike, strict=True
+            )
+        ]
+    counts = [len(clip.samples) for clip in loaded]
+    clip_of = torch.repeat_interleave(torch.arange(len(loaded)), torch.tensor(counts))
+    annotated, clip_of = (copy_to(x, device) for x in (annotated, clip_of))
+    cached = zip(*(clip.features for clip in loaded), strict=True)
+    features = tuple(copy_to(stack_padded(part), device) for part in cached)
+    return Batch(
+        Clips(frames, pad, annotated, clip_of if max(counts) > 1 else None, features),
+        targets,
+        _pad_flow(loaded, frames.shape[-2:], device),
+        [text for clip in loaded for text in clip.long],
+        [text for clip in loaded for text in clip.short],
+        loaded,
+    )
+
+
+def pad_frames(
+    frames: list[Tensor], device: torch.device, input_format: InputFormat = IMAGENET
+) -> tuple[Tensor, Tensor]:
+    """Normalise the frames of clips and pad them to one size.
+
+    uint8 [T, H_i, W_i, 3] per clip -> float [B, T, 3, H, W] and padding [B, T, H, W] (True =
+    padding).
+
+    Padding is zero after the normalisation, at the bottom and right. All clips have the same T.
+    """
+    largest = [max(clip.shape[axis] for clip in frames) for axis in (1, 2)]
+    height, width = (-(-side // input_format.multiple) * input_format.multiple for side in largest)
+    shape = len(frames), frames[0].shape[0]
+    batch = torch.zeros(*shape, 3, height, width, device=device)
+    pad = torch.ones(*shape, height, width, dtype=torch.bool, device=device)
+    mean, std = (
+        copy_to(torch.tensor(v), device).view(3, 1, 1)
+        for v in (input_format.mean, input_format.std)
+    )
+    for i, clip in enumerate(frames):
+        _, h, w, _ = clip.shape
+        # [T, H, W, 3] -> [T, 3, H, W]
+        pixels = copy_to(clip, device).permute(0, 3, 1, 2).contiguous()
+        batch[i, :, :, :h, :w].copy_(pixels).div_(255).sub_(mean).div_(std)
+        pad[i, :, :h, :w] = False
+    return batch, pad
+
+
+def _pad_flow(
+    loaded: list[LoadedClip], size: Sequence[int], device: torch.device
+) -> ClipFlow | None:
+    """Stack the clips' flow, padded with zeros to the grid of an input of this size."""
+    flows = [clip.flow for clip in loaded if clip.flow is not None]
+    if not flows:  # all clips have flow, or none
+        return None
+    height, width = (-(-side // FLOW_STRIDE) for side in size)
+
+    def stacked(key: str) -> Tensor:
+        values = [torch.from_numpy(flow[key]) for flow in flows]
+        if key in ("forward", "backward"):
+            values = [F.pad(x, (0, width - x.shape[-1], 0, height - x.shape[-2])) for x in values]
+        return torch.stack(values)
+
+    forward, backward, neighbour = (
+        copy_to(stacked(key), device) for key in ("forward", "backward", "neighbour")
+    )
+    return ClipFlow(forward, backward, neighbour, stacked("valid"))

@@ -1,0 +1,1 @@
+"""Readers: each dataset in its own layout, behind one interface (losh.data.datasets.reader)."""

@@ -1,0 +1,190 @@
+"""Find a dataset's files, and open the datasets that the download stage has prepared.
+
+The files stay where the user has them; data/raw/<name> holds only what download wrote about them.
+"""
+
+import csv
+import os
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import cache, lru_cache
+from pathlib import Path
+
+import yaml
+
+from losh.core.runtime.files import read_json, resolve_in_repo, write_json
+from losh.data.datasets.reader import DatasetReader, Video, reader_class
+from losh.errors import UserError
+
+SOURCES = Path("data/sources")
+HUB = "hf://datasets/"
+"""Of a `source` on the Hugging Face hub, which download fetches into data/sources/NAME."""
+FILES = "files.json"
+"""In data/raw/<name>: video -> folder -> its files' names, joined by slashes."""
+ARCHIVES = (".zip", ".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.bz", ".tbz2", ".tar.xz")
+
+
+def variable_of(name: str) -> str:
+    """Return the environment variable of a dataset: LOSH_A2D_SENTENCES for a2d_sentences."""
+    return "LOSH_" + re.sub(r"\W", "_", name).upper()
+
+
+def archives_in(source: Path) -> list[Path]:
+    """Return the archives that a source consists of: itself, or those directly in the folder."""
+    paths = [source] if source.is_file() else sorted(source.iterdir())
+    return [path for path in paths if path.is_file() and path.name.lower().endswith(ARCHIVES)]
+
+
+def unpacked_folder(name: str, sources: Path = SOURCES) -> Path:
+    """Return where the download stage unpacks a dataset's archives."""
+    return resolve_in_repo(sources.parent / f"{sources.name}-unpacked" / name)
+
+
+def given_source(name: str, configured: str | None, sources: Path = SOURCES) -> Path | None:
+    """Return the folder or archive that the user gave; None if there is none.
+
+    The environment variable comes first, then params.yaml, then data/sources/<name>.
+
+    Raises:
+        UserError: the variable or params.yaml names something that does not exist.
+    """
+    for origin, given in (
+        (variable_of(name), os.environ.get(variable_of(name))),
+        (f"datasets.{name}.source", configured),
+    ):
+        if given and not given.startswith(HUB):
+            source = resolve_in_repo(Path(given).expanduser())
+            if not source.exists():
+                raise UserError(
+                    f"{origin} names {given}, which does not exist",
+                    "Give the folder or the archive of the dataset",
+                )
+            return source
+    source = resolve_in_repo(sources / name)
+    filled = source.is_dir() and any(not path.name.startswith(".") for path in source.iterdir())
+    return source if filled else None
+
+
+def needs_unpacking(source: Path, kind: str) -> bool:
+    """Whether a source is an archive, or a folder with archives of parts that it lacks."""
+    if source.is_file():
+        return True
+    if kind == "folder" or not archives_in(source):
+        return False
+    reader = reader_class(kind)
+    existing = reader.layout.locate(source).keys()
+    files = [Path(file.file) for file in reader.files if not existing >= set(file.parts)]
+    lacking = {file.name.partition(".")[0] for file in files}
+    packed = any(path.name.partition(".")[0] in lacking for path in archives_in(source))
+    return packed or bool(reader.layout.missing(source))
+
+
+def source_of(name: str, kind: str) -> Path:
+    """Return the folder with a downloaded dataset's files, for later stages.
+
+    Raises:
+        UserError: the dataset is in none of the places, or its archives are not unpacked.
+    """
+    source, unpacked = given_source(name, configured_source(name)), unpacked_folder(name)
+    if source is not None and not needs_unpacking(source, kind):
+        return source
+    if unpacked.is_dir():
+        return unpacked
+    if source is not None:
+        raise UserError(
+            f"the archives of {name} in {source} are not unpacked yet",
+            f"Run `dvc repro -f download@{name}`",
+        )
+    raise UserError(
+        f"the files of {name} are in none of: {variable_of(name)}, datasets.{name}.source, "
+        f"{SOURCES / name}, {unpacked}",
+        "Put them into one of these places (docs/datasets.md says what to fetch)",
+    )
+
+
+def configured_source(name: str) -> str | None:
+    """Return `source` of the dataset in params.yaml; None where a reader is used without one."""
+    try:
+        params = yaml.safe_load(Path("params.yaml").read_text(encoding="utf-8"))
+        return params["datasets"][name]["source"]
+    except (OSError, yaml.YAMLError, TypeError, KeyError):
+        return None
+
+
+def open_reader(raw: Path) -> DatasetReader:
+    """Open the reader of a dataset that the download stage has prepared in data/raw/<name>.
+
+    It is opened once per process, since workers ask for it once per video.
+
+    Raises:
+        UserError: data/raw/<name> is missing or not complete, or a dataset's source has gone.
+    """
+    try:
+        stamp = (raw / "dataset.json").stat().st_mtime_ns
+    except FileNotFoundError:
+        raise UserError(
+            f"{raw / 'dataset.json'} is missing", f"Make it with `dvc repro download@{raw.name}`"
+        ) from None
+    return _open(raw.absolute(), stamp)
+
+
+@lru_cache(maxsize=4)
+def _open(raw: Path, stamp: int) -> DatasetReader:
+    made_by = f"dvc repro download@{raw.name}"
+    dataset = read_json(raw / "dataset.json", made_by)
+    name, kind = dataset["name"], dataset["kind"]
+    record = read_json(raw / "record.json", made_by) if (raw / "record.json").exists() else None
+    root = raw if dataset["media"] == "embedded" else source_of(dataset.get("files_of", name), kind)
+    return reader_class(kind)(name, kind, root, record)
+
+
+def downloaded_videos(raw: Path) -> list[Video]:
+    """Return the videos that the download stage found.
+
+    Some readers list the files that exist. A video that has fewer than it had is `lacking`.
+
+    Raises:
+        UserError: a video is no longer in the published tables, or `raw` has an earlier format.
+    """
+    reader = open_reader(raw)
+    again = f"`dvc repro -f download@{reader.name}`"
+    if not (raw / "videos.csv").is_file():
+        raise UserError(f"{raw} has an earlier format", f"Make it again with {again}")
+    listed = {video.video: video for video in reader.videos()}
+    with (raw / "videos.csv").open(newline="", encoding="utf-8") as file:
+        counts = {row["video"]: int(row.get("files", 0)) for row in csv.DictReader(file)}
+    # Long, and so read only after a loss. Earlier releases did not write it.
+    had = cache(lambda: read_json(raw / FILES, again) if (raw / FILES).is_file() else {})
+    videos = []
+    for name, count in counts.items():
+        if name not in listed:
+            raise UserError(
+                f"{reader.root} no longer lists the video {name}",
+                f"Check the dataset again with {again}",
+            )
+        video = listed[name]
+        if (lost := count - len(list(video.files))) > 0:
+            what = f"video {name} in {reader.root} has lost {lost} file(s) since the stage download"
+            if gone := _gone(had().get(name, {}), reader.root):
+                what += f": {', '.join(gone[:3])}{', ...' if len(gone) > 3 else ''}"
+            video = replace(video, lacking=what, advice=f"Restore them, or run {again}")
+        videos.append(video)
+    return videos
+
+
+def list_files(raw: Path, root: Path, videos: Iterable[Video]) -> None:
+    """Write which files the videos have, so that `downloaded_videos` can name a lost one."""
+    listed = {}
+    for video in videos:
+        names: dict[Path, list[str]] = {}
+        for path in video.files:
+            names.setdefault(path.parent, []).append(path.name)
+        listed[video.video] = {os.path.relpath(at, root): "/".join(names[at]) for at in names}
+    write_json(raw / FILES, listed)
+
+
+def _gone(folders: dict[str, str], root: Path) -> list[str]:
+    """Return those of a video's entry in FILES that no longer exist."""
+    files = (f"{folder}/{name}" for folder, names in folders.items() for name in names.split("/"))
+    return [file for file in files if not (root / file).exists()]

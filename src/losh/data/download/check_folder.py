@@ -1,0 +1,295 @@
+"""Check a user's folder, for `losh check-data` and for the stage download."""
+
+import difflib
+import re
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from losh.core.media.decoding import NOTHING, video_notes
+from losh.core.runtime.limits import MAX_CHARACTERS
+from losh.core.runtime.parallel import map_items
+from losh.core.runtime.progress import Progress
+from losh.core.tables import read_typed_table, tidy
+from losh.data.datasets.folder import DENSE, MASKS, SPARSE, VIDEOS
+from losh.data.datasets.reader import Expression
+from losh.data.download.folder_media import Fault, Inspected, inspect, visible
+from losh.errors import UserError
+
+TABLE = "expressions.csv"
+REQUIRED = ("video", "expression", "split")
+MADE_BY = "made_by"
+"""The column that names the model of masks which no person drew or checked."""
+OPTIONAL = ("object", "short", MADE_BY)
+SPLITS = ("train", "valid", "test")
+SPLIT_NAMES = {split: split for split in SPLITS} | {
+    "training": "train",
+    "val": "valid",
+    "validation": "valid",
+    "testing": "test",
+}
+"""What people and tools call a split, in lower case -> the split."""
+
+
+@dataclass(frozen=True)
+class Row:
+    """One row of the table."""
+
+    line: int
+    video: str
+    """As it is written: with or without the file's suffix."""
+    expression: str
+    split: str
+    object: str = ""
+    """One, several or NOTHING; empty: the video's only object."""
+    short: str = ""
+    made_by: str = ""
+
+
+@dataclass
+class Checked:
+    """The result of the check; the folder is usable if `faults` is empty."""
+
+    faults: list[Fault] = field(default_factory=list)
+    notes: list[Fault] = field(default_factory=list)
+    """Things to know that are not faults."""
+    videos: dict[str, Inspected] = field(default_factory=dict)
+    splits: dict[str, str] = field(default_factory=dict)
+    """Video -> its split."""
+    expressions: list[Expression] = field(default_factory=list)
+
+    def summary(self) -> str:
+        """Return the line that the check ends with; it counts what is there if nothing is wrong."""
+        if self.faults:
+            return _number(len(self.faults), "fault")
+        parts = [_counts(self.videos, self.expressions)]
+        for split in SPLITS:
+            videos = {name: v for name, v in self.videos.items() if self.splits[name] == split}
+            if videos:
+                expressions = [e for e in self.expressions if e.split == split]
+                parts.append(f"{split}: {_counts(videos, expressions)}")
+        return "; ".join([*parts, "0 faults"])
+
+    def lines(self, root: str = "") -> list[str]:
+        """Return all that the check has to say, faults first, the summary last."""
+        faults = [fault.text(root) for fault in self.faults]
+        return [*faults, *(f"note: {note.text(root)}" for note in self.notes), self.summary()]
+
+    def record(self) -> dict[str, Any]:
+        """Return what later stages read instead of looking again.
+
+        The protocol is that of whole videos where every frame of every video has its mask.
+        """
+        dense = all(len(video.masks) == video.num_frames for video in self.videos.values())
+        return {
+            "protocol": DENSE if dense else SPARSE,
+            "videos": {
+                name: asdict(video) | {"split": self.splits[name]}
+                for name, video in self.videos.items()
+            },
+            "expressions": [asdict(expression) for expression in self.expressions],
+        }
+
+
+def check_folder(root: Path) -> Checked:
+    """Look through a whole folder; every video and every mask is decoded, on all cores.
+
+    Raises:
+        UserError: `root` is not a folder. What is wrong within it is in the result's `faults`.
+    """
+    if not root.is_dir():
+        raise UserError(
+            f"{root} is not a folder" if root.exists() else f"{root} does not exist",
+            "Give the folder that holds expressions.csv, videos/ and masks/ (docs/own_data.md)",
+        )
+    checked = Checked()
+    rows = _read_rows(root, checked)
+    media: dict[str, list[str]] = {}
+    """Video -> its paths in videos/. It has its folder's name, or its file's without the suffix."""
+    for path in visible(root / VIDEOS):
+        media.setdefault(path.name if path.is_dir() else path.stem, []).append(path.name)
+    named = _find_videos(rows, media, checked)
+    jobs = [(video, f"{VIDEOS}/{media[video][0]}") for video in checked.splits]
+    broken = set()
+    with map_items(partial(inspect, root), jobs) as results:
+        bar = Progress(results, total=len(jobs), desc=f"check {root.name}", unit="video")
+        for (video, _), (inspected, faults) in zip(jobs, bar, strict=True):
+            checked.videos[video] = inspected
+            checked.faults += faults
+            broken |= {video} if faults else set()
+    _find_objects([(row, video) for row, video in named if video not in broken], checked)
+    if not checked.faults:
+        checked.notes += [*_notes(root, media, checked), *_model_made(rows)]
+    checked.faults.sort(key=lambda fault: (fault.file != TABLE, fault))
+    return checked
+
+
+def read_table(root: Path) -> tuple[list[Row], list[Fault]]:
+    """Return the rows without a fault of a folder's table, and the faults of the others."""
+    checked = Checked()
+    return _read_rows(root, checked), sorted(checked.faults)
+
+
+def _read_rows(root: Path, checked: Checked) -> list[Row]:
+    table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL)
+    checked.faults += [Fault(TABLE, *fault) for fault in table.faults]
+    checked.notes += [Fault(TABLE, *note) for note in table.notes]
+    known = (*REQUIRED, *OPTIONAL)
+    if others := [repr(name) for name in table.columns if name not in known]:
+        what = f"has columns that are ignored: {', '.join(others)} (used: {', '.join(known)})"
+        checked.notes.append(Fault(TABLE, 0, what))
+    rows = []
+    for line, cells in table.records():
+        cells["split"] = SPLIT_NAMES.get(cells["split"].lower(), cells["split"])
+        row = Row(line, **{name: cells.get(name, "") for name in known})
+        faults = [Fault(TABLE, line, what) for what in _faults_of(row)]
+        checked.faults += faults
+        rows += [] if faults else [row]
+    if not rows and not checked.faults:
+        checked.faults.append(Fault(TABLE, 0, "has no row after its header"))
+    return rows
+
+
+def _faults_of(row: Row) -> Iterator[str]:
+    for text in (row.expression, row.short) if row.short else (row.expression,):
+        if len(text) > MAX_CHARACTERS:
+            yield f"has an expression of {len(text):,} characters; the limit is {MAX_CHARACTERS:,}"
+        elif not any(character.isalpha() for character in text):
+            yield f"has an expression without a letter ({text!r})"
+    if row.split not in SPLITS:
+        yield f"has an unknown split {row.split!r}; it is one of {', '.join(SPLITS)}"
+
+
+def _find_videos(
+    rows: list[Row], media: dict[str, list[str]], checked: Checked
+) -> list[tuple[Row, str]]:
+    """Return the rows with the videos that they name; assign each video its first row's split."""
+    # macOS writes names of files with letters and accents apart.
+    names = {tidy(name): video for video, files in media.items() for name in (*files, video)}
+    hints = {
+        name: "".join(f" ({close}?)" for close in difflib.get_close_matches(name, names, n=1))
+        for name in {row.video for row in rows} - names.keys()
+    }
+    first: dict[str, Row] = {}
+    named = []
+    for row in rows:
+        video = names.get(row.video, "")
+        if not video:
+            fault = f"names the video {row.video!r}, not in {VIDEOS}/{hints[row.video]}"
+        elif len(media[video]) > 1:
+            fault = f"may mean {' or '.join(media[video])}; rename one of them"
+        elif (other := first.setdefault(video, row)).split != row.split:
+            splits = f"in {row.split}, but line {other.line} in {other.split}"
+            fault = f"puts the video {video!r} {splits}; a video has one split"
+        else:
+            named.append((row, video))
+            continue
+        checked.faults.append(Fault(TABLE, row.line, fault))
+    checked.splits = {video: first[video].split for video in sorted(first)}
+    return named
+
+
+def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
+    """Find each expression's object among its video's masks."""
+    counted: Counter[str] = Counter()
+    first: dict[tuple[str, str, str], int] = {}
+    for row, video in named:
+        objects, fault = checked.videos[video].objects, ""
+        members = members_of(row.object, objects)
+        instance = "+".join(members) or NOTHING
+        line = first.setdefault((video, instance, row.expression), row.line)
+        if not checked.videos[video].masks:
+            fault = f"has a video without masks: no {MASKS}/{video}/ and no {MASKS}/{video}.json"
+        elif unknown := [name for name in members if name not in objects]:
+            what = f"means object {unknown[0]!r}" if row.object else "names no object"
+            fault = f"{what}; the masks of {video!r} show {', '.join(objects) or 'none'}"
+        elif line != row.line:
+            fault = f"says the same as line {line}"
+        if fault:
+            checked.faults.append(Fault(TABLE, row.line, fault))
+            continue
+        split, number = checked.splits[video], str(counted[video])
+        checked.expressions.append(
+            Expression(split, video, number, instance, row.expression, row.short)
+        )
+        counted[video] += 1
+        if len(members) != 1:
+            checked.videos[video].groups[instance] = members
+
+
+def members_of(cell: str, objects: list[str]) -> list[str]:
+    """Return the objects that a cell names, in the masks' order; an unknown name stays."""
+    if not cell:
+        return objects if len(objects) == 1 else [""]
+    known = {tidy(name): name for name in objects}
+    if cell in known:
+        return [known[cell]]
+    if cell.lower() == NOTHING:
+        return []
+    if re.fullmatch(r"\d+(\.\d+)?([eE]\+?\d+)?", cell) and float(cell).is_integer():
+        return [f"{float(cell):.0f}"]  # as spreadsheets write numbers
+    for between in (r" ?\+ ?", r" ?[+,;&|] ?| and ", " "):
+        names = set(re.split(between, cell.strip("[]")))
+        if names <= known.keys():
+            return [known[name] for name in known if name in names]
+    return [cell]
+
+
+def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterator[Fault]:
+    """Yield what no row names, and what keeps a dataset from being one of whole videos."""
+    for name in sorted(media.keys() - checked.videos.keys()):
+        yield Fault(f"{VIDEOS}/{media[name][0]}", 0, "is named by no row")
+    for path in visible(root / MASKS):
+        if (path.name if path.is_dir() else path.stem) not in media:
+            yield Fault(f"{MASKS}/{path.name}", 0, "belongs to no video")
+    if {*checked.splits.values()} == {"train"}:
+        yield Fault(TABLE, 0, "has no row of valid or test: nothing will be scored")
+    for video in checked.videos.values():
+        for note in () if video.frames else video_notes(root / video.media):
+            yield Fault(video.media, 0, note)
+    sparse = {name: v for name, v in checked.videos.items() if len(v.masks) < v.num_frames}
+    empty = [e for e in checked.expressions if checked.videos[e.video].groups.get(e.instance) == []]
+    if unused := sum(bool(sparse) or e.split == "train" for e in empty):
+        what = f"has {_number(unused, 'unused sentence')} without an object"
+        yield Fault(
+            TABLE, 0, f"{what}: these are only scored, and only where all frames have masks"
+        )
+    for name, video in checked.videos.items():
+        if video.thin:
+            what = f"has values that are only specks or lines ({', '.join(video.thin[:10])})"
+            yield Fault(f"{MASKS}/{name}", 0, f"{what}: stray greys of scaled or compressed masks?")
+    if 0 < len(sparse) < len(checked.videos):
+        name, video = next(iter(sparse.items()))
+        what = f"covers {len(video.masks)} of {video.num_frames} frames of {name!r}"
+        yield Fault(MASKS, 0, f"{what}; J and F need all frames of all videos (docs/own_data.md)")
+
+
+def _model_made(rows: list[Row]) -> Iterator[Fault]:
+    """Yield a note on the sentences whose masks a model made."""
+    if made := [row for row in rows if row.made_by]:
+        models = ", ".join(sorted({row.made_by for row in made}))
+        what = f"has {_number(len(made), 'sentence')} with model-made masks ({models})"
+        if scored := sum(row.split != "train" for row in made):
+            what += f"; {scored} of them are scored, which measures only agreement with that model"
+        yield Fault(TABLE, 0, what)
+
+
+def _counts(videos: dict[str, Inspected], expressions: list[Expression]) -> str:
+    objects = {
+        (e.video, name)
+        for e in expressions
+        for name in videos[e.video].groups.get(e.instance, [e.instance])
+    }
+    counts = {
+        "video": len(videos),
+        "expression": len(expressions),
+        "object": len(objects),
+    }
+    return ", ".join(_number(count, what) for what, count in counts.items())
+
+
+def _number(count: int, what: str) -> str:
+    return f"{count:,} {what}" + ("" if count == 1 else "s")

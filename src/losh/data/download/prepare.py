@@ -1,0 +1,264 @@
+"""Prepare data/raw/<name>: generate, find, fetch or unpack a dataset, then check it."""
+
+import json
+import os
+from collections.abc import Sequence
+from dataclasses import fields, replace
+from pathlib import Path
+from typing import Any
+
+from losh.core.params import (
+    DatasetParams,
+    FolderParams,
+    MovingShapesParams,
+    PairsParams,
+    PublishedParams,
+)
+from losh.core.runtime.files import atomic_write, resolve_in_repo, sha256_of, write_csv, write_json
+from losh.core.runtime.stage import fingerprint, locked
+from losh.data.datasets.folder import Reader as FolderReader
+from losh.data.datasets.reader import DatasetReader, Expression, Video, reader_class
+from losh.data.datasets.sources import (
+    HUB,
+    SOURCES,
+    archives_in,
+    configured_source,
+    given_source,
+    list_files,
+    needs_unpacking,
+    unpacked_folder,
+    variable_of,
+)
+from losh.data.download.check_folder import check_folder
+from losh.data.download.copies import COPIES, fetch_copies
+from losh.data.download.fetch import fetch, fetch_repository, unpack_all
+from losh.data.download.validate import SHOWN, validate
+from losh.errors import UserError
+
+COLUMNS = tuple(field.name for field in fields(Expression))
+"""Of expressions.csv."""
+
+
+def download(
+    name: str,
+    params: DatasetParams,
+    out: Path,
+    sources: Path = SOURCES,
+    for_training: bool = False,
+) -> dict[str, Any]:
+    """Prepare `out`, data/raw/<name>, and return the contents of dataset.json.
+
+    The dataset is generated, or found, unpacked and checked; a user's files stay where they are.
+    `sources` is where users put datasets; `for_training`: it must have training videos.
+
+    Raises:
+        UserError: files are still to be fetched by hand (which, from where, to where), an archive
+            is unsafe, a table is not as published, or training videos are missing.
+    """
+    # The mark of a complete folder: an unfinished run must not leave an old one.
+    (out / "dataset.json").unlink(missing_ok=True)
+    if isinstance(params, MovingShapesParams):
+        return _generate(name, params, out)
+    if isinstance(params, FolderParams):
+        return _take_folder(name, params, out, sources)
+    owner, files = _files_of(name, params, sources)
+    # Experiments that run at once share the repository's folder of sources.
+    with locked(unpacked_folder(owner, sources), wait=True):
+        if (files.source or "").startswith(HUB) and not os.environ.get(variable_of(owner)):
+            fetch_repository(str(files.source).removeprefix(HUB), resolve_in_repo(sources / owner))
+        source = find_source(owner, files, sources)
+    reader = reader_class(params.kind)(name, params.kind, source)
+    reader = replace(reader, record=reader.choose(params))
+    report = validate(reader, files.verify)
+    if for_training and not any(video.split == "train" for video, _ in report.videos):
+        raise UserError(
+            f"{name} has no training video in {reader.root}, but train.datasets names it",
+            f"Put its train split there, or take {name} out of train.datasets",
+        )
+    print(report.text(), end="")
+    list_files(out, reader.root, (video for video, _ in report.videos))
+    media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
+    return _write(out, reader, report.videos, media | report.as_json(), report.text())
+
+
+def _files_of(
+    name: str, params: PublishedParams | PairsParams, sources: Path
+) -> tuple[str, PublishedParams]:
+    """Return the published dataset whose files a dataset reads: pairs share their clips'."""
+    if isinstance(params, PublishedParams):
+        return name, params
+    kind = "jhmdb_sentences"
+    if params.source or given_source(name, None, sources):
+        return name, PublishedParams(kind=kind, source=params.source)
+    return kind, PublishedParams(kind=kind, source=configured_source(kind))
+
+
+def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> Path:
+    """Find the folder with the published layout.
+
+    It is the user's, or is unpacked from the user's archives or from those that we fetch.
+
+    Raises:
+        UserError: something is missing that only a person can fetch, or that could not be fetched.
+    """
+    reader, ours = reader_class(params.kind), resolve_in_repo(sources / name)
+    source, folder = given_source(name, params.source, sources), unpacked_folder(name, sources)
+    if source is not None:
+        folder = _unpack(source, params.kind, folder)
+    missing = reader.layout.missing(folder)
+    if not missing:
+        return folder
+    existing = reader.layout.locate(folder)
+    wanted = [file for file in reader.files if not set(file.parts) <= existing.keys()]
+    listed = "".join(
+        f"  {file.file}{' (optional)' if file.optional else ''}\n    from {file.url or file.page}\n"
+        for file in wanted
+    )
+    manual = (
+        f"{name} lacks {', '.join(missing)}{f' in {folder}' if folder.is_dir() else ''}; "
+        f"put these files, packed or unpacked, into {source or ours}, or name the folder that has "
+        f"them in {variable_of(name)}:\n{listed}"
+        f"docs/datasets.md#{reader.page.replace('_', '-')} says more."
+    )
+    required = [file for file in wanted if not file.optional]
+    # We write into our own folder only, start no long transfer while a file is still to be fetched
+    # by hand, and do not fetch again what we have.
+    direct = required and all(file.url and not (ours / file.file).exists() for file in required)
+    if source not in (None, ours) or not direct:
+        raise UserError(manual)
+    if params.kind in COPIES:
+        # First: once the required files are there, nothing is fetched any more.
+        optional = [part for file in wanted if file.optional for part in file.parts]
+        try:
+            _take_copies(params.kind, optional, ours, manual)
+        except UserError as error:
+            if params.require_sample_list:
+                raise
+            cause = str(error).splitlines()[0]
+            print(f"{name}: going on without the published list of scored frames ({cause})")
+    for file in required:
+        try:
+            fetch(file.url, ours / file.file, file.md5)
+        except UserError as error:
+            if params.kind not in COPIES:
+                raise UserError(f"{error}\nOr by hand: {manual}") from None
+            print(f"{name}: {error.what}")
+            _take_copies(params.kind, file.parts, ours, manual)
+    return find_source(name, params, sources)
+
+
+def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> None:
+    """Fetch unofficial copies; where none can be reached, say how to get the files by hand."""
+
+    def get(url: str, target: Path, md5: str) -> None:
+        try:
+            fetch(url, target, md5)
+        except UserError as error:
+            raise UserError(f"{error}\nOr by hand: {manual}") from None
+
+    fetch_copies(kind, parts, folder, get)
+
+
+def _unpack(source: Path, kind: str, unpacked: Path) -> Path:
+    """Return the folder with a source's files: itself, or where its archives are unpacked."""
+    if not needs_unpacking(source, kind):
+        return source
+    archives = archives_in(source)
+    if not archives:
+        raise UserError(
+            f"{source} is neither a folder nor a zip or tar archive",
+            "Name the folder or the archive of the dataset",
+        )
+    loose = [] if source.is_file() else sorted(set(source.iterdir()) - set(archives))
+    unpack_all(
+        archives,
+        [path for path in loose if not path.name.startswith(".") and ".part" not in path.suffixes],
+        unpacked,
+    )
+    return unpacked
+
+
+def _generate(name: str, params: MovingShapesParams, out: Path) -> dict[str, Any]:
+    """Generate MovingShapes, whose media lie in the raw folder itself."""
+    from losh.data.moving_shapes.generate import generate  # other datasets need no generator
+
+    generate(params, out)
+    reader = reader_class("moving_shapes")(name, "moving_shapes", out)
+    report = validate(reader, "names")
+    report.expected = {"train videos": params.train_videos, "test videos": params.test_videos}
+    dataset = {"media": "embedded"} | report.as_json()
+    return _write(out, reader, report.videos, dataset, report.text())
+
+
+def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> dict[str, Any]:
+    """Check a user's folder as `losh check-data` does.
+
+    Raises:
+        UserError: the folder is missing, or has faults, which are printed first.
+    """
+    source = given_source(name, params.source, sources)
+    if source is None:
+        raise UserError(
+            f"the folder of {name} is missing",
+            f"Put it at {sources / name}, or name it in datasets.{name}.source or "
+            f"{variable_of(name)}; docs/own_data.md says what it holds",
+        )
+    checked = check_folder(source)
+    if checked.faults:
+        for fault in checked.faults[:SHOWN]:
+            print(fault.text(str(source)))
+        raise UserError(
+            f"{source} has {len(checked.faults)} fault(s), the first: {checked.faults[0].text()}",
+            f"`losh check-data {source}` lists them all",
+        )
+    reader = FolderReader(name, "folder", source, checked.record())
+    text = "\n".join(checked.lines()) + "\n"
+    print(f"{name}: {text}", end="")
+    dataset = {
+        "media": "linked",
+        "complete": True,
+        "expected": {},
+        "found": {"videos": len(checked.videos), "expressions": len(checked.expressions)},
+        "faults": {},
+    }
+    videos = []
+    for video in reader.videos():
+        frames = [video.media / name for name in checked.videos[video.video].frames]
+        files = (*(frames or [video.media]), *video.mask_files)
+        videos.append((video, fingerprint([sha256_of(path) for path in files])))
+    return _write(out, reader, videos, dataset, text)
+
+
+def _write(
+    out: Path,
+    reader: DatasetReader,
+    videos: Sequence[tuple[Video, int | str]],
+    dataset: dict[str, Any],
+    report: str,
+) -> dict[str, Any]:
+    """Write report.txt, record.json, videos.csv, expressions.csv, boxes.json, then dataset.json.
+
+    `videos` are those that exist, each with the bytes of its files, or their digest in a user's
+    folder: a file that is replaced and checked again changes videos.csv, so that DVC extracts the
+    frames again.
+    """
+    with atomic_write(out / "report.txt") as part:
+        part.write_text(report, encoding="utf-8")
+    (out / "record.json").unlink(missing_ok=True)
+    if reader.record is not None:
+        write_json(out / "record.json", reader.record)
+    rows = [(video.split, video.video, size, len(list(video.files))) for video, size in videos]
+    write_csv(out / "videos.csv", rows, ("split", "video", "version", "files"))
+    names = {video.video for video, _ in videos}
+    expressions = [e for e in reader.expressions() if e.video in names or reader.keeps_missing]
+    write_csv(
+        out / "expressions.csv",
+        ([getattr(expression, column) for column in COLUMNS] for expression in expressions),
+        COLUMNS,
+    )
+    if (boxes := reader.boxes()) is not None:
+        with atomic_write(out / "boxes.json") as part:
+            part.write_text(json.dumps(boxes, separators=(",", ":")), encoding="utf-8")
+    about = {"name": reader.name, "kind": reader.kind, "protocol": reader.protocol}
+    write_json(out / "dataset.json", about | dataset)
+    return dataset

@@ -1,0 +1,176 @@
+"""Compare the files of a dataset with what was published."""
+
+import secrets
+from collections import Counter
+from dataclasses import dataclass, field
+from functools import lru_cache, partial
+from typing import Any
+
+from losh.core.media.decoding import NOTHING, decode_image
+from losh.core.runtime.parallel import map_items
+from losh.core.runtime.progress import Progress
+from losh.data.datasets.reader import DatasetReader, Video
+from losh.errors import UserError
+
+SHOWN = 20
+"""Names of a list that a report shows."""
+FAULTS = {
+    "missing": "videos that are missing",
+    "unknown": "videos that expressions name and no table lists",
+    "lacking": "files that are missing",
+    "unreadable": "files that cannot be read",
+    "partial": "videos with fewer masks than expected",
+}
+"""List of faults -> its title in the report."""
+
+
+@dataclass
+class Report:
+    """The outcome of the check; names are relative to the source, the same on every machine."""
+
+    name: str
+    verified: str
+    """names or decode."""
+    expected: dict[str, int]
+    release: str = ""
+    """Which of several releases it is (MeViS)."""
+    found: dict[str, int] = field(default_factory=dict)
+    videos: list[tuple[Video, int]] = field(default_factory=list)
+    """Videos that exist, each with the bytes of its files."""
+    faults: dict[str, list[str]] = field(default_factory=lambda: {what: [] for what in FAULTS})
+
+    @property
+    def complete(self) -> bool:
+        """Whether all that was published exists and can be read."""
+        whole = all(self.found.get(what, 0) >= count for what, count in self.expected.items())
+        return whole and not any(self.faults.values())
+
+    @property
+    def state(self) -> str:
+        """complete, a subset (fewer videos or masks), or damaged."""
+        if self.complete:
+            return "complete"
+        damaged = self.faults["lacking"] or self.faults["unreadable"]
+        return "damaged" if damaged else "a subset"
+
+    def text(self) -> str:
+        """Return the report for a person."""
+        counts = [
+            f"{self.found.get(what, 0):,} of {n:,} {what}" for what, n in self.expected.items()
+        ]
+        rest = [f"{n:,} {what}" for what, n in self.found.items() if what not in self.expected]
+        lines = [
+            f"{self.name}: {self.state}, {', '.join(counts + rest)} (checked: {self.verified})"
+        ]
+        if self.release:
+            lines.append(f"release: {self.release}")
+        for what, names in self.faults.items():
+            if names:
+                lines += [f"{FAULTS[what]}: {len(names):,}", *(f"  {n}" for n in names[:SHOWN])]
+                lines += ["  ..."] if len(names) > SHOWN else []
+        return "\n".join(lines) + "\n"
+
+    def as_json(self) -> dict[str, Any]:
+        """Return what dataset.json has of it."""
+        return {
+            "complete": self.complete,
+            "expected": self.expected,
+            "found": self.found,
+            "faults": {what: len(names) for what, names in self.faults.items()},
+            **({"release": self.release} if self.release else {}),
+        }
+
+
+def validate(reader: DatasetReader, verify: str) -> Report:
+    """Check a source folder.
+
+    `verify` is `names` (that files exist and are not empty) or `decode` (every frame and mask is
+    read as well, on all cores or a cluster).
+
+    Raises:
+        UserError: a table that is not as published, or no video at all.
+    """
+    listed, expressions = reader.videos(), reader.expressions()
+    videos = [video for video in listed if video.media.exists()]
+    if not videos:
+        raise UserError(
+            f"{reader.root} has none of the {len(listed)} videos of {reader.kind}",
+            f"Look for {listed[0].media}" if listed else "Its tables list none",
+        )
+    report = Report(reader.name, verify, dict(reader.counts), getattr(reader, "release", ""))
+    names, listed_names = {v.video for v in videos}, {v.video for v in listed}
+    described = [expression for expression in expressions if expression.video in names]
+    noun = "images" if reader.protocol == "refcoco" else "videos"
+    counts = Counter({noun: len(videos), "expressions": len(described)})
+    counts["annotated frames"] = sum(len(video.annotated) for video in videos)
+    counts.update(f"{video.split} {noun}" for video in videos)
+    # Public for some videos of a split alone, if at all.
+    counts.update("valid videos with masks" for v in videos if v.split == "valid" and v.annotated)
+    # By split only where they are published so: A2D-Sentences counts both together.
+    by_split = Counter(f"{expression.split} expressions" for expression in described)
+    counts.update({what: count for what, count in by_split.items() if what in report.expected})
+    counts.update("expressions without an object" for e in described if e.instance == NOTHING)
+    report.found = dict(sorted(counts.items()))
+    report.faults["missing"] = sorted(listed_names - names)
+    report.faults["unknown"] = sorted({e.video for e in expressions} - listed_names)
+    decode = partial(_decode, reader, secrets.token_hex(8))
+    with map_items(decode, [v.video for v in videos] if verify == "decode" else []) as decoded:
+        for video in Progress(videos, desc=f"check {reader.name}", unit="video"):
+            report.videos.append((video, _check_files(reader, video, report.faults)))
+            if verify == "decode":
+                report.faults["unreadable"] += next(decoded)
+    return report
+
+
+def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str]]) -> int:
+    """Note each file of a video that is missing or empty; return the bytes of all of them."""
+    media, frames = _relative(reader, str(video.media)), len(video.frame_names)
+    for what, fault in (("lacking", video.lacking), ("partial", video.partial)):
+        faults[what] += [_relative(reader, fault)] if fault else []
+    if not video.frame_files:
+        faults["lacking"].append(f"{media}: no frame")
+    if video.suffix and video.masked is not None and video.masked > frames:
+        faults["lacking"].append(f"{media}: {frames} frames, but masks of {video.masked}")
+    if video.masked is not None and not video.annotated:
+        faults["lacking"].append(f"{video.video}: no frame that is scored")
+    total = 0
+    for path in video.files:
+        name = _relative(reader, str(path))
+        try:
+            size = path.stat().st_size
+        except OSError:
+            faults["lacking"].append(name)
+            continue
+        total += size
+        if size == 0:
+            faults["unreadable"].append(f"{name}: empty")
+    return total
+
+
+@lru_cache(maxsize=1)
+def _opened(reader: DatasetReader, check: str) -> tuple[DatasetReader, dict[str, Video]]:
+    """Return a worker's own copy, whose tables are read once per check."""
+    return reader, {video.video: video for video in reader.videos()}
+
+
+def _decode(reader: DatasetReader, check: str, name: str) -> list[str]:
+    """Read every frame and mask of a video; return the messages of those that fail."""
+    reader, videos = _opened(reader, check)
+    video, faults = videos[name], list[str]()
+    try:
+        for frame, file in reader.frames(video):
+            if isinstance(frame, bytes):
+                decode_image(frame, file, video.advice)
+    except UserError as error:
+        faults.append(_relative(reader, str(error)))
+    for t in video.annotated:
+        try:
+            reader.masks(video, t)
+        except UserError as error:
+            faults.append(_relative(reader, str(error)))
+    return faults
+
+
+def _relative(reader: DatasetReader, text: str) -> str:
+    """Return a message without the machine's path."""
+    return text.replace(f"{reader.root}/", "")

@@ -1,0 +1,295 @@
+"""Stage extract_frames: pack the frames that windows need, and all masks, in one zip per video."""
+
+import json
+import zipfile
+from collections import deque
+from collections.abc import Iterable
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+
+from losh.core.media.decoding import VOID, decode_image, encode_mask
+from losh.core.media.windows import window_around
+from losh.core.params import FramesParams
+from losh.core.runtime.files import (
+    add_to_zip,
+    atomic_write,
+    link,
+    quoted,
+    read_json,
+    sha256_of,
+    write_json,
+)
+from losh.core.runtime.parallel import map_items
+from losh.core.runtime.progress import Progress
+from losh.core.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
+from losh.data.datasets.reader import DatasetReader, Video
+from losh.data.datasets.sources import downloaded_videos, open_reader
+from losh.errors import UserError
+
+SHOWN = 10
+"""Lines about what was skipped or clamped that are printed; index.json has all of them."""
+PNG_SIGNATURE = b"\x89PNG"
+PNG_OPTIONS = [cv2.IMWRITE_PNG_COMPRESSION, 1, cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_UP]
+"""Level and filter that read and write fastest; set explicitly, because OpenCV's defaults
+change between versions.
+"""
+
+
+def extract_frames(
+    raw: Path, out: Path, params: FramesParams, scratch: Path = SCRATCH
+) -> dict[str, Any]:
+    """Write one zip per video and index.json to `out`; return the index.
+
+    Finished videos are kept in scratch/extract_frames/<name>/, so that a killed run continues.
+
+    Raises:
+        UserError: a video, frame or mask that cannot be read, unless params.on_error is `skip`:
+            then it is named in the index's `skipped`. An annotation beyond the video's end is no
+            error but is named in `clamped`.
+    """
+    reader, videos = open_reader(raw), downloaded_videos(raw)
+    items = scratch / "extract_frames" / reader.name
+    items.mkdir(parents=True, exist_ok=True)
+    rows: dict[str, dict[str, Any]] = {}
+    skipped: list[tuple[str, str]] = []
+    clamped: list[tuple[str, str]] = []
+    work = partial(_pack_or_explain, raw, items, params, stage_digest("extract_frames"))
+    with map_items(work, videos) as results:
+        bar = Progress(results, f"frames {reader.name}", len(videos), unit="video")
+        for video, (row, fault) in zip(videos, bar, strict=True):
+            faults = [fault] if fault else row.pop("without_pixels")
+            if faults and params.on_error == "stop":
+                frame = "that instance out of that frame, keeps the video"
+                raise UserError(
+                    faults[0],
+                    "Or set frames.on_error to skip, which leaves "
+                    f"{'the whole video out' if fault else frame} and counts it",
+                )
+            skipped += [(video.video, why) for why in faults]
+            if not fault:
+                clamped += [(video.video, why) for why in row.pop("clamped")]
+                rows[video.video] = row
+    if not rows:
+        raise UserError(
+            f"{raw} gave no video that can be read ({len(skipped)} skipped)",
+            "Check the report of the download stage",
+        )
+    out.mkdir(parents=True, exist_ok=True)
+    packed = {video: items / row.pop("scratch") for video, row in rows.items()}
+    for name, path in packed.items():
+        link(path, out / f"{quoted(name)}.zip")
+    prune(items, {file.name for path in packed.values() for file in (path, _row_of(path))})
+    index = {
+        "name": reader.name,
+        "kind": reader.kind,
+        "protocol": reader.protocol,
+        "window": params.window,
+        "videos": rows,
+        "skipped": _notes(reader, "skipped", skipped),
+        "clamped": _notes(reader, "clamped", clamped),
+    }
+    for table in ("objects", "scenes"):
+        # Generated datasets have them: for the trivial predictors and for scores by kind.
+        path = raw / "text_annotations" / f"{table}.json"
+        if path.is_file():
+            index[table] = read_json(path, f"dvc repro download@{reader.name}")
+    write_json(out / "index.json", index)
+    return index
+
+
+def _notes(reader: DatasetReader, what: str, faults: list[tuple[str, str]]) -> list[dict[str, str]]:
+    """Print the first faults, each a video and a reason; return all as entries of the index."""
+    # Without this machine's path.
+    notes = [{"file": video, "why": why.replace(f"{reader.root}/", "")} for video, why in faults]
+    if notes:
+        count = f"{len(notes)} times in {len(dict(faults))} videos"
+        print(f"frames {reader.name}: {what} {count} (all in index.json)")
+    for note in notes[:SHOWN]:
+        print(f"  {note['file']}: {note['why']}")
+    return notes
+
+
+def _pack_or_explain(
+    raw: Path, items: Path, params: FramesParams, code: str, video: Video
+) -> tuple[dict[str, Any], str]:
+    """Return (index row, fault); faults are returned, since this runs in a worker process."""
+    reader = open_reader(raw)
+    try:
+        if video.lacking:
+            raise UserError(video.lacking, video.advice)
+        recipe = params.model_dump(exclude={"on_error"})
+        mark = fingerprint(code, recipe, reader.protocol, video, _versions(video))
+        target = items / f"{quoted(video.video)}.{mark}.zip"
+        if not (target.exists() and _row_of(target).exists()):
+            row = pack_video(reader, video, params, target) | {"scratch": target.name}
+            write_json(_row_of(target), row)
+        return json.loads(_row_of(target).read_text(encoding="utf-8")), ""
+    except UserError as error:
+        return {}, str(error)
+
+
+def _row_of(target: Path) -> Path:
+    """Return where a zip's row of the index waits, written after it."""
+    return target.with_suffix(".json")
+
+
+def _versions(video: Video) -> list[tuple[str, int, int]]:
+    """Return what tells versions of a video's files apart: names, sizes, times of change."""
+    files = [(path.name, path.stat()) for path in video.files if path.exists()]
+    return [(name, status.st_size, status.st_mtime_ns) for name, status in files]
+
+
+def pack_video(
+    reader: DatasetReader, video: Video, params: FramesParams, target: Path
+) -> dict[str, Any]:
+    """Write one video's zip: frames and masks under the frame's index.
+
+    Returns:
+        Its row of the index, and two lists: `without_pixels`, annotated instances without
+        a mask's pixel, and `clamped`, annotations beyond the video's end.
+
+    Raises:
+        UserError: a frame or mask is missing or does not decode.
+    """
+    # Where few frames are annotated, only those that a window reads are stored. Sparse clips, for
+    # training only, need the others too.
+    whole = reader.protocol != "a2d" or (params.keep == "all" and video.split == "train")
+    encoded, size, count = _encode_frames(reader, video, params, whole)
+    usable = count if video.masked is None else min(count, video.masked)
+    if not usable and video.annotated:
+        raise UserError(f"{video.masks_at(0)}: the file has no masks", video.advice)
+    sources, clamped = _clamp(video, usable)
+    stored = list(range(usable)) if whole else frames_of_windows(sources, usable, params.window)
+    instances: dict[str, list[str]] = {}
+    without_pixels: list[str] = []
+    with atomic_write(target) as part, zipfile.ZipFile(part, "w") as archive:
+        for t in stored:
+            suffix = ".png" if encoded[t].startswith(PNG_SIGNATURE) else ".jpg"
+            add_to_zip(archive, f"frames/{t:06d}{suffix}", encoded[t])
+        for t, source in sorted(sources.items()):
+            masks = reader.masks(video, source)
+            if reader.protocol in ("a2d", "refcoco"):
+                # An absent object is not listed at all there, so an empty mask is a fault.
+                without_pixels += [
+                    f"{video.masks_at(source)}: the mask of instance {name} has no pixel"
+                    for name, mask in masks.items()
+                    if not mask.any()
+                ]
+            instances[str(t)] = sorted(
+                name for name, mask in masks.items() if mask.any() and name != str(VOID)
+            )
+            add_to_zip(archive, f"masks/{t:06d}.json", _encode_masks(masks, size))
+    return {
+        "split": video.split,
+        "num_frames": count,
+        "usable_frames": usable,
+        "frame_names": list(video.frame_names),
+        "height": size[0],
+        "width": size[1],
+        "stored": stored,
+        "annotated": sorted(sources),
+        "instances": instances,
+        "without_pixels": without_pixels,
+        "clamped": clamped,
+        "sha256": sha256_of(target),
+        **({"unions": video.unions} if video.unions else {}),
+        **({"sources": list(video.sources)} if video.sources else {}),
+    }
+
+
+def frames_of_windows(annotated: Iterable[int], num_frames: int, window: int) -> list[int]:
+    """Return the indices that windows around annotated frames read.
+
+    The neighbours t - 1 and t + 1 of an annotated frame are always among them, since flow needs
+    them.
+    """
+    return sorted({t for c in annotated for t in window_around(c, max(window, 3), num_frames)})
+
+
+def _encode_frames(
+    reader: DatasetReader, video: Video, params: FramesParams, whole: bool
+) -> tuple[dict[int, bytes], tuple[int, int], int]:
+    """Encode the frames that a window may read, or all (`whole`), by index.
+
+    Also returned: (height, width) as stored, and how many frames the video has.
+    """
+    encoded: dict[int, bytes] = {}
+    size, count = (0, 0), 0
+    # The length of a video file is not known before it is decoded: frames past the last window are
+    # read, not kept. The last ones are, for annotations beyond them.
+    reach = params.window + 2
+    centers = [t if video.masked is None else min(t, video.masked - 1) for t in video.annotated]
+    near = {t for c in centers for t in range(c - reach, c + reach + 1)}
+    tail: deque[tuple[int, bytes | np.ndarray, str]] = deque(maxlen=reach + 1)
+    for t, (frame, name) in enumerate(reader.frames(video)):
+        count = t + 1
+        if whole or t == 0 or t in near:
+            encoded[t], encoded_size = _encode_frame(frame, name, params, video.advice)
+            size = size if t else encoded_size
+        else:
+            tail.append((t, frame, name))
+    if count == 0:
+        raise UserError(f"{video.media} holds no frame", video.advice)
+    if any(t >= count for t in video.annotated):
+        for t, frame, name in tail:
+            encoded[t], _ = _encode_frame(frame, name, params, video.advice)
+    return encoded, size, count
+
+
+def _encode_frame(
+    frame: bytes | np.ndarray, name: str, params: FramesParams, advice: str
+) -> tuple[bytes, tuple[int, int]]:
+    """Encode a frame as JPEG or PNG; return its bytes, and height and width in px.
+
+    Published bytes are kept as they are if they decode; uint8 [H, W, 3] RGB is stored at the wanted
+    size and quality.
+
+    Raises:
+        UserError: published bytes that do not decode, with the given name and advice.
+    """
+    if isinstance(frame, bytes):
+        return frame, decode_image(frame, name, advice).shape[:2]
+    height, width = frame.shape[:2]
+    if params.short_side is not None and min(height, width) > params.short_side:
+        ratio = params.short_side / min(height, width)
+        height, width = round(height * ratio), round(width * ratio)
+        frame = cv2.resize(frame, (width, height), interpolation=cv2.INTER_AREA)
+    if params.jpeg_quality == "lossless":
+        suffix, options = ".png", PNG_OPTIONS
+    else:
+        suffix, options = ".jpg", [cv2.IMWRITE_JPEG_QUALITY, params.jpeg_quality]
+    done, data = cv2.imencode(suffix, np.ascontiguousarray(frame[:, :, ::-1]), options)
+    if not done:
+        raise UserError(f"{name} cannot be encoded as {suffix}")
+    return data.tobytes(), (height, width)
+
+
+def _clamp(video: Video, usable: int) -> tuple[dict[int, int], list[str]]:
+    """Return frame -> the annotated frame whose masks it gets, and notes for the index.
+
+    A note names each annotation beyond the usable frames.
+
+    As published, such an annotation goes with the last frame (decoders disagree on a video's last
+    frames). Where the masks themselves end (JHMDB-Sentences), the last frame has its own.
+    """
+    sources = {t: t for t in video.annotated if t < usable}
+    notes = []
+    for t in sorted(set(video.annotated) - sources.keys()):
+        what = f"{video.media} has {usable} usable frames, but the annotation names frame {t + 1}"
+        if usable - 1 in sources:
+            notes.append(f"{what}: left out, since frame {usable} has an annotation already")
+        else:
+            sources[usable - 1] = t if video.masked is None else usable - 1
+            notes.append(f"{what}: taken for frame {usable}")
+    return sources, notes
+
+
+def _encode_masks(masks: dict[str, np.ndarray], frame_size: tuple[int, int]) -> bytes:
+    """Encode each instance as COCO RLE, at the size of the annotation, not of the frame."""
+    size = next((mask.shape for mask in masks.values()), frame_size)
+    runs = {name: encode_mask(mask)["counts"] for name, mask in masks.items()}
+    return json.dumps({"size": size, "instances": runs}, sort_keys=True).encode()

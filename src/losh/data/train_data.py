@@ -1,0 +1,31 @@
+"""Stage train_data: the digests of what train.datasets names, for DVC to watch."""
+
+from pathlib import Path
+from typing import Any
+
+from losh.core.runtime.files import sha256_of, write_json
+from losh.errors import UserError
+
+
+def describe_train_data(names: list[str], out: Path, root: Path = Path("data")) -> dict[str, Any]:
+    """Write the digests of the datasets' artefacts to `out`, and return them.
+
+    An index holds the digest of every file that it names, so its own digest stands for all.
+    """
+    digests = {}
+    for name in names:
+        paths = {
+            "frames": root / "frames" / name / "index.json",
+            "flow": root / "flow" / name / "index.json",
+            "short_text": root / "short_text" / f"{name}.csv",
+        }
+        missing = [str(path) for path in paths.values() if not path.exists()]
+        if missing:
+            raise UserError(
+                f"train.datasets names {name}, but {missing[0]} is missing", "Run `dvc repro`"
+            )
+        if (features := root / "features" / name / "index.json").exists():
+            paths["features"] = features
+        digests[name] = {key: sha256_of(path) for key, path in paths.items()}
+    write_json(out, {"datasets": digests})
+    return digests

@@ -1,0 +1,212 @@
+"""What the page says of one dataset, read from what its stages wrote."""
+
+import base64
+from dataclasses import dataclass
+from itertools import groupby
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+from markupsafe import Markup
+
+from losh.core.runtime.files import read_json
+from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
+from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
+from losh.evaluate.report.scores import (
+    Intervals,
+    ScoreRow,
+    changed_params,
+    intervals_of,
+    kind_predictors,
+    kind_rows,
+    score_rows,
+)
+
+HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
+"""The score of a dataset that is published, by protocol; of several splits, the first one's."""
+EXAMPLES = 2
+"""Short texts shown of each step of the rule."""
+STEPS = 12
+"""Steps shown, the most frequent ones."""
+
+
+@dataclass(frozen=True)
+class Workspace:
+    """Where the workflow runs, and where its stages write."""
+
+    root: Path = Path()
+    data: Path = Path("data")
+    metrics: Path = Path("metrics")
+    """Both relative to `root`."""
+
+    def scores_of(self, name: str) -> Path:
+        """metrics/eval/D.json, relative to `root`."""
+        return self.metrics / "eval" / f"{name}.json"
+
+
+@dataclass(frozen=True)
+class Case:
+    """One strip of pictures."""
+
+    about: dict[str, Any]
+    """Its entry in cases.json."""
+    tiles: list[tuple[dict[str, Any], str]]
+    """(entry of a picture, its bytes as a data URI)."""
+
+
+@dataclass(frozen=True)
+class StepExamples:
+    """One step of the rule for short texts (docs/short_text.md), and some that it made."""
+
+    step: str
+    count: int
+    """Expressions of this step."""
+    share: float
+    """Of all expressions."""
+    pairs: list[tuple[str, str]]
+    """(long, short)."""
+
+
+@dataclass(frozen=True)
+class DatasetSection:
+    """One dataset's part of the page; what is missing is empty."""
+
+    name: str
+    samples: int
+    skipped: int
+    rows: list[ScoreRow]
+    predictors: list[str]
+    """Trivial predictors in `rows`."""
+    kinds: list[ScoreRow]
+    kind_predictors: list[str]
+    charts: list[Markup]
+    kinds_chart: Markup
+    cases: dict[str, list[Case]]
+    """best, median, worst -> their strips."""
+    steps: list[StepExamples]
+    earlier: Earlier | None
+    changed: list[tuple[str, str, str]]
+    """Parameters that differ from those of `earlier`: key, before, now."""
+
+    @property
+    def headline(self) -> ScoreRow | None:
+        """The score at the top of the page: the first of HEADLINES, else the first score."""
+        ends = [(end, row) for end in (*HEADLINES, "") for row in self.rows]
+        return next((row for end, row in ends if row.key.endswith(end)), None)
+
+
+def dataset_section(
+    name: str,
+    places: Workspace,
+    params: dict[str, Any],
+    chosen: ComparedRun | None = None,
+    paired: Intervals | None = None,
+) -> DatasetSection:
+    """Read one dataset that was evaluated.
+
+    Args:
+        name: of the dataset.
+        places: of the artefacts.
+        params: params.yaml as it is now.
+        chosen: what the run is compared with; None: the newest earlier scores.
+        paired: intervals of the differences to the scores of `chosen`.
+    """
+    path, command = places.scores_of(name), f"dvc repro evaluate@{name}"
+    scores = read_json(places.root / path, command)
+    if chosen:
+        earlier = chosen_scores(path, chosen, places.root)
+    else:
+        earlier = earlier_scores(path, scores, places.root)
+    before, label = (earlier.scores, earlier.label) if earlier else ({}, "")
+    evaluated = places.root / places.data / "evaluate" / name
+    intervals = intervals_of(scores)
+    if (evaluated / "intervals.json").is_file():
+        bounds = read_json(evaluated / "intervals.json", command)
+        intervals |= {key: (pair["low"], pair["high"]) for key, pair in bounds.items()}
+    kinds = kind_rows(scores, before, intervals, paired or {})
+    predictors, title = kind_predictors(scores), "Mean IoU, 95 % intervals"
+    return DatasetSection(
+        name=name,
+        samples=scores["samples"],
+        skipped=scores["skipped"],
+        rows=score_rows(scores, before, intervals, paired or {}),
+        predictors=list(scores.get("trivial", {})),
+        kinds=kinds,
+        kind_predictors=predictors,
+        charts=_charts(places.root / places.metrics / "plots" / name, earlier),
+        kinds_chart=interval_chart(kinds, predictors, title, label) if kinds else Markup(),
+        cases=read_cases(evaluated / "cases"),
+        steps=read_examples(places.root / places.data / "short_text" / f"{name}.csv"),
+        earlier=earlier,
+        changed=changed_params(earlier.params, params) if earlier and earlier.params else [],
+    )
+
+
+def read_cases(folder: Path) -> dict[str, list[Case]]:
+    """Read the strips that `evaluate` drew, by group; empty where it drew none."""
+    if not (folder / "cases.json").is_file():
+        return {}
+    cases = [
+        Case(about, [(tile, _data_uri(folder / tile["file"])) for tile in about["tiles"]])
+        for about in read_json(folder / "cases.json", f"dvc repro evaluate@{folder.parent.name}")
+    ]
+    by_group = groupby(cases, key=lambda case: case.about["group"])
+    return {group: list(members) for group, members in by_group}
+
+
+def read_examples(path: Path) -> list[StepExamples]:
+    """Read the steps of data/short_text/D.csv, most frequent first; empty without that file.
+
+    The first different sentences of each step are its examples.
+    """
+    if not path.is_file():
+        return []
+    table = pd.read_csv(path, dtype=str, keep_default_na=False)
+    counts = table["step"].value_counts()
+    order = sorted(counts.index, key=lambda step: (-counts[step], step))[:STEPS]
+    sentences = table.drop_duplicates(["step", "text"])
+    return [
+        StepExamples(
+            step,
+            int(counts[step]),
+            counts[step] / len(table),
+            list(
+                sentences.loc[sentences["step"] == step, ["text", "short_text"]]
+                .head(EXAMPLES)
+                .itertuples(index=False, name=None)
+            ),
+        )
+        for step in order
+    ]
+
+
+def read_points(path: Path, separator: str = ",") -> list[tuple[float, float]]:
+    """Read the first and the last column of a table of numbers; empty where there is none."""
+    if not path.is_file():
+        return []
+    table = pd.read_csv(path, sep=separator)
+    return [(float(x), float(y)) for x, y in zip(table.iloc[:, 0], table.iloc[:, -1], strict=True)]
+
+
+def _charts(folder: Path, earlier: Earlier | None) -> list[Markup]:
+    precision = read_points(folder / "precision.csv")
+    counts = read_points(folder / "iou_histogram.csv")
+    charts = []
+    if precision:
+        lines: dict[str, Points] = {"this run": precision}
+        # Of whole videos precision_at_* counts frames, and this chart sentences.
+        before, label = (earlier.scores, earlier.label) if earlier else ({}, "")
+        before = {} if "j" in before else before
+        values = [(t, before.get(f"precision_at_{round(100 * t)}")) for t, _ in precision]
+        if old := [(t, value) for t, value in values if value is not None]:
+            lines[label] = old
+        title = "Precision at thresholds"
+        charts.append(line_chart(lines, title, "IoU threshold", (0, 1), grey=label))
+    if counts:
+        width = counts[1][0] - counts[0][0] if len(counts) > 1 else 1
+        charts.append(bar_chart(counts, width, "Samples by IoU", "IoU"))
+    return charts
+
+
+def _data_uri(path: Path) -> str:
+    return f"data:image/jpeg;base64,{base64.b64encode(path.read_bytes()).decode()}"

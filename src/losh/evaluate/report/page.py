@@ -1,0 +1,144 @@
+"""Stage report: the page metrics/report/index.html, one file that opens anywhere."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markupsafe import Markup
+
+from losh.core.params import Params
+from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.stage import read_records
+from losh.errors import UserError
+from losh.evaluate.report.charts import line_chart
+from losh.evaluate.report.dataset import Workspace, dataset_section, read_points
+from losh.evaluate.report.earlier import ComparedRun
+from losh.evaluate.report.scores import Intervals, numbers
+from losh.train.curves import curve_panels
+
+LISTS = (
+    "`git log --oneline -- metrics/eval` lists the commits that changed scores, "
+    "`losh compare --all` the experiments with their scores"
+)
+"""Advice for an unknown name to compare with."""
+PAGE = Path("metrics/report/index.html")
+"""The output of the stage `report`."""
+TEMPLATES = Path(__file__).parent
+HERE = Workspace()
+
+
+@dataclass(frozen=True)
+class TrainingSection:
+    """What a training left; both empty where there was none."""
+
+    summary: dict[str, float]
+    """metrics/train.json by dotted key."""
+    charts: list[Markup]
+
+
+def write_report(
+    params: Params,
+    out: Path,
+    places: Workspace = HERE,
+    chosen: ComparedRun | None = None,
+    paired: Mapping[str, Intervals] | None = None,
+) -> None:
+    """Write the page of all datasets of params.yaml.
+
+    The same inputs and the same git history give the same bytes: no date and no times of this
+    machine are in it.
+
+    Args:
+        params: of this run.
+        out: the page.
+        places: of the artefacts.
+        chosen: what the run is compared with; None: each dataset's newest earlier scores.
+        paired: dataset -> intervals of the differences to the scores of `chosen`.
+
+    Raises:
+        UserError: none of them has been evaluated, or `chosen` has scores of none of those.
+    """
+    # As the file has them, like those of the earlier commit: the schema would add its defaults.
+    raw = yaml.safe_load((places.root / "params.yaml").read_text(encoding="utf-8"))
+    done = evaluated_datasets(params, places)
+    sections = [
+        dataset_section(name, places, raw, chosen, (paired or {}).get(name)) for name in done
+    ]
+    if chosen and not any(section.earlier for section in sections):
+        files = ", ".join(places.scores_of(name).as_posix() for name in done)
+        raise UserError(f"{chosen.name} has no scores to compare with: no {files}", LISTS)
+    comparisons = {
+        section.earlier.commit: section for section in reversed(sections) if section.earlier
+    }
+    page = render(
+        title=", ".join(done),
+        datasets=sections,
+        comparisons=list(comparisons.values())[::-1],
+        chosen=chosen,
+        waiting=[name for name in params.datasets if name not in done],
+        training=training_section(places.root / places.metrics),
+        base=params.model.base,
+        rule=params.evaluate.rule,
+        checkpoint=None if params.train.epochs else params.train.start_from,
+    )
+    with atomic_write(out) as part:
+        part.write_text(page, encoding="utf-8")
+
+
+def write_stage_page(params: Params) -> None:
+    """Write the output of the stage `report`, and print time and memory of each stage's last run.
+
+    They are not on the page, so that the same run gives the same bytes.
+    """
+    write_report(params, PAGE)
+    for name, record in read_records().items():
+        gpu = f", {record.gpu_memory_mb} MB of GPU memory" if record.gpu_memory_mb else ""
+        print(
+            f"{name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB   "
+            f"processes: {record.processes}, {record.device}{gpu}"
+        )
+
+
+def evaluated_datasets(params: Params, places: Workspace = HERE) -> list[str]:
+    """Return the datasets of params.yaml that have scores.
+
+    Raises:
+        UserError: there are none.
+    """
+    done = [name for name in params.datasets if (places.root / places.scores_of(name)).is_file()]
+    if not done:
+        raise UserError("no dataset has been evaluated", "Run `dvc repro`")
+    return done
+
+
+def training_section(metrics: Path) -> TrainingSection:
+    """Read the folder metrics/: a model may have been taken as it is, without curves."""
+    path = metrics / "train.json"
+    summary = numbers(read_json(path, "dvc repro train")) if path.is_file() else {}
+    folder = metrics / "train" / "plots" / "metrics"
+    curves = {
+        str(file.relative_to(folder).with_suffix("")): read_points(file, "\t")
+        for file in sorted(folder.rglob("*.tsv"))
+    }
+    panels = curve_panels([{name: 0.0 for name, points in curves.items() if points}])
+    charts = [
+        line_chart({name.split("/", 1)[1]: curves[name] for name in names}, title, "epoch")
+        for title, names in panels.items()
+    ]
+    return TrainingSection(summary, charts)
+
+
+def render(**content: Any) -> str:
+    """Fill the template; everything but our own SVG and style is escaped."""
+    environment = Environment(
+        loader=FileSystemLoader(TEMPLATES),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    style = Markup((TEMPLATES / "page.css").read_text(encoding="utf-8"))
+    return environment.get_template("page.html.j2").render(style=style, **content)

@@ -1,0 +1,291 @@
+"""The short text says what: regions of key frames that may show an expression's subject."""
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from functools import cache
+from itertools import groupby, product
+
+import numpy as np
+import torch
+from torchvision.ops import box_iou
+
+from losh.core.media.masks import Box, Rle, area, box_of, decode, encode_mask, mask_iou, union
+from losh.core.params import ZeroShotParams
+from losh.core.runtime.progress import Progress
+from losh.masking.candidates.close_ups import outline_close_ups
+from losh.masking.candidates.key_frames import KeyFrames
+from losh.masking.candidates.regions import Region, link, region_of
+from losh.networks.pretrained.detectors import (
+    SAME,
+    Detection,
+    load_class_detector,
+    load_phrase_detector,
+)
+from losh.networks.pretrained.sam2 import Encoded, load_sam2
+from losh.short_text.wording import WORN_OR_CARRIED, class_of
+
+SURE_CLASS, SURE_PHRASE = 0.8, 0.1
+"""Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
+UNNAMED = 0.1
+"""Confidence in a region that no detector takes for the subject."""
+WHOLE = 0.85
+"""IoU above which the region of a garment is the whole person."""
+GRID = 7
+"""Points along each side of a frame that prompt class-free regions."""
+
+
+class Proposer:
+    """Proposes regions in one video. No frame or box goes through a network twice."""
+
+    def __init__(self, frames: KeyFrames, params: ZeroShotParams, device: torch.device) -> None:
+        self.frames, self.params, self.device = frames, params, device
+        self.sam = load_sam2(params, device)
+        self.encoded: dict[int, Encoded] = {}
+        self.outlines: dict[tuple[int, Box], Rle | None] = {}
+        self.detected: dict[int, list[Detection]] = {}
+
+    def propose(self, subjects: Collection[str]) -> dict[str, list[list[Region]]]:
+        """Return the regions of each subject's objects, from the cheapest sure source.
+
+        The sources are the class detector, the phrase detector, and SAM 2 without a class.
+        """
+        classes, objects = self.detect(), {}
+        for subject in subjects:
+            named = _labelled(self.detected, class_of(subject, classes))
+            if _highest(named) >= SURE_CLASS:
+                objects[subject] = link(distinct(self._regions(named)), list(named))
+        unknown = sorted(set(subjects) - set(objects))
+        phrased = self._detect_phrases(unknown)
+        class_free = cache(self.without_class)
+        for subject in unknown:
+            named, searched = _labelled(phrased, subject), list(phrased)
+            sure = max(_highest(named), SURE_PHRASE)
+            regions = self._regions({t: _merge(named[t], self.detected[t], sure) for t in searched})
+            if _highest(named) < SURE_PHRASE:
+                regions += class_free(searched[len(searched) // 2])
+            objects[subject] = link(distinct(regions), searched)
+        return objects
+
+    def detect(self) -> list[str]:
+        """Fill `detected` by the class detector, once; return the names of its classes."""
+        detector = load_class_detector(self.params.class_detector, self.device)
+        new = [(t, frame) for t, frame in self.frames.items() if t not in self.detected]
+        for t, frame in Progress(new, "detect", unit="frame", leave=False) if new else ():
+            self.detected[t] = detector.detect(
+                frame.image, self.params.threshold, side=self.params.detection_side
+            )
+        return list(detector.classes.values())
+
+    def classed(self, named: Collection[str | None] = ()) -> list[Region]:
+        """Return the most prominent regions of any class, and those of the named classes."""
+        self.detect()
+        groups = [
+            self.detected,
+            *(_labelled(self.detected, name) for name in sorted(filter(None, named))),
+        ]
+        return distinct([region for group in groups for region in self._regions(group)])
+
+    def phrased(self, phrases: Sequence[str]) -> tuple[dict[str, list[Region]], list[int]]:
+        """Return the regions of each phrase, and the frames that were searched.
+
+        Confidences are shares of the phrase's highest score, or of `SURE_PHRASE` if that is higher.
+        What is not found in whole frames is looked for in close-ups of the people.
+        """
+        detected = self._detect_phrases(phrases)
+        if missed := [p for p in phrases if _highest(_labelled(detected, p)) < SURE_PHRASE]:
+            for t in detected:
+                detected[t] += self._detect_near_people(t, missed)
+        regions = {}
+        for phrase in phrases:
+            named = _labelled(detected, phrase)
+            sure = max(_highest(named), SURE_PHRASE)
+            shares = {
+                t: [
+                    replace(one, score=one.score / sure)
+                    for one in found
+                    if one.score > UNNAMED * sure
+                ]
+                for t, found in named.items()
+            }
+            is_part = phrase.rpartition(" ")[2] in WORN_OR_CARRIED
+            regions[phrase] = self._parts(shares) if is_part else self._regions(shares)
+        return regions, list(detected)
+
+    def _detect_near_people(self, t: int, phrases: Sequence[str]) -> list[Detection]:
+        """Search a square around the most prominent person, if that shows much more detail."""
+        image, people = self.frames[t].image, _labelled(self.detected, "person")[t]
+        if not people:
+            return []
+        left, top, right, bottom = max(people, key=_prominence).box
+        half = 0.75 * max(right - left, bottom - top)
+        x, y = (left + right) / 2, (top + bottom) / 2
+        left, top = int(max(x - half, 0)), int(max(y - half, 0))
+        close_up = image[top : int(y + half) + 1, left : int(x + half) + 1]
+        if not 0 < close_up.size < image.size / 2:
+            return []
+        detector = load_phrase_detector(self.params.phrase_detector, self.device)
+        return [
+            replace(one, box=tuple(np.add(one.box, (left, top, left, top)).tolist()))
+            for one in detector.detect(close_up.copy(), phrases, UNNAMED * SURE_PHRASE)
+        ]
+
+    def _parts(self, detected: dict[int, list[Detection]]) -> list[Region]:
+        """Outline things that are worn or carried: of SAM 2's readings, one that is no person."""
+        regions = []
+        for t, found in detected.items():
+            people = [
+                (t, one.box) for one in self._prominent(_labelled(self.detected, "person")[t])
+            ]
+            self._outline_all(people)
+            wholes = [mask for key in people if (mask := self.outlines[key])]
+            for one in self._prominent(found):
+                readings = [
+                    (quality + _overlap(one.box, box_of(mask)), i, mask)
+                    for i, (mask, quality) in enumerate(
+                        self.sam.segment(self._encode(t), one.box, True)
+                    )
+                    if all(mask_iou(mask, whole) <= WHOLE for whole in wholes)
+                ]
+                if readings:
+                    mask = max(readings)[2]
+                    regions.append(region_of(t, self.frames[t], mask, one.score, one.label))
+        return regions
+
+    def _detect_phrases(self, phrases: Sequence[str]) -> dict[int, list[Detection]]:
+        """Search every second key frame: this detector costs twice as much."""
+        if not phrases:
+            return {}
+        detector = load_phrase_detector(self.params.phrase_detector, self.device)
+        numbers = list(self.frames)[:: 2 if len(self.frames) > 3 else 1]
+        return {
+            t: detector.detect(self.frames[t].image, phrases, UNNAMED * SURE_PHRASE)
+            for t in Progress(numbers, "detect by name", unit="frame", leave=False)
+        }
+
+    def _regions(self, detected: dict[int, list[Detection]]) -> list[Region]:
+        kept = [(t, one) for t, found in detected.items() for one in self._prominent(found)]
+        self._outline_all([(t, found.box) for t, found in kept])
+        return [
+            region_of(
+                t,
+                self.frames[t],
+                self._without_people(t, found.box, mask),
+                found.score,
+                found.label,
+            )
+            for t, found in kept
+            if (mask := self.outlines[t, found.box])
+        ]
+
+    def _prominent(self, detections: list[Detection]) -> list[Detection]:
+        ranked = sorted(detections, key=_prominence)[::-1][: self.params.max_objects]
+        least = self.params.least_prominence * max(map(_prominence, ranked), default=0)
+        return [one for one in ranked if _prominence(one) >= least]
+
+    def _encode(self, t: int, later: Sequence[int] = ()) -> Encoded:
+        """Return a frame's features. A GPU encodes frames that are needed `later` with it."""
+        if t not in self.encoded:
+            new = [n for n in dict.fromkeys([t, *later]) if n not in self.encoded][: self.sam.batch]
+            images = [self.frames[n].image for n in new]
+            self.encoded.update(zip(new, self.sam.encode_all(images), strict=True))
+        return self.encoded[t]
+
+    def _outline_all(self, boxes: list[tuple[int, Box]]) -> None:
+        """Add the masks of boxes, each with its frame's number, to `outlines`."""
+        new = [key for key in boxes if key not in self.outlines]
+        if self.params.close_ups:
+            masks = outline_close_ups(self.sam, [(self.frames[t].image, box) for t, box in new])
+        else:
+            masks = self._outline_in_frames(new)
+        if new:
+            shown = Progress(masks, "outline", len(new), unit="box", leave=False)
+            self.outlines.update(zip(new, shown, strict=True))
+
+    def _outline_in_frames(self, boxes: list[tuple[int, Box]]) -> Iterator[Rle | None]:
+        for t, group in groupby(boxes, key=lambda one: one[0]):
+            frame, own = self._encode(t, [n for n, _ in boxes]), [box for _, box in group]
+            yield from map(self._outline, own, self.sam.segment_all(frame, own, several=True))
+
+    @staticmethod
+    def _outline(box: Box, masks: list[tuple[Rle, float]]) -> Rle | None:
+        """Return the mask of a box: of SAM 2's readings, a sure one that fills it.
+
+        Readings that mostly agree with that one are added: each tends to miss another limb.
+        """
+        if not masks:
+            return None
+        merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
+        best = masks[np.argmax(merits)][0]
+        return union([mask for mask, _ in masks if mask_iou(mask, best) > SAME])
+
+    def _without_people(self, t: int, box: Box, mask: Rle) -> Rle:
+        """Take riders out of a thing's mask. What lies mostly on a person, such as a bag, stays."""
+        people = {one.box: one.score for one in self.detected[t] if one.label == "person"}
+        if box in people:
+            return mask
+        rest = decode(mask)
+        near = [(t, one) for one in people if people[one] >= SURE_CLASS and _overlap(box, one)]
+        self._outline_all(near)
+        for key in near:
+            if rider := self.outlines[key]:
+                rest &= ~decode(rider)
+        return encode_mask(rest) if rest.sum() > area(mask) / 2 else mask
+
+    def without_class(self, t: int) -> list[Region]:
+        """Return the regions under a grid of points, but for those that span the frame."""
+        height, width = self._encode(t).size
+        regions = []
+        grid = product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2)
+        points = [(x * width, y * height) for x, y in grid]
+        for readings in self.sam.segment_all(self._encode(t), points, several=True):
+            for mask, quality in readings:
+                left, _, right, _ = box_of(mask)
+                if quality > 0.7 and right - left < 0.9 * width:
+                    regions.append(region_of(t, self.frames[t], mask, UNNAMED * quality))
+        return regions
+
+
+def _labelled(
+    detected: dict[int, list[Detection]], label: str | None
+) -> dict[int, list[Detection]]:
+    return {t: [one for one in found if one.label == label] for t, found in detected.items()}
+
+
+def _highest(detected: dict[int, list[Detection]]) -> float:
+    return max((one.score for found in detected.values() for one in found), default=0.0)
+
+
+def _prominence(found: Detection) -> float:
+    left, top, right, bottom = found.box
+    return found.score**4 * (right - left) * (bottom - top)
+
+
+def _overlap(box: Box, other: Box) -> float:
+    return float(box_iou(torch.tensor([box]), torch.tensor([other])))
+
+
+def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> list[Detection]:
+    """Return the boxes of a phrase, with scores as shares of `sure`, and the sure ones of classes.
+
+    Where both detectors see an object, the class detector's box is kept, which all subjects share.
+    """
+    classed = [one for one in classed if one.score >= SURE_CLASS]
+    merged = {one.box: replace(one, score=UNNAMED * one.score) for one in classed}
+    for found in reversed(phrased):
+        if found.score / sure > UNNAMED:
+            overlap, box = max(
+                [(_overlap(found.box, one.box), one.box) for one in classed] or [(0, found.box)]
+            )
+            box = box if overlap > SAME else found.box
+            merged[box] = replace(found, box=box, score=found.score / sure)
+    return list(merged.values())
+
+
+def distinct(regions: list[Region]) -> list[Region]:
+    """Keep the surest of regions that are nearly the same."""
+    kept: list[Region] = []
+    for region in sorted(regions, key=lambda region: -region.confidence):
+        others = [other.mask for other in kept if other.frame == region.frame]
+        if all(mask_iou(other, region.mask) < SAME for other in others):
+            kept.append(region)
+    return kept

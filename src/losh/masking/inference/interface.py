@@ -1,0 +1,41 @@
+"""The interface of a tracker: a video and sentences in, one object per sentence and frame out."""
+
+from collections.abc import Generator, Sequence
+from typing import Protocol
+
+import numpy as np
+
+from losh.core.media.videos import F, Size, Video
+
+
+class TrackedObject(Protocol):
+    """A sentence's object in one frame."""
+
+    @property
+    def score(self) -> float:
+        """The model's score in this frame, 0 to 1; not calibrated."""
+
+    def mask(self, size: Size) -> np.ndarray:
+        """Return the mask at the size of the frame or of its annotation: bool [H, W]."""
+
+    def probability(self, size: Size) -> np.ndarray:
+        """Return the pixels' probabilities, by which objects are compared: float32 [H, W]."""
+
+    def stream_masks(self, size: Size) -> np.ndarray:
+        """Return the mask that each stream gives alone: bool [S, H, W]."""
+
+
+class Tracker(Protocol):
+    """Finds one object per sentence in a video and yields its masks frame by frame."""
+
+    def start(
+        self, video: Video[F], sentences: Sequence[tuple[str, str]]
+    ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
+        """Read what must be known before the first mask, then yield each frame with its objects.
+
+        Args:
+            sentences: (long, short) expressions.
+
+        Yields:
+            The source's own frame, and one object per sentence.
+        """

@@ -1,0 +1,243 @@
+"""Run the model without gradients: from windows and sentences to scores and masks.
+
+Shape letters: E expressions, K annotated frames, N queries, h w cells of the mask logits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from losh.core.media.resizing import InputSize
+from losh.data.clips.batches import Batch, load_batches, make_batch
+from losh.data.clips.dataset import ClipDataset, readable
+from losh.data.clips.samples import Sample, group_samples
+from losh.errors import UserError
+from losh.masking.inference.cached import open_features
+from losh.masking.inference.text_cache import TextCache
+from losh.networks.losh.contract import MaskRule
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.structures import (
+    Clips,
+    FrameSizes,
+    LayerPred,
+    LoShOutput,
+    VideoFeats,
+)
+
+Rule = Literal["long", "product", "intersection", "mean"]
+"""How the probabilities of the two streams become one. `long`: the long stream alone (released
+behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
+
+
+@dataclass(frozen=True)
+class Prediction:
+    """What the last decoder layer predicts for one expression."""
+
+    scores: Tensor
+    """[K, N]: the probability that a query is the referred object, the streams joined."""
+    logits: list[Tensor]
+    """One per stream that the rule reads: final mask logits [K, N, h, w], or [K, 1, h, w] of one
+    chosen query."""
+
+    @property
+    def best(self) -> int:
+        """Index of the best query."""
+        return best_query(self.scores)
+
+
+@dataclass(frozen=True)
+class Predictor:
+    """A model and everything that decides its masks."""
+
+    model: LoSh
+    texts: TextCache
+    input_size: InputSize
+    dtype: torch.dtype
+    """Of mixed precision; float32 for none."""
+    rule: Rule = "long"
+    threshold: float = 0.5
+    """A pixel belongs to the mask above this probability."""
+    batch_size: int = 8
+    """Samples at once."""
+    by_window: bool = True
+    """Encode a window once for all its samples (ours). False: each sample is a clip of its own, in
+    the given order, as published; then a clip's padding depends on the others in its batch.
+    """
+
+    @torch.no_grad()
+    def run(
+        self, clips: Clips, long: list[str], short: list[str], video: VideoFeats | None = None
+    ) -> LoShOutput:
+        """Run one forward pass in evaluation mode; `video` as in `LoSh.forward`."""
+        self.model.eval()
+        with self.autocast(clips.frames.device):
+            texts = self.texts.inputs(long), self.texts.inputs(short)
+            joint = self.rule != "long"
+            return self.model(clips, *texts, video, joint=joint, last_only=True)
+
+    def autocast(self, device: torch.device) -> torch.autocast:
+        """Return the context of mixed precision."""
+        return torch.autocast(device.type, self.dtype, enabled=self.dtype != torch.float32)
+
+    def scores(self, output: LoShOutput) -> Tensor:
+        """Return the probability that a query is the referred object, streams joined: [E, K, N]."""
+        layers = self._last_layers(output)
+        return self._joined([self.model.base.referred_prob(layer) for layer in layers])
+
+    @torch.no_grad()
+    def predictions(
+        self,
+        output: LoShOutput,
+        best_only: bool = False,
+        query: int | None = None,
+        mixed: bool = False,
+    ) -> list[Prediction]:
+        """Return one prediction for each of the E expressions, from the last decoder layer.
+
+        Args:
+            best_only: refine the best query alone, which needs N times less memory and time.
+            query: refine this one alone.
+            mixed: refine in mixed precision, as whole videos need: SgMg's refiner is a network.
+        """
+        scores = self.scores(output)
+        device = scores.device
+        queries = torch.arange(scores.shape[2], device=device).repeat(len(scores), 1)  # [E, N]
+        if query is not None:
+            queries = queries[:, query : query + 1]
+        elif best_only:
+            queries = scores.mean(1).argmax(1, keepdim=True)
+        rows = torch.arange(len(scores), device=device).repeat_interleave(queries.shape[1])
+        with self.autocast(device) if mixed else nullcontext():
+            logits = [
+                self.model.base.refine(layer, rows, queries.flatten(), output.selected)
+                .unflatten(0, queries.shape)  # [E, N or 1, K, h, w]
+                .transpose(1, 2)
+                .float()
+                for layer in self._last_layers(output)
+            ]
+        return [Prediction(scores[e], [x[e] for x in logits]) for e in range(len(scores))]
+
+    def windows(
+        self,
+        samples: list[Sample],
+        root: Path,
+        best_only: bool,
+        skipped: list[str] | None = None,
+        share: slice = slice(None),
+    ) -> Iterator[tuple[Batch, list[Prediction]]]:
+        """Predict samples in batches, which follow the samples' order unless `by_window`.
+
+        Args:
+            root: the folder data/.
+            best_only: refine the masks of the best query alone.
+            skipped: collects one line for each sample that cannot be read. None: the first such
+                sample is an error.
+            share: the batches of this process: all batches are the same for any number of them.
+        """
+        device, texts = self.texts.device, self.texts
+        cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
+        if texts.frozen:
+            texts.add(text for sample in samples for text in (sample.long, sample.short))
+        groups = (
+            group_samples(samples, self.batch_size)
+            if self.by_window
+            else [[sample] for sample in samples]
+        )
+        batches = _batches(groups, self.batch_size)[share]
+        dataset = ClipDataset(root, groups, self.input_size, features=cached)
+        loader = load_batches(dataset, batches, device)
+        input_format = self.model.base.input_format(training=False)
+        for indices, items in zip(batches, loader, strict=True):
+            loaded = readable(items, "stop" if skipped is None else "skip")
+            if skipped is not None:
+                # A clip holds all samples of its window: each counts.
+                skipped += [
+                    f"{sample.sample_id}: {item}"
+                    for i, item in zip(indices, items, strict=True)
+                    if isinstance(item, UserError)
+                    for sample in groups[i]
+                ]
+            if loaded:
+                batch = make_batch(loaded, device, input_format)
+                output = self.run(batch.clips, batch.long, batch.short)
+                yield batch, self.predictions(output, best_only)
+
+    def masks(
+        self, prediction: Prediction, frame: int, sizes: FrameSizes, protocol: str
+    ) -> np.ndarray:
+        """Return the masks of annotated frame `frame`, bool [N or 1, H, W] at the original size.
+
+        Args:
+            protocol: selects the base pipeline's mask rule, such as a2d.
+        """
+        return self.joint_masks([x[frame] for x in prediction.logits], sizes, protocol)
+
+    def joint_masks(self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str) -> np.ndarray:
+        """Turn the streams' logits [P, h, w] into joint masks: bool [P, H, W]."""
+        rule, joint = self._joint(logits, sizes, protocol)
+        return rule.masks(joint, sizes, self.threshold).cpu().numpy()
+
+    def joint_probabilities(
+        self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
+    ) -> np.ndarray:
+        """Turn the streams' logits [P, h, w] into joint probabilities: float32 [P, H, W]."""
+        rule, joint = self._joint(logits, sizes, protocol)
+        return rule.at_original(joint, sizes).cpu().numpy()
+
+    def stream_masks(
+        self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
+    ) -> np.ndarray:
+        """Return the mask that each stream gives alone, from logits [1, h, w] each: [S, H, W]."""
+        return np.concatenate([self.joint_masks([x], sizes, protocol) for x in logits])
+
+    def _last_layers(self, output: LoShOutput) -> list[LayerPred]:
+        """Return the last decoder layer of each stream that the rule reads, the long one first."""
+        if self.rule == "long" or output.short is None:
+            return [output.long[-1]]
+        return [output.long[-1], output.short[-1]]
+
+    def _joint(
+        self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
+    ) -> tuple[MaskRule, Tensor]:
+        """Return the base pipeline's mask rule and the joined probabilities, [P, h, w]."""
+        rule = self.model.base.mask_rule(protocol)
+        return rule, self._joined([rule.probabilities(x, sizes) for x in logits])
+
+    def _joined(self, streams: list[Tensor]) -> Tensor:
+        """Join the probabilities of one or two streams by the rule; the shape stays."""
+        if len(streams) == 1:
+            return streams[0]
+        long, short = streams
+        if self.rule == "product":
+            return long * short
+        return torch.minimum(long, short) if self.rule == "intersection" else (long + short) / 2
+
+
+def best_query(scores: Tensor) -> int:
+    """Return the query of the highest mean score over the frames, from [K, N]."""
+    return int(scores.mean(0).argmax())
+
+
+def _batches(groups: list[list[Sample]], size: int) -> list[list[int]]:
+    """Put groups together in order, as many as hold at most `size` samples.
+
+    The groups of a batch have the same numbers of frames and of annotated frames.
+    """
+    batches: list[list[int]] = []
+    count, shape = 0, (0, 0)
+    for i, group in enumerate(groups):
+        lengths = (len(group[0].window), len(group[0].annotated))
+        if not batches or count + len(group) > size or shape != lengths:
+            batches.append([])
+            count, shape = 0, lengths
+        batches[-1].append(i)
+        count += len(group)
+    return batches

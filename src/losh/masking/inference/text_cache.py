@@ -1,0 +1,57 @@
+"""Sentences as the model's input, each encoded once."""
+
+from collections.abc import Iterable
+
+import torch
+
+from losh.data.clips.samples import fold_text
+from losh.networks.losh.structures import TextFeats, TextIds
+from losh.networks.losh.text_encoder import SentenceFeatures, TextEncoder, pad_features
+
+
+class TextCache:
+    """Turns sentences into the model's input.
+
+    With a frozen encoder each sentence is encoded once and its features stay on the CPU. Padding is
+    masked, so the features do not depend on the batch beyond rounding (a test states by how much).
+    The released code runs its frozen encoder twice a step.
+
+    Args:
+        fold: lower-case each sentence and fold its white space first. The base pipeline decides
+            (`folds_text`): not every published system does so everywhere.
+
+    Attributes:
+        features: of each encoded sentence, by its folded form, on the CPU.
+    """
+
+    def __init__(
+        self,
+        encoder: TextEncoder,
+        device: torch.device,
+        frozen: bool = True,
+        fold: bool = True,
+    ) -> None:
+        self.encoder, self.device, self.frozen, self.fold = encoder, device, frozen, fold
+        self.features: dict[str, SentenceFeatures] = {}
+
+    def add(self, sentences: Iterable[str]) -> None:
+        """Encode the sentences that have no features yet."""
+        new = sorted({self.as_read(sentence) for sentence in sentences} - self.features.keys())
+        if new:
+            # Full precision even inside autocast: the features are reused for good.
+            with torch.autocast(self.device.type, enabled=False):
+                features = self.encoder.features(new, self.device, batch_size=64)
+            self.features |= dict(zip(new, features, strict=True))
+
+    def inputs(self, sentences: list[str]) -> TextFeats | TextIds:
+        """Return features [B, S, D] or tokens [B, S] of a batch, on the device."""
+        sentences = [self.as_read(sentence) for sentence in sentences]
+        if not self.frozen:
+            ids, mask = self.encoder.tokenize(sentences)
+            return TextIds(ids, mask).to(self.device)
+        self.add(sentences)
+        return pad_features([self.features[sentence] for sentence in sentences]).to(self.device)
+
+    def as_read(self, sentence: str) -> str:
+        """Return the sentence as the tokenizer gets it."""
+        return fold_text(sentence) if self.fold else sentence

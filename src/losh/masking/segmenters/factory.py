@@ -1,0 +1,102 @@
+"""Make any model from its name or its file."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import torch
+
+from losh.core.media.resizing import InputSize
+from losh.core.params import ZeroShotParams
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.hub import model_file
+from losh.core.runtime.machine import pick_precision
+from losh.masking.candidates.rules import ChoiceRule
+from losh.masking.inference.predictor import Predictor, Rule
+from losh.masking.inference.text_cache import TextCache
+from losh.masking.segmenters.network import NetworkSegmenter
+from losh.masking.segmenters.refined import RefinedSegmenter
+from losh.masking.segmenters.segmenter import Segmenter
+from losh.masking.zero_shot import MODELS
+from losh.masking.zero_shot.find import make_model, stored_candidates
+from losh.masking.zero_shot.model import CandidateModel
+from losh.networks.losh.checkpoint import load_model, read_model_file
+from losh.networks.losh.header import CHOOSES_FOR, zero_shot_name
+
+
+@dataclass(frozen=True)
+class Options:
+    """How a model makes masks. The defaults are those for a user's own video.
+
+    Fields without a description are those of the section `evaluate`.
+    """
+
+    protocol: str = "youtube_vos"
+    """Selects the base pipeline's published mask rule and text folding."""
+    own_text: bool = True
+    """Read sentences as in training: no publication says how to read a user's own."""
+    rule: Rule = "long"
+    threshold: float = 0.5
+    chunk: int | None = None
+    precision: str = "auto"
+    batch_size: int = 8
+    order: str = "window"
+    candidates: ChoiceRule = "long_short"
+    chooser: str | None = None
+    refine: str | None = None
+    stored: Path | None = None
+    """data/candidates/D. If a zero-shot model has left candidates there, they are the model."""
+    zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
+    """Returns the section `zero_shot`; called only if the model needs it."""
+
+
+def make_segmenter(model: str | Path, device: torch.device, options: Options) -> Segmenter:
+    """Make a model.
+
+    Args:
+        model: a model file, hf://owner/name, or the name of a zero-shot model.
+
+    Raises:
+        UserError: the file is missing, or is not a model file.
+    """
+    segmenter = _unrefined(model, device, options)
+    has_sam2 = isinstance(segmenter.tracker, CandidateModel) and "sam2" in segmenter.tracker.weights
+    if options.refine is None or has_sam2:
+        return segmenter
+    return RefinedSegmenter(segmenter, options.zero_shot(), device)
+
+
+def _unrefined(model: str | Path, device: torch.device, options: Options) -> Segmenter:
+    if options.stored and (stored := stored_candidates(options.stored, options.candidates)):
+        if options.chooser:
+            chooser = _network(resolve_in_repo(Path(options.chooser)), device, options)
+            stored = replace(stored, chooser=chooser.tracker)
+        return Segmenter(stored)
+    name, own = str(model), {}
+    if name not in MODELS:
+        path = model_file(Path(model))
+        # With train.start_from naming a zero-shot model, the model file holds only that name.
+        config = read_model_file(path, weights=False)[0]
+        name = zero_shot_name(config)
+        if not name:
+            return _network(path, device, options)
+        own = {"chooser": str(path.absolute())} if CHOOSES_FOR in config else {}
+    ready = make_model(name, options.zero_shot().model_copy(update=own), device)
+    return Segmenter(ready, ready.description, ready.reads_short)
+
+
+def _network(path: Path, device: torch.device, options: Options) -> NetworkSegmenter:
+    network, config = load_model(path)
+    network = network.to(device)
+    fold = network.base.folds_text(options.protocol, training=options.own_text)
+    predictor = Predictor(
+        network,
+        TextCache(network.text_encoder, device, fold=fold),
+        InputSize.from_config(config),
+        pick_precision(options.precision, device),
+        options.rule,
+        options.threshold,
+        options.batch_size,
+        options.order == "window",
+    )
+    return NetworkSegmenter(predictor, config, options.protocol, options.chunk)

@@ -1,0 +1,54 @@
+"""What tracking does to pictures without a network: cut a window, estimate flow, count colours."""
+
+from collections.abc import Sequence
+
+import cv2
+import numpy as np
+
+from losh.core.media.masks import Box, Rle, decode
+from losh.core.media.videos import Size
+
+Window = tuple[int, int, int, int]
+"""Left, top, right and bottom in pixels."""
+
+
+def window_around(boxes: Sequence[Box | None], size: Size, margin: float) -> Window:
+    """Return the window that holds the boxes; the whole frame if one is unknown.
+
+    Args:
+        margin: on every side, as a share of the frame's longer side.
+    """
+    if None in boxes:
+        return 0, 0, size[1], size[0]
+    corners, around, limits = np.array(boxes), margin * max(size), np.array(size[::-1])
+    left, top = np.clip(corners[:, :2].min(0) - around, 0, limits - 1).astype(int)
+    right, bottom = np.clip(np.ceil(corners[:, 2:].max(0) + around), (left + 1, top + 1), limits)
+    return int(left), int(top), int(right), int(bottom)
+
+
+def reaches_edge(box: Box, window: Window, size: Size) -> bool:
+    """Whether a box comes to an edge of a window that is no edge of the frame, or passes it."""
+    outward = np.array([-1, -1, 1, 1])
+    is_inner = np.not_equal(window, (0, 0, size[1], size[0]))
+    slack = np.tile(np.subtract(window[2:], window[:2]), 2) / 64  # a cell or two of SAM 2's mask
+    return bool((is_inner & (np.subtract(box, window) * outward > -slack)).any())
+
+
+def colours_under(image: np.ndarray, mask: Rle) -> np.ndarray:
+    """Return the square root of the colour histogram under a mask: a unit vector."""
+    pixels = decode(mask).astype(np.uint8, order="C")
+    counts = cv2.calcHist([image], [0, 1, 2], pixels, [8] * 3, [0, 256] * 3).ravel()
+    return np.sqrt(counts / counts.sum())
+
+
+def cut_square(picture: np.ndarray, window: Window, side: int) -> np.ndarray:
+    """Resize a window (left, top, right, bottom) of a picture [H, W, ...] to [side, side, ...]."""
+    left, top, right, bottom = window
+    method = cv2.INTER_AREA if min(right - left, bottom - top) > side else cv2.INTER_LINEAR
+    return cv2.resize(picture[top:bottom, left:right], (side, side), interpolation=method)
+
+
+def quick_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
+    """Return DIS optical flow between grey pictures: float32 [H, W, 2], right and down in px."""
+    estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
+    return estimator.calc(first, second, np.zeros((*first.shape, 2), np.float32))

@@ -1,0 +1,161 @@
+"""Stage find_candidates: a zero-shot model finds objects that fit a dataset's expressions."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from losh.core.media.stores import FrameStore
+from losh.core.media.videos import StoredVideo, Video
+from losh.core.params import ZeroShotParams
+from losh.core.runtime.files import link, quoted, read_json, write_json
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.parallel import WorkerRequirements, map_items
+from losh.core.runtime.progress import Progress
+from losh.core.runtime.stage import SCRATCH, fingerprint, library_versions, prune, stage_digest
+from losh.data.clips.samples import read_expressions
+from losh.errors import UserError
+from losh.networks.pretrained.weights import find_weights
+
+if TYPE_CHECKING:
+    import torch
+
+    from losh.masking.candidates.candidate import Candidates, Expressions
+    from losh.masking.candidates.rules import ChoiceRule
+    from losh.masking.candidates.stored import CandidateTracker
+    from losh.masking.zero_shot.model import CandidateModel
+
+REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=8.0)
+"""A process holds up to two networks and a video's state; not measured with published weights."""
+
+
+@dataclass(frozen=True)
+class Task:
+    """A video whose candidates are wanted."""
+
+    video: str
+    expressions: Expressions
+    target: Path
+    """In scratch."""
+
+
+def find_candidates(
+    name: str, model: str | None, params: ZeroShotParams, root: Path, scratch: Path = SCRATCH
+) -> None:
+    """Write the candidates of a dataset's videos to data/candidates/<name>, one file per video.
+
+    Finished videos are kept in scratch/find_candidates/<name>/ under the fingerprint of their
+    frames, their expressions, the weights and the code: a killed run continues there.
+
+    Args:
+        model: of `MODELS`; None: nothing is looked for.
+        root: the folder data/.
+
+    Raises:
+        UserError: weights cannot be loaded, or a frame cannot be read.
+    """
+    out, items = root / "candidates" / name, scratch / "find_candidates" / name
+    if model is None:
+        write_json(out / "index.json", {"model": None})
+        return
+    store = FrameStore(root / "frames" / name)
+    table = read_expressions(root / "short_text" / f"{name}.csv")
+    table = table[(table["split"] != "train") & table["video"].isin(store.videos)]
+    finder = make_model(model, params)
+    weights = {key: find_weights(one).version for key, one in finder.weights.items()}
+    libraries = library_versions("torch", "transformers")
+    # At a window of 1, the frames beside the annotated ones are stored for flow alone.
+    is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
+    code, skips = stage_digest("find_candidates"), is_sparse and not finder.needs_neighbours
+    recipe = [code, libraries, model, weights, params.model_dump(), skips, finder.index]
+    tasks = []
+    for video, rows in table.groupby("video"):
+        expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
+        mark = fingerprint(recipe, store.videos[video]["sha256"], expressions)
+        tasks.append(Task(video, expressions, items / f"{quoted(video)}.{mark}.json.gz"))
+    missing = [task for task in tasks if not task.target.exists()]
+    work = partial(_find_in_stored_video, store.root.absolute(), model, params, skips)
+    with map_items(work, missing, REQUIREMENTS) as done:
+        for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
+            pass
+    out.mkdir(parents=True, exist_ok=True)
+    for task in tasks:
+        link(task.target, out / f"{quoted(task.video)}.json.gz")
+    prune(items, {task.target.name for task in tasks})
+    write_json(out / "index.json", {"model": model, "weights": weights} | finder.index)
+
+
+def make_model(
+    model: str, params: ZeroShotParams, device: torch.device | None = None
+) -> CandidateModel:
+    """Return a model of `MODELS`; nothing is loaded yet.
+
+    Args:
+        device: None: the CPU.
+    """
+    import torch  # takes seconds: most runs look for nothing
+
+    from losh.masking.zero_shot.finders import FINDERS, FinderModel
+    from losh.masking.zero_shot.losh_sam2 import LoshSam2
+
+    kinds: dict[str, Any] = {LoshSam2.name: LoshSam2} | dict.fromkeys(FINDERS, FinderModel)
+    return kinds[model](params, device or torch.device("cpu"), name=model)
+
+
+def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None:
+    """Return the tracker of a dataset's candidates (data/candidates/<name>).
+
+    None if no zero-shot model was run.
+    """
+    path = folder / "index.json"
+    index: Any = read_json(path, "dvc repro") if path.is_file() else {"model": None}
+    if index["model"] is None:
+        return None
+    from losh.masking.candidates.stored import CandidateTracker, read_candidates
+
+    if rule not in (rules := make_model(index["model"], ZeroShotParams()).rules):
+        raise UserError(
+            f"evaluate.candidates: {rule} is a rule of losh_sam2, not of {index['model']}",
+            f"Use {' or '.join(rules)}",
+        )
+
+    def read(video: Video, sentences: Expressions) -> Candidates:
+        assert isinstance(video, StoredVideo)
+        return read_candidates(folder / f"{quoted(video.name)}.json.gz")
+
+    return CandidateTracker(read, index["prompt"], rule, all_tracked=index.get("all_tracked", True))
+
+
+def _find_in_stored_video(
+    root: Path, model: str, params: ZeroShotParams, skips: bool, task: Task
+) -> None:
+    from losh.masking.candidates.stored import write_candidates
+
+    store = FrameStore(root)
+    video = (_AnnotatedFrames if skips else StoredVideo)(store, task.video)
+    candidates = find_in_video(model, params, video, task.expressions)
+    if skips:
+        for candidate in chain.from_iterable(candidates.values()):
+            masks = dict(zip(video.indices, candidate.masks, strict=True))
+            candidate.masks = [masks.get(t) for t in store.videos[task.video]["stored"]]
+    write_candidates(task.target, candidates)
+
+
+class _AnnotatedFrames(StoredVideo):
+    @property
+    def indices(self) -> list[int]:
+        return sorted(set(self.store.videos[self.name]["annotated"])) or super().indices
+
+
+def find_in_video(
+    model: str,
+    params: ZeroShotParams,
+    video: Video,
+    expressions: Expressions,
+    device: torch.device | None = None,
+) -> Candidates:
+    """Return a video's candidates as the stage stores them; see `CandidateModel.find`."""
+    return make_model(model, params, device or pick_device()).find(video, expressions)

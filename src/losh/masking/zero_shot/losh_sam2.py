@@ -1,0 +1,118 @@
+"""losh_sam2: detectors propose objects, LoSh or rules choose among them, and SAM 2 tracks."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, ClassVar
+
+from losh.core.media.videos import Video
+from losh.core.runtime.files import sha256_of
+from losh.core.runtime.hub import model_size
+from losh.masking.candidates.candidate import Candidate, Candidates, Chooser, Expressions, Ranking
+from losh.masking.candidates.key_frames import KeyFrames
+from losh.masking.candidates.proposals import Proposer
+from losh.masking.candidates.rules import CHOSEN, CUES, ChoiceRule, Rules, choose
+from losh.masking.candidates.scene import propose_scene
+from losh.masking.candidates.trained import TrainedChooser, chooser_file
+from losh.masking.zero_shot.model import CandidateModel, missing_weights
+from losh.networks.pretrained.weights import find_weights, is_at_hand
+from losh.short_text.wording import subject_of
+
+
+@dataclass(frozen=True)
+class LoshSam2(CandidateModel):
+    """Proposes objects in a few key frames, and follows only the chosen ones."""
+
+    name: str = field(default="losh_sam2", kw_only=True)
+
+    rules: ClassVar[tuple[ChoiceRule, ...]] = (*CUES, "best", "union")
+    needs_neighbours: ClassVar[bool] = False
+
+    def proposals(
+        self, video: Video, sentences: Expressions
+    ) -> tuple[list[list[Candidate]], KeyFrames]:
+        """See CandidateModel. Rules get the objects of the subject, a trained chooser the scene."""
+        for name in missing_weights(self.name, self.params):
+            find_weights(name)  # all now, so that no later sentence needs the network
+        chooser = self.chooser or self.own_chooser
+        if isinstance(chooser, TrainedChooser):
+            chooser.loaded()  # a wrong file is refused before the search
+        frames = self.key_frames(video)
+        proposer = Proposer(frames, self.params, self.device)
+        if isinstance(chooser, TrainedChooser):
+            return propose_scene(proposer, [long for long, _ in sentences], video.count), frames
+        subjects = [subject_of(short) for _, short in sentences]
+        objects = proposer.propose(set(subjects))
+        proposed = {
+            subject: [Candidate.of(regions, video.count) for regions in of_subject]
+            for subject, of_subject in objects.items()
+        }
+        return [proposed[subject] for subject in subjects], frames
+
+    def find(self, video: Video, sentences: Expressions) -> Candidates:
+        """See CandidateModel; they are those of the long expressions.
+
+        Those that no rule chooses have masks in key frames only, unless `track_all` is set.
+        """
+        rankings = {ranking.sentence: ranking for ranking in self.propose(video, sentences)}
+        found = {long: _storable(ranking) for long, ranking in rankings.items()}
+        winners, others = [], []
+        for long, options in found.items():
+            chosen = [one for rule in CUES for one in choose(options, long, rule)]
+            count = rankings[long].count
+            winners += options[:count]
+            others += [one for one in options[count:] if self.params.track_all or one in chosen]
+        self._set_masks(video, winners, [])
+        self._set_masks(video, others, winners)  # apart, or they would widen the winners' window
+        return found
+
+    def _set_masks(
+        self, video: Video, candidates: Sequence[Candidate], done: Sequence[Candidate]
+    ) -> None:
+        known = [one.prompts for one in done]
+        every = [*done, *self.tracked(video, [c for c in candidates if c.prompts not in known])]
+        for candidate in candidates:
+            candidate.masks = next(one.masks for one in every if one.prompts == candidate.prompts)
+
+    @property
+    def own_chooser(self) -> Chooser:
+        """See CandidateModel: the one that `zero_shot.chooser` names."""
+        if self.params.chooser in (None, "rules"):
+            return Rules(self.params, self.device)
+        return TrainedChooser(self.params, self.device, chooser_file(self.params.chooser))
+
+    @property
+    def index(self) -> dict[str, Any]:
+        """See CandidateModel."""
+        index = {"prompt": "long", "all_tracked": self.params.track_all}
+        chooser = self.own_chooser
+        return index | (
+            {"chooser": sha256_of(chooser.path)} if isinstance(chooser, TrainedChooser) else {}
+        )
+
+    @property
+    def description(self) -> str:
+        """See CandidateModel; it also says what chooses."""
+        return f"{super().description}; chooser: {self.params.chooser or 'rules'}"
+
+    def download_size(self, search: bool = True) -> int:
+        """See CandidateModel; a trained chooser also needs its word encoder."""
+        chooser, size = self.own_chooser, super().download_size(search)
+        if search and isinstance(chooser, TrainedChooser) and not is_at_hand(chooser.word_encoder):
+            size += model_size(chooser.word_encoder)
+        return size
+
+    @property
+    def reads_short(self) -> bool:
+        """See CandidateModel."""
+        return True
+
+
+def _storable(ranking: Ranking) -> list[Candidate]:
+    """Return copies of the options, marked where the rule long_short would choose others."""
+    is_marked = choose(ranking.options, ranking.sentence, "long_short") != ranking.chosen
+    return [
+        replace(
+            one, cues=one.cues | ({CHOSEN: float(i < len(ranking.chosen))} if is_marked else {})
+        )
+        for i, one in enumerate(ranking.options)
+    ]

@@ -1,0 +1,198 @@
+"""From a sentence to masks in three steps: propose candidates, choose among them, follow them."""
+
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Generator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, ClassVar
+
+import torch
+
+from losh.core.media.masks import Rle
+from losh.core.media.videos import F, Video
+from losh.core.params import ZeroShotParams
+from losh.core.runtime.hub import model_size
+from losh.errors import UserError
+from losh.masking.candidates.candidate import (
+    Candidate,
+    Candidates,
+    Chooser,
+    Expressions,
+    FoundObject,
+    Ranking,
+    Target,
+)
+from losh.masking.candidates.key_frames import KeyFrames, read_key_frames
+from losh.masking.candidates.rules import ChoiceRule
+from losh.masking.tracking.correcting import share_out
+from losh.masking.tracking.cuts import find_shots
+from losh.masking.tracking.follower import Follower
+from losh.masking.zero_shot import MODELS
+from losh.networks.pretrained.computing import autocast, precision_of
+from losh.networks.pretrained.prompts import Prompt
+from losh.networks.pretrained.weights import is_at_hand
+
+
+@dataclass(frozen=True)
+class CandidateModel(ABC):
+    """A `Tracker` with candidates. Each network is loaded when it is first needed.
+
+    A model says how it proposes and what it can do. Choosing and following are the same for all.
+    """
+
+    params: ZeroShotParams
+    device: torch.device
+    chooser: Chooser | None = None
+    """None: the model's `own_chooser`."""
+    name: str = field(kw_only=True)
+    """Of `MODELS`."""
+
+    rules: ClassVar[tuple[ChoiceRule, ...]] = ("long_short", "best", "union")
+    """The values of evaluate.candidates that can choose among its stored candidates."""
+    needs_neighbours: ClassVar[bool] = True
+    """Whether a dataset's frames between the annotated ones must be searched too."""
+
+    def start(
+        self, video: Video[F], sentences: Expressions
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """See Tracker. A sentence that nothing fits gets a note and empty masks."""
+        rankings = self.propose(video, sentences)
+        for ranking in rankings:
+            if not ranking.fits:
+                print(
+                    f'note: nothing fits "{ranking.sentence}": its masks are empty', file=sys.stderr
+                )
+        yield from self.follow(video, [ranking.chosen for ranking in rankings])
+
+    def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
+        """Propose each sentence's candidates, and let the chooser rank them."""
+        chooser = self.chooser or self.own_chooser
+        with autocast(self.device, precision_of(self.params, self.device)):
+            proposed, frames = self.proposals(video, sentences)
+            return [chooser.choose(*pair, frames) for pair in zip(sentences, proposed, strict=True)]
+
+    def key_frames(self, video: Video) -> KeyFrames:
+        """Return the frames in which to look for objects; with `cuts`, each shot has one."""
+        shots = find_shots(video) if self.params.cuts else []
+        return read_key_frames(video, self.params.key_frames, shots)
+
+    def follow(
+        self, video: Video[F], targets: Sequence[Target]
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """Track one target per sentence, and yield as `start` does.
+
+        Raises:
+            UserError: a prompt lies outside the video, or a target's prompts all exclude.
+        """
+        parts = [_parts_of(target, video) for target in targets]
+        follower = Follower(video, self.params, self.device)
+        tracked = iter(_tracked(follower, [one for group, _ in parts for one in group]))
+        groups = [
+            _corrected(follower, [next(tracked) for _ in group], clicks) for group, clicks in parts
+        ]
+        for t, frame in enumerate(video.frames()):
+            yield frame, [FoundObject.in_frame(group, t) for group in groups]
+
+    def tracked(self, video: Video, candidates: Sequence[Candidate]) -> list[Candidate]:
+        """Return copies of candidates with their masks in every frame; all share one pass."""
+        return _tracked(Follower(video, self.params, self.device), candidates)
+
+    @abstractmethod
+    def proposals(
+        self, video: Video, sentences: Expressions
+    ) -> tuple[list[list[Candidate]], KeyFrames]:
+        """Return each sentence's candidates, and the key frames in which their regions lie."""
+
+    @abstractmethod
+    def find(self, video: Video, sentences: Expressions) -> Candidates:
+        """Return the candidates that the stage stores, for any of `rules` to choose from later."""
+
+    @property
+    @abstractmethod
+    def own_chooser(self) -> Chooser:
+        """Chooses unless `chooser` is given."""
+
+    @property
+    def index(self) -> dict[str, Any]:
+        """What index.json says of the candidates that `find` returns."""
+        return {"prompt": self.params.prompt}
+
+    @property
+    def reads_short(self) -> bool:
+        """Whether the short expression affects the masks."""
+        return self.params.prompt == "short"
+
+    @property
+    def weights(self) -> dict[str, str]:
+        """The names of its weights, by their parameters."""
+        return {key: getattr(self.params, key) for key in MODELS[self.name]}
+
+    @property
+    def description(self) -> str:
+        """One line about the weights."""
+        names = (name.partition("@")[0] for name in self.weights.values() if name)
+        return f"{self.name} ({', '.join(names)})"
+
+    def download_size(self, search: bool = True) -> int:
+        """Return the bytes that the first video will download; without a search, SAM 2's."""
+        return download_size(self.name if search else "sam2", self.params)
+
+
+def missing_weights(model: str, params: ZeroShotParams) -> list[str]:
+    """Return the hub names that a model of `MODELS`, or `sam2` alone, has yet to download."""
+    names = [getattr(params, key) for key in MODELS.get(model, (model,))]
+    return [name for name in names if not is_at_hand(name)]
+
+
+def download_size(model: str, params: ZeroShotParams) -> int:
+    """Return the bytes of `missing_weights`; the hub is asked only if there are any.
+
+    Raises:
+        UserError: see `model_size`.
+    """
+    return sum(map(model_size, missing_weights(model, params)))
+
+
+def _parts_of(target: Target, video: Video) -> tuple[list[Candidate], list[Prompt]]:
+    """Return what is tracked first, and the prompts that correct it."""
+    parts = [target] if isinstance(target, Candidate | Prompt) else list(target or ())
+    candidates = [part for part in parts if isinstance(part, Candidate)]
+    clicks = [part for part in parts if isinstance(part, Prompt)]
+    for click in clicks:
+        click.check(video)
+    if candidates or not clicks:
+        return candidates, clicks
+    first = next((click for click in clicks if not click.exclude), None)
+    if first is None:
+        raise UserError("all points exclude", "Also give an option, a box or a point on the object")
+    return [Candidate(1.0, [], prompts=(first,))], clicks if len(clicks) > 1 else []
+
+
+def _tracked(follower: Follower, candidates: Sequence[Candidate]) -> list[Candidate]:
+    objects = [one.prompts for one in candidates if one.prompts]
+    objects = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
+    for prompts in objects:
+        prompts[0].check(follower.video)
+    given = [{prompt.frame: prompt.mask for prompt in prompts} for prompts in objects]
+    masks = [[*map(of_object.get, range(follower.video.count))] for of_object in given]
+    if missing := [i for i, of_object in enumerate(masks) if not all(of_object)]:
+        for i, found in zip(missing, follower.track([objects[i] for i in missing]), strict=True):
+            masks[i] = found
+    return [
+        _with_masks(one, masks[objects.index(one.prompts)], follower) if one.prompts else one
+        for one in candidates
+    ]
+
+
+def _corrected(
+    follower: Follower, candidates: list[Candidate], clicks: Sequence[Prompt]
+) -> list[Candidate]:
+    shares = share_out(clicks, [one.masks for one in candidates])
+    return [
+        _with_masks(one, follower.correct(one.masks, own, one.prompts), follower) if own else one
+        for one, own in zip(candidates, shares, strict=True)
+    ]
+
+
+def _with_masks(candidate: Candidate, masks: list[Rle | None], follower: Follower) -> Candidate:
+    return replace(candidate, masks=masks, confidences=follower.confidences(masks))

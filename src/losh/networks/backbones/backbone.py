@@ -1,0 +1,217 @@
+"""The interface of a visual backbone, torchvision's ResNets, any of timm, and our motion branch."""
+
+import difflib
+from typing import Any, cast
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+from torchvision.models import resnet50, resnet101
+from torchvision.ops import FrozenBatchNorm2d
+
+from losh.errors import UserError, first_line
+from losh.networks.losh.layers import recompute
+from losh.networks.losh.structures import IMAGENET
+
+
+class Backbone(nn.Module):
+    """Compute a pyramid of features of every frame."""
+
+    channels: list[int]
+    """Channels of each level, finest first."""
+    strides: list[int]
+    """Pixels that a cell of each level covers: 4, 8, 16, ..."""
+
+    def forward(self, frames: Tensor) -> list[Tensor]:
+        """Compute all levels of normalised frames [B, T, 3, H, W], of any size.
+
+        Level i is [B, T, C_i, ceil(H / s_i), ceil(W / s_i)], not always contiguous.
+        """
+        raise NotImplementedError
+
+    def stage_modules(self) -> list[list[nn.Module]]:
+        """Return the modules of each stage; the first one includes the stem."""
+        raise NotImplementedError
+
+    def checkpoint_blocks(self) -> None:
+        """Make all blocks run again in the backward pass, see `recompute`."""
+        raise NotImplementedError
+
+    def freeze_stages(self, count: int) -> None:
+        """Stop training the first `count` stages, so that no gradient is computed in them.
+
+        They still run as in training: batch norms are frozen anyway, drop path stays on.
+
+        Raises:
+            UserError: the backbone has fewer stages.
+        """
+        stages, levels = self.stage_modules(), len(self.channels)
+        if count > levels:
+            raise UserError(
+                f"train.backbone_frozen_stages is {count}, and this backbone has {levels}",
+                f"Take 0 to {levels}",
+            )
+        if 0 < count < levels != len(stages):
+            raise UserError(
+                f"train.backbone_frozen_stages is {count}, but this backbone cannot be cut",
+                f"Take 0 or {levels}",
+            )
+        for stage in stages[:count]:
+            for module in stage:
+                module.requires_grad_(False)
+
+
+RESNETS = {"resnet50": resnet50, "resnet101": resnet101}
+
+
+class ResNet(Backbone):
+    """The first stages of a ResNet, run on every frame by itself, batch norm frozen (DETR)."""
+
+    def __init__(self, name: str, stages: int = 3) -> None:
+        """Draw random weights; `name` is resnet50 or resnet101, `stages` 1 to 4."""
+        super().__init__()
+        net = RESNETS[name](weights=None, norm_layer=FrozenBatchNorm2d)
+        self.stages = [f"layer{i + 1}" for i in range(stages)]
+        blocks = [block for stage in self.stages for block in getattr(net, stage)]
+        for block in blocks:
+            # Frozen norms do not tame random weights: the residual sum would double a block, to
+            # thousands in ResNet-101 (ours).
+            block.bn3.weight.fill_(len(blocks) ** -0.5)
+        self.conv1, self.bn1, self.relu, self.maxpool = net.conv1, net.bn1, net.relu, net.maxpool
+        for stage in self.stages:
+            setattr(self, stage, getattr(net, stage))
+        self.channels = [256, 512, 1024, 2048][:stages]
+        self.strides = [4, 8, 16, 32][:stages]
+
+    def forward(self, frames: Tensor) -> list[Tensor]:
+        x = frames.flatten(0, 1)  # [B, T, 3, H, W] -> [B * T, 3, H, W]
+        x = self.maxpool(self.relu(self.bn1(self.conv1(x))))
+        levels = []
+        for stage in self.stages:
+            for block in getattr(self, stage):
+                x = block(x)
+            levels.append(x.unflatten(0, frames.shape[:2]))
+        return levels
+
+    def checkpoint_blocks(self) -> None:
+        recompute(block for stage in self.stages for block in getattr(self, stage))
+
+    def stage_modules(self) -> list[list[nn.Module]]:
+        stages = [[getattr(self, stage)] for stage in self.stages]
+        stages[0] = [self.conv1, self.bn1, *stages[0]]
+        return stages
+
+
+UNUSABLE = (RuntimeError, OSError, ValueError, AttributeError, TypeError, AssertionError)
+"""Errors of timm for a model that gives no feature maps, or only of frames of one size."""
+
+
+class TimmBackbone(Backbone):
+    """The first `stages` levels of a timm model that have a stride of at least 4.
+
+    It runs on every frame by itself, batch norm frozen.
+    """
+
+    scale: Tensor
+    shift: Tensor
+
+    def __init__(self, name: str, stages: int = 3, pretrained: bool = False) -> None:
+        """Build the model; `name` is timm's, with or without the tag of its weights.
+
+        Raises:
+            UserError: timm has no such model or weights, it gives no feature maps, or its weights
+                cannot be downloaded.
+        """
+        import timm  # slow to import
+        from timm.layers import freeze_batch_norm_2d
+
+        super().__init__()
+        architecture = name.partition(".")[0]
+        if not timm.is_model(architecture):
+            close = difflib.get_close_matches(architecture, timm.list_models(), n=3)
+            raise UserError(
+                f"model.backbone.name: timm has no model {architecture}",
+                f"Did you mean {' or '.join(close)}?" if close else "See timm.list_models()",
+            )
+        # Where the levels of stride 4 begin is known only of a built model.
+        try:
+            net: Any = timm.create_model(name, features_only=True)
+            strides = net.feature_info.reduction()
+            levels = [i for i, stride in enumerate(strides) if stride >= 4][:stages]
+            net = timm.create_model(
+                name, features_only=True, pretrained=pretrained, out_indices=levels
+            )
+            with torch.no_grad():
+                net.eval()(torch.zeros(1, 3, 64, 96))  # some take frames of one size alone
+            net.train()
+        except UNUSABLE as error:
+            raise UserError(
+                f"model.backbone.name: timm cannot use {name} here ({first_line(error)})",
+                "Take a model of timm that gives feature maps of frames of any size",
+            ) from None
+        info = net.feature_info
+        self.channels, self.strides = list(info.channels()), list(info.reduction())
+        self.ends = [module.replace(".", "_") for module in info.module_name()]
+        self.channels_last = getattr(net, "output_fmt", "NCHW") == "NHWC"
+        self.net: Any = freeze_batch_norm_2d(net)
+        # Frames come normalised for ImageNet; some weights take another mean and deviation.
+        given = torch.tensor([IMAGENET.mean, IMAGENET.std]).view(2, 3, 1, 1)
+        taken = torch.tensor([net.pretrained_cfg[key] for key in ("mean", "std")]).view(2, 3, 1, 1)
+        self.register_buffer("scale", given[1] / taken[1], persistent=False)
+        self.register_buffer("shift", (given[0] - taken[0]) / taken[1], persistent=False)
+
+    def forward(self, frames: Tensor) -> list[Tensor]:
+        levels = self.net(frames.flatten(0, 1) * self.scale + self.shift)
+        if self.channels_last:
+            levels = [level.permute(0, 3, 1, 2) for level in levels]
+        return [level.unflatten(0, frames.shape[:2]) for level in levels]
+
+    def checkpoint_blocks(self) -> None:
+        """See Backbone; nothing changes where timm does not offer it."""
+        if hasattr(self.net, "set_grad_checkpointing"):
+            self.net.set_grad_checkpointing()
+
+    def stage_modules(self) -> list[list[nn.Module]]:
+        """See Backbone; one stage where timm does not cut the model at its levels."""
+        children = dict(self.net.named_children())
+        if not children.keys() >= set(self.ends):
+            return [[self.net]]
+        stages: list[list[nn.Module]] = [[]]
+        for name, module in children.items():
+            stages[-1].append(module)
+            if name in self.ends[:-1]:
+                stages.append([])
+        return stages
+
+
+DILATIONS = (1, 2, 2)
+"""Temporal dilation of each convolution of the motion branch. Together they see five frames to
+either side."""
+
+
+class MotionBranch(nn.Module):
+    """Three 3 x 3 x 3 convolutions, added to the patch embedding, which sees one frame (ours).
+
+    Attention in windows hardly learns from small data which pixels of two frames belong together.
+    The last layer is zero at the start: published weights give the same features until trained.
+    """
+
+    def __init__(self, channels: int, width: int) -> None:
+        super().__init__()
+        self.convs = nn.ModuleList()
+        for i, step in enumerate(DILATIONS):
+            size = (width if i else channels, width, 3)
+            conv = nn.Conv3d(*size, padding=(step, 1, 1), dilation=(step, 1, 1))
+            nn.init.kaiming_normal_(conv.weight, nonlinearity="relu")
+            nn.init.zeros_(cast(Tensor, conv.bias))
+            self.convs.append(conv)
+        self.out = nn.Linear(width, channels)
+        nn.init.zeros_(self.out.weight)
+        nn.init.zeros_(self.out.bias)
+
+    def forward(self, x: Tensor) -> Tensor:
+        """[B, T, H, W, C] -> the same shape."""
+        features = x.permute(0, 4, 1, 2, 3)  # [B, C, T, H, W], its memory channels-last
+        for conv in self.convs:
+            features = F.relu(conv(features))
+        return x + self.out(features.permute(0, 2, 3, 4, 1))

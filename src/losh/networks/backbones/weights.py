@@ -1,0 +1,227 @@
+"""Build a backbone by its name, with pretrained weights: torchvision's, timm's, a file's or ours.
+
+No key of a file is skipped silently: it is used, or belongs to a part that is left out by name (a
+stage that the pipeline does not use, final norm, classifier, buffers), or is an error.
+"""
+
+import re
+import textwrap
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from torch import Tensor, nn
+from torchvision.models import ResNet50_Weights, ResNet101_Weights
+from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
+
+from losh.core.params import BackboneParams
+from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo
+from losh.errors import UserError
+from losh.networks.backbones.backbone import RESNETS, UNUSABLE, Backbone, ResNet, TimmBackbone
+from losh.networks.backbones.frozen import FrozenBackbone
+from losh.networks.backbones.video_swin import VideoSwin
+
+Weights = Mapping[str, Tensor]
+
+TORCHVISION = {
+    "video_swin_t": Swin3D_T_Weights.KINETICS400_V1,
+    "video_swin_s": Swin3D_S_Weights.KINETICS400_V1,
+    "video_swin_b": Swin3D_B_Weights.KINETICS400_V1,
+    "resnet50": ResNet50_Weights.IMAGENET1K_V1,
+    "resnet101": ResNet101_Weights.IMAGENET1K_V1,
+}
+EMBEDDED = Path(__file__).parent / "embedded" / "model.safetensors"
+"""Our small Video-Swin for MovingShapes, made by scripts/train_backbone.py."""
+
+RENAMES: list[tuple[str, str | Callable[[re.Match], str]]] = [
+    (r"^backbone\.", ""),
+    # torchvision's swin3d: its `features` alternate stages and mergings.
+    (r"^features\.(\d*[02468])\.(\d+)\.", lambda m: f"layers.{int(m[1]) // 2}.blocks.{m[2]}."),
+    (r"^features\.(\d*[13579])\.", lambda m: f"downsamples.{int(m[1]) // 2}."),
+    (r"\.mlp\.0\.", ".mlp.fc1."),
+    (r"\.mlp\.3\.", ".mlp.fc2."),
+    # The original Video-Swin.
+    (r"^layers\.(\d+)\.downsample\.", r"downsamples.\1."),
+]
+"""From the names of published files to ours; a ResNet's are the same."""
+LEFT_OUT = re.compile(r"^(norm|head|cls_head|fc)\.|(relative_position_index|num_batches_tracked)$")
+STAGE = re.compile(r"^(layers\.\d+|downsamples\.\d+|layer\d+)\.")
+SHOWN = 12
+"""Faults that an error lists."""
+
+
+def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
+    """Build the backbone that `params` names, with its weights.
+
+    Args:
+        stages: how many stages of a published backbone to keep; one of your own sizes has those
+            that `params` lists.
+
+    Raises:
+        UserError: the checkpoint cannot be downloaded or read, or does not fit.
+    """
+    if params.is_frozen:
+        return FrozenBackbone(params, stages)
+    name, checkpoint = params.name, params.checkpoint
+    if checkpoint == "torchvision" and name not in TORCHVISION:
+        raise UserError(
+            f"model.backbone.checkpoint: torchvision has no weights for {name}",
+            f"Set model.backbone.name to one of {', '.join(TORCHVISION)}",
+        )
+    if name.startswith("timm/"):
+        model = TimmBackbone(name.removeprefix("timm/"), stages, pretrained=checkpoint == "timm")
+        if checkpoint not in (None, "timm"):
+            load_timm(model, name.removeprefix("timm/"), read_weights(checkpoint), checkpoint)
+        return model
+    backbone = ResNet(name, stages) if name in RESNETS else VideoSwin(params, stages)
+    if checkpoint == "torchvision":
+        load_published(backbone, torchvision_weights(name))
+    elif checkpoint is not None:
+        path = EMBEDDED if checkpoint == "embedded" else checkpoint
+        load_published(backbone, read_weights(path), str(path))
+    return backbone
+
+
+def torchvision_weights(name: str) -> Weights:
+    """Return the published weights of a backbone, downloaded once by torchvision into its cache.
+
+    Args:
+        name: a key of `TORCHVISION`: Video-Swin's are of Kinetics-400, ResNet's of ImageNet.
+
+    Raises:
+        UserError: they cannot be downloaded.
+    """
+    entry = TORCHVISION[name]
+    try:
+        return entry.get_state_dict(progress=False, check_hash=True)
+    except UNREADABLE as error:  # URLError is an OSError; a wrong hash is a RuntimeError
+        raise UserError(
+            f"The weights of {name} cannot be downloaded ({reason_of(error)})",
+            f"Fetch {entry.url} elsewhere and set model.backbone.checkpoint to its path, or set "
+            "it to null",
+        ) from None
+
+
+def read_weights(path: str | Path) -> Weights:
+    """Read a .safetensors file or a PyTorch file (a state dict, or a dict with `state_dict`).
+
+    Raises:
+        UserError: the file is missing, is of another format, or holds anything but tensors.
+    """
+    path = resolve_in_repo(Path(path))
+    if not path.is_file():
+        raise UserError(
+            f"model.backbone.checkpoint: {path} is not a file",
+            'Give a file\'s path, "torchvision" or null',
+        )
+    try:
+        weights = load_tensors(path)
+    except UNREADABLE as error:
+        raise UserError(
+            f"{path} cannot be read as weights ({reason_of(error)})",
+            "It must be a .safetensors file or a PyTorch state dict",
+        ) from None
+    if isinstance(weights, Mapping) and isinstance(weights.get("state_dict"), Mapping):
+        weights = weights["state_dict"]
+    if not isinstance(weights, Mapping) or not all(isinstance(x, Tensor) for x in weights.values()):
+        raise UserError(
+            f"{path} does not hold a state dict",
+            "It must map names to tensors, or have such a dict under `state_dict`",
+        )
+    return weights
+
+
+def load_published(
+    model: VideoSwin | ResNet, weights: Weights, source: str = "The checkpoint"
+) -> None:
+    """Load torchvision's weights, those of an original Video-Swin, or our own.
+
+    A patch embedding's kernel is summed over its temporal axis (MTTR), because our patches are one
+    frame long. Weights without a motion branch leave the model's as it is: zero.
+
+    Args:
+        source: names the weights in an error.
+
+    Raises:
+        UserError: keys that are missing, surplus or of another shape: they are named.
+    """
+    own = model.state_dict()
+    stages = {match[0] for match in map(STAGE.match, own) if match}
+    renamed = {}
+    for name, value in weights.items():
+        for pattern, new_name in RENAMES:
+            name = re.sub(pattern, new_name, name)
+        stage = STAGE.match(name)
+        if LEFT_OUT.search(name) or (stage and stage[0] not in stages):
+            continue
+        if name == "patch_embed.proj.weight":
+            value = value.sum(2, keepdim=True)  # [C, 3, t, 4, 4] -> [C, 3, 1, 4, 4]
+        renamed[name] = value
+    if not any(name.startswith("motion.") for name in renamed):
+        renamed |= {name: value for name, value in own.items() if name.startswith("motion.")}
+    load_strictly(model, renamed, source)
+
+
+def load_timm(model: TimmBackbone, name: str, weights: Weights, source: str) -> None:
+    """Load the weights of a whole timm model, with any classifier or none, or those of `model.net`.
+
+    Args:
+        name: timm's.
+        source: names the weights in an error.
+
+    Raises:
+        UserError: they are of another model.
+    """
+    import timm
+
+    own = model.net.state_dict()
+    if weights.keys() == own.keys():
+        load_strictly(model.net, weights, source)
+        return
+    config, overlay = timm.get_pretrained_cfg(name), {}
+    if config and isinstance(config.classifier, str) and not config.label_offset:
+        overlay["num_classes"] = len(weights.get(f"{config.classifier}.weight", ()))
+
+    def build(**options: Any) -> nn.Module:
+        given = {**overlay, "state_dict": dict(weights)}
+        return timm.create_model(name, pretrained=True, pretrained_cfg_overlay=given, **options)
+
+    try:
+        build()  # checks every key, which timm does not for some feature extractors
+        cut = build(features_only=True, out_indices=model.net.feature_info.out_indices)
+    except (*UNUSABLE, KeyError) as error:
+        raise UserError(
+            f"{source} does not fit timm's {name} ({textwrap.shorten(str(error), 300)})",
+            "Choose the model.backbone.name that it was made for",
+        ) from None
+    load_strictly(model.net, {k: v for k, v in cut.state_dict().items() if k in own}, source)
+
+
+def load_strictly(model: nn.Module, weights: Weights, source: str) -> None:
+    """Copy weights into a model of exactly these keys and shapes.
+
+    Raises:
+        UserError: they do not fit; nothing has been copied.
+    """
+    faults = misfits(model.state_dict(), weights)
+    if faults:
+        more = ["..."] if len(faults) > SHOWN else []
+        raise UserError(
+            f"{source} does not fit the backbone ({len(faults)} keys): "
+            + "; ".join(faults[:SHOWN] + more),
+            "Choose model.backbone.name and sizes that it was made for",
+        )
+    model.load_state_dict(weights)
+
+
+def misfits(wanted: Weights, given: Weights) -> list[str]:
+    """List the weights that are missing, surplus or of another shape, each with its name."""
+    return [
+        *(f"surplus {name}" for name in given if name not in wanted),
+        *(f"missing {name}" for name in wanted if name not in given),
+        *(
+            f"{name} is {list(given[name].shape)}, not {list(value.shape)}"
+            for name, value in wanted.items()
+            if name in given and given[name].shape != value.shape
+        ),
+    ]

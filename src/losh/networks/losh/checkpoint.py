@@ -1,0 +1,147 @@
+"""Build LoSh from params.yaml or from our model file: safetensors with the configuration inside.
+
+The file's metadata has the one key `losh`: JSON of the configuration (its sections `model` and
+`pipeline` build the model) and of the text encoder's Hugging Face configuration. So a model
+rebuilds without flags and without a download. The text encoder's weights are in the file even where
+they were frozen. Its tokenizer is not: that is loaded by the name in `model.text_encoder`.
+
+DINOv2 and SigLIP are the exception: the file only names them, with a commit or a folder's digest.
+"""
+
+from pathlib import Path
+from typing import Any
+
+from pydantic import ValidationError
+from torch import Tensor
+
+from losh.bases import pipeline_class
+from losh.core.params import ModelParams, PipelineParams
+from losh.errors import UserError
+from losh.legacy.model_files import match_cross_blocks, translate_config
+from losh.networks.backbones.weights import misfits
+from losh.networks.losh.files import ADVICE, FROZEN, not_ours, read_stored, write_stored
+from losh.networks.losh.files import FORMAT as FORMAT
+from losh.networks.losh.files import sections_of as sections_of
+from losh.networks.losh.frozen_text import FrozenText
+from losh.networks.losh.header import CHOOSES_FOR
+from losh.networks.losh.header import METADATA as METADATA
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.text_encoder import TextEncoder, load_tokenizer
+from losh.networks.pretrained.frozen.named import identities
+
+TEXT_CONFIG = "text_encoder_config"
+
+
+def build_model(
+    params: ModelParams, pipeline: PipelineParams, text_encoder: TextEncoder | None = None
+) -> LoSh:
+    """Build a model; only backbone and text encoder have pretrained weights.
+
+    Args:
+        params: the `model` section.
+        pipeline: the section of the base pipeline that `params.base` names.
+        text_encoder: used as it is; None: the one that `params.text_encoder` names.
+
+    Raises:
+        UserError: weights that are named but cannot be found or do not fit.
+    """
+    return LoSh(pipeline_class(params.base)(pipeline, params, text_encoder), params)
+
+
+def model_from(config: dict[str, Any]) -> LoSh:
+    """Build a model of a saved configuration with fresh weights; only frozen ones are fetched.
+
+    Args:
+        config: `model` and `pipeline` (the sections of params.yaml) and `text_encoder_config`
+            (Hugging Face's).
+    """
+    params, pipeline = sections_of(config)
+    require_same_encoders(config, params)
+    if not params.backbone.is_frozen:
+        # The weights come from the file; what the backbone started from may be gone.
+        backbone = params.backbone.model_copy(update={"checkpoint": None})
+        params = params.model_copy(update={"backbone": backbone})
+    text_encoder = pipeline_class(params.base).make_text_encoder(params, config[TEXT_CONFIG])
+    return build_model(params, pipeline, text_encoder)
+
+
+def require_same_encoders(config: dict[str, Any], params: ModelParams) -> None:
+    """Refuse, by a UserError, other frozen encoders than a model file was trained on."""
+    found = identities(params) if FROZEN in config else {}
+    for key, identity in config.get(FROZEN, {}).items():
+        if found.get(key) != identity:
+            raise UserError(
+                f"{key} is not the frozen encoder that the model file was trained on ({identity})",
+                "Restore that encoder, or train again",
+            )
+
+
+def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
+    """Write the weights and the configuration that rebuilds them.
+
+    The same model and configuration give the same bytes.
+
+    Args:
+        config: JSON values; `config["model"]` is the `model` section of params.yaml, and
+            `config["pipeline"]` that of the base pipeline.
+    """
+    frozen = identities(sections_of(config)[0])
+    whole = {**config, TEXT_CONFIG: text_config(model.text_encoder)}
+    write_stored(path, model, whole | ({FROZEN: frozen} if frozen else {}))
+
+
+def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
+    """Return the configuration and the weights of a model file, without building a model.
+
+    Args:
+        weights: False: the configuration alone, which takes no time.
+
+    Raises:
+        UserError: a missing file, one that is not a LoSh model file, or one of a newer format.
+    """
+    config, state = read_stored(path, weights)
+    return translate_config(config), state
+
+
+def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]]:
+    """Rebuild a model, on the CPU and in eval mode, with the configuration it was saved with.
+
+    Args:
+        tokenizer: also load the text encoder's tokenizer, by the name in `model.text_encoder`.
+
+    Raises:
+        UserError: a missing file, one that is not a LoSh model file, one whose weights do not fit
+            its own configuration, or no tokenizer.
+    """
+    config, state = read_model_file(path)
+    if CHOOSES_FOR in config:
+        raise UserError(
+            f"{path} chooses among the candidates of {config[CHOOSES_FOR]}, and reads no frames",
+            "Name it in zero_shot.chooser, or load it by losh.load",
+        )
+    try:
+        model = model_from(config)
+    except (KeyError, ValidationError) as error:
+        raise not_ours(path, error) from None
+    match_cross_blocks(model, state)
+    faults = misfits(model.state_dict(), state)
+    if faults:
+        raise UserError(
+            f"{path}: weights do not fit the configuration in it: {'; '.join(faults)}", ADVICE
+        )
+    model.load_state_dict(state, assign=True)
+    if tokenizer and not isinstance(model.text_encoder, FrozenText):
+        model.text_encoder.tokenizer = load_tokenizer(config["model"]["text_encoder"])
+    return model.eval(), config
+
+
+def text_config(encoder: TextEncoder) -> dict[str, Any]:
+    """Return Hugging Face's configuration of a text encoder.
+
+    Keys that depend on the machine or the library's version are left out.
+    """
+    if isinstance(encoder, FrozenText):
+        return {}
+    config = encoder.model.config.to_diff_dict()
+    left_out = ("_name_or_path", "transformers_version", "architectures", "dtype")
+    return {key: value for key, value in config.items() if key not in left_out}

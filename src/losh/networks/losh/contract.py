@@ -1,0 +1,342 @@
+"""The contract of a base pipeline: all that LoSh, criterion, inference and trainer use.
+
+A base has three parts: the network (`RVOSPipeline`), its targets and losses (`Objective`), and the
+way from mask logits to masks of the original size (`MaskRule`; both published rules are here). LoSh
+doubles the batch between `select_frames` and `fuse` (long stream first) and runs the layers of the
+encoder, with its own between them.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import Any, ClassVar
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+
+from losh.core.params import ModelParams, PipelineParams
+from losh.networks.backbones.backbone import Backbone
+from losh.networks.backbones.frozen import FrozenBackbone
+from losh.networks.backbones.weights import build_backbone
+from losh.networks.losh.frozen_text import FrozenText
+from losh.networks.losh.layers import recompute
+from losh.networks.losh.losses import Loss, resized
+from losh.networks.losh.structures import (
+    IMAGENET,
+    FrameSizes,
+    Indices,
+    InputFormat,
+    LayerPred,
+    Targets,
+    TextFeats,
+    Tokens,
+    VideoFeats,
+    resize_pad,
+)
+from losh.networks.losh.text_encoder import TextEncoder
+from losh.networks.pretrained.frozen.weights import text_weights
+
+
+class Objective(ABC):
+    """Targets, matching costs and losses of one stream. It has no weights.
+
+    In all methods there is one target per expression, and `size` is (H, W) of the padded network
+    input. Only `match_cost`, `losses` and `intersects` take prepared targets.
+    """
+
+    @abstractmethod
+    def count(self, targets: list[Targets]) -> dict[str, float]:
+        """Count what the losses of a (micro-)batch are divided by.
+
+        Counts of devices and parts add up. One is `pairs`, which divides the intersection loss.
+        """
+
+    @abstractmethod
+    def prepare_targets(self, targets: list[Targets], size: tuple[int, int]) -> list[Targets]:
+        """Turn the data's targets into the pipeline's: which instances, boxes, the masks' grid."""
+
+    @abstractmethod
+    def comparison_size(self, size: tuple[int, int]) -> tuple[int, int]:
+        """Return the (height, width) at which two streams' masks are compared."""
+
+    def intersects(self, target: Targets) -> Tensor:
+        """Return the frames in which the two streams' masks are compared, bool [K].
+
+        They count in the matching and in the intersection loss. All frames by default (released).
+        """
+        return torch.ones_like(target.visible)
+
+    @abstractmethod
+    def match_cost(
+        self, pred: LayerPred, targets: list[Targets], size: tuple[int, int]
+    ) -> list[Tensor]:
+        """Compute one stream's share of the matching cost: [N, n] per expression."""
+
+    @abstractmethod
+    def losses(
+        self,
+        pred: LayerPred,
+        masks: Tensor,
+        targets: list[Targets],
+        indices: list[Indices],
+        size: tuple[int, int],
+    ) -> dict[str, Loss]:
+        """Compute one stream's losses in one decoder layer.
+
+        `masks` are refined logits of the matched queries [P, K, h, w], in the order of `indices`.
+        """
+
+    def encoder_losses(
+        self, outputs: list[tuple[Tensor, ...]], targets: list[Targets], strides: list[int]
+    ) -> dict[str, Loss]:
+        """Compute losses on the encoder's output; none by default.
+
+        Args:
+            outputs: `encoder_outputs` of the long and, where it runs, of the short stream.
+            strides: of the visual encoder's levels.
+        """
+        return {}
+
+
+class RVOSPipeline(nn.Module, ABC):
+    """A base pipeline for referring video object segmentation. `B` below may be a doubled batch.
+
+    It builds and owns its backbone and text encoder. Buffers that change in training must be
+    persistent: a resumed training restores exactly those in `state_dict`.
+
+    Args:
+        params: the pipeline's section of params.yaml, of its class `Parameters`.
+        model: the section `model`.
+        text_encoder: used as it is; None: `make_text_encoder` of `model`.
+
+    Raises:
+        UserError: weights that are named but cannot be found or do not fit.
+    """
+
+    uses_sentence: ClassVar[bool] = False
+    """True if it reads the text encoder's pooled sentence vector."""
+    stable_queries: ClassVar[bool] = True
+    """True if a query follows the same object in separate chunks of a video."""
+    min_side: int = 1
+    """The smallest side of an input that it takes, in pixels."""
+
+    def __init__(
+        self, params: PipelineParams, model: ModelParams, text_encoder: TextEncoder | None = None
+    ) -> None:
+        super().__init__()
+        self.params = params
+        self.d_model = params.d_model
+        self.text_encoder = text_encoder or self.make_text_encoder(model)
+        self.backbone = self.make_backbone(model)
+
+    @classmethod
+    def make_text_encoder(
+        cls, model: ModelParams, config: dict[str, Any] | None = None
+    ) -> TextEncoder:
+        """Make the text encoder that `model.text_encoder` names, with its weights.
+
+        With a model file's `config` (Hugging Face's): one of random weights, without a tokenizer.
+        A file has an empty one for SigLIP, whose weights it does not hold.
+        """
+        if not config and (weights := text_weights(model.text_encoder)):
+            return FrozenText(weights)
+        return TextEncoder(model.text_encoder if config is None else config, cls.uses_sentence)
+
+    def make_backbone(self, model: ModelParams) -> Backbone:
+        """Make the visual backbone with its pretrained weights."""
+        return build_backbone(model.backbone, self.params.backbone_stages)
+
+    def checkpoint_blocks(self) -> None:
+        """Make what needs most memory run again in the backward pass, see `recompute`."""
+        self.backbone.checkpoint_blocks()
+        recompute(self.encoder_layers)
+
+    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
+        """Return all parameters by group; each group has its learning rate.
+
+        `backbone` and `text_encoder` have rates of their own in params.yaml, every other name has
+        `train.learning_rate`.
+        """
+        groups: dict[str, list[nn.Parameter]] = {"main": [], "backbone": [], "text_encoder": []}
+        for name, parameter in self.named_parameters():
+            part = name.partition(".")[0]
+            groups[part if part in groups else "main"].append(parameter)
+        return groups
+
+    @staticmethod
+    def input_format(training: bool) -> InputFormat:
+        """Return how frames are normalised and padded."""
+        return IMAGENET
+
+    @staticmethod
+    def folds_text(protocol: str, training: bool) -> bool:
+        """Return True if sentences are lower-cased and their white space folded.
+
+        Args:
+            protocol: a2d, youtube_vos, davis, refcoco or mevis.
+        """
+        return True
+
+    def encode_video(self, frames: Tensor, pad: Tensor) -> VideoFeats:
+        """Encode frames [B, T, 3, H, W] with pad [B, T, H, W] -> features of all T frames.
+
+        The backbone does not mask padding (released behaviour).
+        """
+        if isinstance(self.backbone, FrozenBackbone):
+            return self.adapt(self.backbone.frozen_features(frames, pad), frames, pad)
+        return self._video_feats(self.backbone(frames), pad)
+
+    def adapt(self, features: tuple[Tensor, ...], frames: Tensor, pad: Tensor) -> VideoFeats:
+        """Finish `encode_video` from a frozen backbone's features, see `Clips.features`."""
+        assert isinstance(self.backbone, FrozenBackbone)
+        return self._video_feats(self.backbone.adapt(features[0], frames.shape[-2:]), pad)
+
+    def _video_feats(self, levels: list[Tensor], pad: Tensor) -> VideoFeats:
+        pads = [resize_pad(pad, x.shape[-2:]) for x in levels]
+        return VideoFeats(levels, pads, list(self.backbone.strides), pad)
+
+    def select_frames(
+        self, video: VideoFeats, annotated: Tensor, rows: Tensor | None = None
+    ) -> VideoFeats:
+        """Keep and project the annotated frames, and repeat each clip for its expressions.
+
+        Args:
+            video: [B, T, ...].
+            annotated: [B, K] long.
+            rows: [E] long, the clip of each expression; None: one expression per clip.
+
+        Returns:
+            Features [E, K, ...].
+        """
+        video = self.project(video.select(annotated))
+        return video if rows is None else video.pick(rows)
+
+    def project(self, video: VideoFeats) -> VideoFeats:
+        """Do what is done once per frame [B, K, ...], not per expression; nothing by default."""
+        return video
+
+    @abstractmethod
+    def encode_text(self, text: TextFeats) -> TextFeats:
+        """Project the text encoder's features to the width d_model."""
+
+    @abstractmethod
+    def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
+        """Make the encoder's input, from K frames per expression."""
+
+    @property
+    @abstractmethod
+    def encoder_layers(self) -> nn.ModuleList:
+        """The transformer encoder's layers, in order.
+
+        Each takes x [M, S, D] and the `Tokens` of `fuse`, and returns the next x, at last the
+        memory.
+        """
+
+    def encoder_outputs(self, memory: Tensor, tokens: Tokens, clips: int) -> tuple[Tensor, ...]:
+        """Return the inputs of the objective's `encoder_losses`, each [B, ...] with B = `clips`."""
+        return ()
+
+    @abstractmethod
+    def decode(
+        self, memory: Tensor, tokens: Tokens, video: VideoFeats, text: TextFeats, last_only: bool
+    ) -> list[LayerPred]:
+        """Run object queries, heads and masks: one prediction per decoder layer.
+
+        With `last_only` the caller reads the last layer alone; the others may be left out.
+        """
+
+    def refine(self, pred: LayerPred, rows: Tensor, queries: Tensor, video: VideoFeats) -> Tensor:
+        """Return the final mask logits of chosen queries; by default those of `pred`.
+
+        Args:
+            rows: [P] long, the expression of each.
+            queries: [P] long.
+            video: features of the K frames of each expression.
+
+        Returns:
+            [P, K, h, w].
+        """
+        return pred.masks[rows, :, queries]
+
+    @abstractmethod
+    def referred_prob(self, pred: LayerPred) -> Tensor:
+        """Return the probability that a query is the referred object, [B, K, N]."""
+
+    @abstractmethod
+    def objective(self) -> Objective:
+        """Return the objective with the weights of the pipeline's section."""
+
+    @abstractmethod
+    def mask_rule(self, protocol: str) -> MaskRule:
+        """Return the published mask rule of a protocol (see `folds_text`)."""
+
+
+class MaskRule(ABC):
+    """A pipeline's published way from mask logits to a mask of the original frame's size.
+
+    It has two steps, because the joint rules of inference combine the probabilities between them.
+    """
+
+    @abstractmethod
+    def probabilities(self, logits: Tensor, sizes: FrameSizes) -> Tensor:
+        """Turn refined logits [P, h, w] into probabilities [P, ., .] on the grid that decides."""
+
+    def masks(self, probabilities: Tensor, sizes: FrameSizes, threshold: float) -> Tensor:
+        """Threshold the result of `probabilities`: bool [P, H0, W0]."""
+        return probabilities > threshold
+
+    def at_original(self, probabilities: Tensor, sizes: FrameSizes) -> Tensor:
+        """Resize probabilities to the original size [P, H0, W0], unless they have it already.
+
+        For protocols that compare objects (Refer-DAVIS17).
+        """
+        return probabilities
+
+
+class EnlargeAndCut(MaskRule):
+    """Logits bilinear to the network's input, threshold, then nearest to the original size.
+
+    MTTR on all datasets; ReferFormer on A2D-Sentences, JHMDB-Sentences and RefCOCO.
+
+    Args:
+        stride: pixels of the network input per mask cell; None: the mask spans the padded input.
+    """
+
+    def __init__(self, stride: int | None = None) -> None:
+        self.stride = stride
+
+    def probabilities(self, logits: Tensor, sizes: FrameSizes) -> Tensor:
+        """See MaskRule: [P, h, w] -> the clip in the network's input, without padding."""
+        (height, width), clip = sizes.padded, sizes.clip
+        if self.stride is not None:
+            height, width = (side * self.stride for side in logits.shape[-2:])
+        return resized(logits[None], (height, width))[0].sigmoid()[:, : clip[0], : clip[1]]
+
+    def masks(self, probabilities: Tensor, sizes: FrameSizes, threshold: float) -> Tensor:
+        inside = (probabilities > threshold).float()[None]
+        return F.interpolate(inside, size=sizes.original, mode="nearest")[0].bool()
+
+    def at_original(self, probabilities: Tensor, sizes: FrameSizes) -> Tensor:
+        """See MaskRule: bilinear (ours: no published protocol with this rule compares objects)."""
+        return resized(probabilities[None], sizes.original)[0]
+
+
+class StraightToOriginal(MaskRule):
+    """Padding off, logits bilinear straight to the original size, then the threshold.
+
+    SgMg on all datasets; ReferFormer on Refer-YouTube-VOS, Refer-DAVIS17 and MeViS.
+
+    Args:
+        stride: pixels of the network input per mask cell. Where a side of the clip is not a
+            multiple of it, up to stride - 1 px more than the frame are stretched (released
+            behaviour).
+    """
+
+    def __init__(self, stride: int) -> None:
+        self.stride = stride
+
+    def probabilities(self, logits: Tensor, sizes: FrameSizes) -> Tensor:
+        """See MaskRule: [P, h, w] -> [P, H0, W0]."""
+        height, width = (-(-side // self.stride) for side in sizes.clip)
+        return resized(logits[None, :, :height, :width], sizes.original)[0].sigmoid()

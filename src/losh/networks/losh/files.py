@@ -1,0 +1,59 @@
+"""The format of our model files, without any network: safetensors with JSON in the metadata."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+from safetensors import SafetensorError, safe_open
+from safetensors.torch import save_file
+from torch import Tensor, nn
+
+from losh.bases import names, parameters_class
+from losh.core.params import ModelParams, PipelineParams
+from losh.core.runtime.files import atomic_write
+from losh.errors import UserError
+from losh.networks.losh.header import METADATA, config_in
+
+FORMAT = 4
+"""The configuration's `format`. Formats 1 to 3 lack that key (docs/upgrading.md)."""
+FROZEN = "frozen_encoders"
+ADVICE = (
+    "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
+)
+
+
+def write_stored(path: Path, model: nn.Module, config: dict[str, Any]) -> None:
+    """Write the weights and a configuration of JSON values; equal ones give equal bytes."""
+    # One metadata key: safetensors writes several in random order.
+    metadata = {METADATA: json.dumps(config | {"format": FORMAT}, sort_keys=True)}
+    state = {name: value.detach().cpu().contiguous() for name, value in model.state_dict().items()}
+    with atomic_write(path) as part:
+        save_file(state, part, metadata)
+
+
+def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
+    """Return a file's configuration as it was written, and its weights; see `read_model_file`."""
+    if not path.is_file():
+        raise UserError(f"{path} is missing", ADVICE)
+    try:
+        with safe_open(path, "pt") as file:
+            config = config_in(file)
+            if config.get("format", FORMAT) > FORMAT:
+                raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")
+            state = {name: file.get_tensor(name) for name in list(file.keys()) if weights}
+    except (SafetensorError, KeyError, AttributeError, TypeError, json.JSONDecodeError) as error:
+        raise not_ours(path, error) from None
+    return config, state
+
+
+def sections_of(config: dict[str, Any]) -> tuple[ModelParams, PipelineParams]:
+    """Return the checked `model` section of a configuration and that of its base pipeline."""
+    params = ModelParams.model_validate(config["model"])
+    if params.base not in names():
+        raise KeyError(f"unknown base pipeline {params.base}; known: {', '.join(names())}")
+    return params, parameters_class(params.base).model_validate(config["pipeline"])
+
+
+def not_ours(path: Path, error: Exception) -> UserError:
+    """Make the error about a file that is no model file."""
+    return UserError(f"{path} is not a LoSh model file ({str(error).splitlines()[0]})", ADVICE)

@@ -1,0 +1,238 @@
+"""Layers that several base pipelines use: attention, position codes, projections, group norm.
+
+The transformer layers are DETR's (arXiv 2005.12872): post-norm, with positions added to queries and
+keys.
+"""
+
+import math
+from collections.abc import Iterable
+from functools import partial
+from typing import cast
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+from torch.utils.checkpoint import checkpoint
+
+from losh.core.params import PipelineParams
+from losh.networks.losh.structures import Tokens
+
+
+def recompute(blocks: Iterable[nn.Module]) -> None:
+    """Recompute blocks in the backward pass instead of storing their activations.
+
+    Less memory, about a third more time, the same result.
+    """
+    for block in blocks:
+        block.forward = partial(checkpoint, block.forward, use_reentrant=False)
+
+
+class EncoderLayer(nn.Module):
+    """Self-attention and a feed-forward block, each followed by its LayerNorm."""
+
+    def __init__(self, params: PipelineParams) -> None:
+        super().__init__()
+        width = params.d_model
+        self.self_attn = Attention(width, params.num_heads, params.dropout)
+        self.linear1 = nn.Linear(width, params.ffn_dim)
+        self.linear2 = nn.Linear(params.ffn_dim, width)
+        self.norm1 = nn.LayerNorm(width)
+        self.norm2 = nn.LayerNorm(width)
+        self.dropout = nn.Dropout(params.dropout)
+        xavier_matrices(self)
+
+    def forward(self, x: Tensor, tokens: Tokens) -> Tensor:
+        """[M, S, C] -> the same shape; positions and padding are those of `tokens`."""
+        located = x + tokens.pos
+        x = self.norm1(x + self.dropout(self.self_attn(located, located, x, tokens.pad)))
+        return self.norm2(x + feed_forward(x, self.linear1, self.linear2, self.dropout))
+
+
+class DecoderLayer(nn.Module):
+    """Self-attention of the queries, attention to the memory, feed-forward, each with LayerNorm."""
+
+    def __init__(self, params: PipelineParams) -> None:
+        super().__init__()
+        width = params.d_model
+        self.self_attn = Attention(width, params.num_heads, params.dropout)
+        self.cross_attn = Attention(width, params.num_heads, params.dropout)
+        self.linear1 = nn.Linear(width, params.ffn_dim)
+        self.linear2 = nn.Linear(params.ffn_dim, width)
+        self.norm1 = nn.LayerNorm(width)
+        self.norm2 = nn.LayerNorm(width)
+        self.norm3 = nn.LayerNorm(width)
+        self.dropout = nn.Dropout(params.dropout)
+
+    def forward(
+        self, x: Tensor, query_pos: Tensor, memory: Tensor, memory_pos: Tensor, pad: Tensor
+    ) -> Tensor:
+        """Update the queries x [M, N, C] -> [M, N, C].
+
+        query_pos [M, N, C]; memory, memory_pos [M, S, C]; pad [M, S] (True = padding).
+        """
+        located = x + query_pos
+        x = self.norm1(x + self.dropout(self.self_attn(located, located, x)))
+        x = self.norm2(
+            x + self.dropout(self.cross_attn(x + query_pos, memory + memory_pos, memory, pad))
+        )
+        return self.norm3(x + feed_forward(x, self.linear1, self.linear2, self.dropout))
+
+
+def feed_forward(x: Tensor, first: nn.Linear, second: nn.Linear, dropout: nn.Dropout) -> Tensor:
+    """W2 ReLU(W1 x + b1) + b2, with dropout after the ReLU and at the end: [..., C] -> [..., C].
+
+    A transformer layer's second half (arXiv 1706.03762, section 3.3).
+    """
+    return dropout(second(dropout(first(x).relu())))
+
+
+def xavier_matrices(module: nn.Module) -> None:
+    """Draw every matrix of a transformer from Xavier's uniform distribution, as DETR does."""
+    for parameter in module.parameters():
+        if parameter.dim() > 1:
+            nn.init.xavier_uniform_(parameter)
+
+
+class Attention(nn.Module):
+    """Scaled dot-product attention in `heads` heads (batch-major).
+
+    Not nn.MultiheadAttention, which leaves the fused kernel when queries, keys and values differ.
+    Here they differ by the position code.
+    """
+
+    def __init__(self, width: int, heads: int, dropout: float = 0.0) -> None:
+        super().__init__()
+        self.heads = heads
+        self.dropout = dropout
+        self.in_proj_weight = nn.Parameter(torch.empty(3 * width, width))
+        self.in_proj_bias = nn.Parameter(torch.zeros(3 * width))
+        self.out_proj = nn.Linear(width, width)
+        nn.init.xavier_uniform_(self.in_proj_weight)
+        nn.init.zeros_(self.out_proj.bias)
+
+    def forward(
+        self, query: Tensor, key: Tensor, value: Tensor, pad: Tensor | None = None
+    ) -> Tensor:
+        """Attend from query [M, N, C] to key and value [M, S, C] -> [M, N, C].
+
+        `pad` [M, S] bool marks keys to ignore. A row whose keys are all padding (a frame that is
+        all padding) attends to all of them, so that the result is finite; it reaches no output.
+        """
+        weights = self.in_proj_weight.chunk(3)
+        biases = self.in_proj_bias.chunk(3)
+        q, k, v = (
+            self._heads(F.linear(x, w, b))
+            for x, w, b in zip((query, key, value), weights, biases, strict=True)
+        )
+        mask = None
+        if pad is not None:
+            usable = ~pad | pad.all(1, keepdim=True)
+            mask = usable[:, None, None, :]  # [M, S] -> [M, 1, 1, S]
+        p = self.dropout if self.training else 0.0
+        out = F.scaled_dot_product_attention(q, k, v, attn_mask=mask, dropout_p=p)
+        # [M, heads, N, C / heads] -> [M, N, C]
+        return self.out_proj(out.transpose(1, 2).flatten(2))
+
+    def _heads(self, x: Tensor) -> Tensor:
+        """[M, S, C] -> [M, heads, S, C / heads]."""
+        return x.unflatten(2, (self.heads, -1)).transpose(1, 2)
+
+
+EPSILON = 1e-6  # avoids a division by zero in a frame that is all padding (released behaviour)
+TEMPERATURE = 10000.0
+
+
+def sine_position(pad: Tensor, channels: int, offset: float = 0.0) -> Tensor:
+    """Compute the 2-D sine code over the unpadded extent (DETR; released behaviour).
+
+    A clip has the same code alone and padded in a batch.
+
+    Args:
+        pad: [M, h, w] bool, True = padding.
+        channels: of the code, a multiple of 4; the first half codes rows, the second columns.
+        offset: added to the cells' numbers, which start at 1: -0.5 for their centres (Deformable
+            DETR), 0 for their far edges (MTTR).
+
+    Returns:
+        [M, channels, h, w] float32; channel 2k of a half is a sine, 2k + 1 the cosine of the same
+        wavelength.
+    """
+    inside = (~pad).float()
+    rows, columns = inside.cumsum(1), inside.cumsum(2)
+    rows = (rows + offset) / (rows[:, -1:, :] + EPSILON) * (2 * math.pi)
+    columns = (columns + offset) / (columns[:, :, -1:] + EPSILON) * (2 * math.pi)
+    wavelength = _wavelengths(channels // 2, pad.device)
+    return torch.cat([_waves(rows, wavelength), _waves(columns, wavelength)], dim=1)
+
+
+def text_position(pad: Tensor, channels: int) -> Tensor:
+    """Compute the 1-D sine code over a sentence's own words (ReferFormer).
+
+    pad [B, S] bool, True = padding -> float32 [B, S, channels].
+    """
+    words = (~pad).float().cumsum(1)
+    words = words / (words[:, -1:] + EPSILON) * (2 * math.pi)
+    waves = _waves(words[:, None], _wavelengths(channels, pad.device))  # [B, channels, 1, S]
+    return waves[:, :, 0].transpose(1, 2)
+
+
+def _wavelengths(channels: int, device: torch.device) -> Tensor:
+    """Return the wavelength of each channel; a sine and the cosine after it share one."""
+    step = torch.arange(channels, dtype=torch.float32, device=device)
+    return TEMPERATURE ** (2 * (step // 2) / channels)
+
+
+def _waves(position: Tensor, wavelength: Tensor) -> Tensor:
+    """[M, h, w] -> [M, half, h, w], sines and cosines in turn."""
+    angle = position[:, None] / wavelength[:, None, None]  # [M, h, w] -> [M, half, h, w]
+    return torch.stack([angle[:, 0::2].sin(), angle[:, 1::2].cos()], dim=2).flatten(1, 2)
+
+
+TEXT_NORM_EPS = 1e-12  # released behaviour of every pipeline here; other LayerNorms have 1e-5
+
+
+class TextProjection(nn.Module):
+    """Features of the text encoder -> width of the transformer: Linear, LayerNorm, Dropout."""
+
+    def __init__(self, text_width: int, width: int, dropout: float) -> None:
+        super().__init__()
+        self.fc = nn.Linear(text_width, width)
+        self.norm = nn.LayerNorm(width, eps=TEXT_NORM_EPS)
+        self.dropout = nn.Dropout(dropout)
+
+    def forward(self, features: Tensor) -> Tensor:
+        """[..., text_width] -> [..., width]."""
+        return self.dropout(self.norm(self.fc(features)))
+
+
+class MLP(nn.Module):
+    """Linear layers of one hidden width with ReLU between them."""
+
+    def __init__(self, width: int, out: int, layers: int) -> None:
+        super().__init__()
+        outs = [width] * (layers - 1) + [out]
+        self.layers = nn.ModuleList(nn.Linear(width, to) for to in outs)
+
+    def linears(self) -> list[nn.Linear]:
+        """Return the layers, first to last."""
+        return [cast(nn.Linear, layer) for layer in self.layers]
+
+    def forward(self, x: Tensor) -> Tensor:
+        """[..., width] -> [..., out]."""
+        *hidden, last = self.linears()
+        for layer in hidden:
+            x = layer(x).relu()
+        return last(x)
+
+
+class _AnySizeGroupNorm(nn.GroupNorm):
+    """A group norm that also takes one value a group (the result is 0); PyTorch's raises."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        return torch.group_norm(x, self.num_groups, self.weight, self.bias, self.eps)
+
+
+def group_norm(groups: int, channels: int) -> nn.GroupNorm:
+    """Make a group norm of at most `groups` groups, the most that divide `channels`."""
+    fitting = next(g for g in range(groups, 0, -1) if channels % g == 0)
+    return _AnySizeGroupNorm(fitting, channels)

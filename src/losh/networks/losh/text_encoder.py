@@ -1,0 +1,234 @@
+"""The text encoder: a Hugging Face encoder and its tokenizer, shared by both expressions.
+
+B sentences, S tokens of the longest, D channels.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import torch
+from torch import Tensor, nn
+from torch.nn.utils.rnn import pad_sequence
+
+from losh.errors import UserError
+from losh.networks.losh.structures import TextFeats
+from losh.networks.pretrained.weights import Weights, find_weights
+
+# transformers takes seconds to import, and a training on cached features never needs it.
+if TYPE_CHECKING:
+    from transformers import PretrainedConfig, PreTrainedModel, PreTrainedTokenizerBase
+
+EMBEDDED = Path(__file__).parent / "embedded_text_encoder"
+"""Our small RoBERTa for MovingShapes, trained by scripts/train_text_encoder.py."""
+
+
+@dataclass(frozen=True)
+class SentenceFeatures:
+    """Features of one sentence."""
+
+    words: Tensor
+    """[S, D]."""
+    sentence: Tensor | None
+    """[D] where the encoder pools, else None."""
+
+
+class TextEncoder(nn.Module):
+    """Compute features of a sentence's words, and with `pooled` of the sentence as a whole.
+
+    A frozen encoder (the default) gets no gradient and stays in eval mode: without dropout its
+    features can be computed once and cached (ours; the released code keeps the dropout of its
+    frozen encoder on).
+
+    Attributes:
+        model: the Hugging Face model; its parameters keep their published names.
+        width: D, channels of a word's features.
+        pooled: whether it also returns the sentence vector of BERT-like models: the first token's
+            features through one more layer, the pooler.
+    """
+
+    def __init__(
+        self, source: str | PretrainedConfig | dict[str, Any], pooled: bool = False
+    ) -> None:
+        """Load an encoder, or make one with random weights and no tokenizer of a configuration.
+
+        Many encoders on the hub come without a trained pooler: it is then initialised with the same
+        random weights every time.
+
+        Args:
+            source: `embedded`, a folder, or a name on the Hugging Face hub such as `roberta-base`;
+                or a configuration, as it is or as JSON values.
+
+        Raises:
+            UserError: it cannot be loaded or is not an encoder.
+        """
+        from transformers import AutoConfig, AutoModel
+
+        super().__init__()
+        self.tokenizer: PreTrainedTokenizerBase | None = None
+        if isinstance(source, str):
+            model, self.tokenizer = load_encoder(source, pooled), load_tokenizer(source)
+            if len(self.tokenizer) > model.config.vocab_size:
+                raise UserError(
+                    f"model.text_encoder: the tokenizer of {source} has {len(self.tokenizer)} "
+                    f"tokens, but the encoder has only {model.config.vocab_size}",
+                    "Use the tokenizer that belongs to the encoder",
+                )
+        else:
+            config = AutoConfig.for_model(**source) if isinstance(source, dict) else source
+            model = with_pooler(pooled, AutoModel.from_config, config)
+        self.model = model
+        self.pooled = pooled
+        self.width: int = model.config.hidden_size
+        self.frozen = True
+
+    @property
+    def frozen(self) -> bool:
+        """Return True if training leaves the encoder unchanged; setting it sets `requires_grad`."""
+        return self._frozen
+
+    @frozen.setter
+    def frozen(self, frozen: bool) -> None:
+        self._frozen = frozen
+        self.requires_grad_(not frozen)
+        self.train(self.training)
+
+    def train(self, mode: bool = True) -> TextEncoder:
+        """Set the mode; a frozen encoder stays in eval mode."""
+        return super().train(mode and not self.frozen)
+
+    def tokenize(self, sentences: Sequence[str]) -> tuple[Tensor, Tensor]:
+        """Tokenize sentences, padded to the longest -> ids and mask (0 = padding), int64 [B, S].
+
+        Both are on the CPU. Sentences are cut to the encoder's length (512 tokens for RoBERTa).
+        """
+        if self.tokenizer is None:
+            raise ValueError("this text encoder was made without a tokenizer")
+        config = self.model.config
+        # RoBERTa counts positions from pad_token_id + 1, so it cannot use the first rows of its
+        # table. For other encoders the limit is a little too careful.
+        longest = min(
+            self.tokenizer.model_max_length,
+            config.max_position_embeddings - (config.pad_token_id or 0) - 1,
+        )
+        encoded = self.tokenizer(
+            list(sentences), padding=True, truncation=True, max_length=longest, return_tensors="pt"
+        )
+        return encoded["input_ids"], encoded["attention_mask"]
+
+    def cuts(self, sentence: str) -> bool:
+        """Return True if the encoder reads only the beginning of the sentence."""
+        assert self.tokenizer is not None
+        return len(self.tokenizer(sentence)["input_ids"]) > self.tokenize([sentence])[0].shape[1]
+
+    def forward(self, ids: Tensor, mask: Tensor) -> TextFeats:
+        """Compute features of tokens: ids and mask int64 [B, S], 0 = padding; see `TextFeats`."""
+        out = self.model(input_ids=ids, attention_mask=mask)
+        sentence = out.pooler_output if self.pooled else None
+        return TextFeats(out.last_hidden_state, mask == 0, sentence)
+
+    # not inference_mode: its tensors cannot be saved for a backward pass
+    @torch.no_grad()
+    def features(
+        self, sentences: Sequence[str], device: torch.device | str = "cpu", batch_size: int = 64
+    ) -> list[SentenceFeatures]:
+        """Compute the features of each sentence in eval mode; the encoder is moved to `device`.
+
+        Returns:
+            float32 on the CPU for each sentence, in order, without padding.
+        """
+        mode = self.training
+        self.eval().to(device)
+        features: list[SentenceFeatures] = []
+        for start in range(0, len(sentences), batch_size):
+            ids, mask = self.tokenize(sentences[start : start + batch_size])
+            batch = self(ids.to(device), mask.to(device))
+            pooled = None if batch.sentence is None else batch.sentence.float().cpu()
+            for i, (words, length) in enumerate(
+                zip(batch.words.float().cpu(), mask.sum(1).tolist(), strict=True)
+            ):
+                # Clones: views would keep the whole padded batch in memory.
+                sentence = None if pooled is None else pooled[i].clone()
+                features.append(SentenceFeatures(words[:length].clone(), sentence))
+        self.train(mode)
+        return features
+
+
+def pad_features(features: Sequence[SentenceFeatures]) -> TextFeats:
+    """Put sentences' features into one batch, words padded with zeros to the longest."""
+    lengths = torch.tensor([len(f.words) for f in features], device=features[0].words.device)
+    words = pad_sequence([f.words for f in features], batch_first=True)  # [B, S, D]
+    pad = torch.arange(words.shape[1], device=words.device)[None] >= lengths[:, None]
+    pooled = [f.sentence for f in features if f.sentence is not None]
+    return TextFeats(words, pad, torch.stack(pooled) if pooled else None)
+
+
+def load_encoder(name_or_path: str, pooled: bool = False) -> PreTrainedModel:
+    """Load the encoder in float32.
+
+    Args:
+        pooled: with its pooler, initialised where the files have no weights of it.
+
+    Raises:
+        UserError: it cannot be loaded, is not an encoder, lacks weights, or has no pooler.
+    """
+    from transformers import AutoModel
+
+    config, files = encoder_config(name_or_path), _files(name_or_path, with_network=True)
+    return with_pooler(pooled, files.network, AutoModel, optional="pooler", config=config)
+
+
+def encoder_config(name_or_path: str) -> PretrainedConfig:
+    """Load the encoder's configuration.
+
+    Raises:
+        UserError: it cannot be loaded, or is not an encoder's.
+    """
+    from transformers import AutoConfig
+
+    config = _files(name_or_path).load(AutoConfig)
+    if config.is_encoder_decoder or not hasattr(config, "hidden_size"):
+        raise UserError(
+            f"model.text_encoder: {name_or_path} is not a plain text encoder",
+            "Use one like roberta-base",
+        )
+    return config
+
+
+def load_tokenizer(name_or_path: str) -> PreTrainedTokenizerBase:
+    """Load the encoder's tokenizer.
+
+    Raises:
+        UserError: it cannot be loaded.
+    """
+    from transformers import AutoTokenizer
+
+    return _files(name_or_path).load(AutoTokenizer)
+
+
+def with_pooler(pooled: bool, make: Any, *args: Any, **options: Any) -> Any:
+    """Make a model with or without the sentence pooler that BERT-like models have.
+
+    Other models do not take the option.
+
+    Raises:
+        UserError: `pooled`, and the model has no pooler.
+    """
+    try:
+        return make(*args, **options, add_pooling_layer=pooled)
+    except TypeError:
+        if pooled:
+            raise UserError(
+                "model.text_encoder has no pooled sentence vector, which the base pipeline needs",
+                "Use a BERT-like one, such as roberta-base",
+            ) from None
+        return make(*args, **options)
+
+
+def _files(name_or_path: str, with_network: bool = False) -> Weights:
+    """Find the files in our package, a folder, the hub's cache, or else on the hub."""
+    name = str(EMBEDDED) if name_or_path == "embedded" else name_or_path
+    return find_weights(name, "model.text_encoder", with_network=with_network, with_digest=False)

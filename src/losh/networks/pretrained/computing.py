@@ -1,0 +1,31 @@
+"""What `zero_shot.quality` and `zero_shot.precision` mean on a device."""
+
+from contextlib import AbstractContextManager, nullcontext
+
+import torch
+
+from losh.core.params import ZeroShotParams
+from losh.core.runtime.machine import cpu_has_bfloat16, pick_precision
+
+
+def is_best(params: ZeroShotParams, device: torch.device) -> bool:
+    """Whether SAM 2 runs as published."""
+    return params.quality == "best" or (params.quality == "auto" and device.type == "cuda")
+
+
+def precision_of(params: ZeroShotParams, device: torch.device) -> torch.dtype:
+    """Return bfloat16 or float32. Never float16: it does not mix with SAM 2's bfloat16 memory."""
+    is_half = params.precision == "bf16"
+    if params.precision == "auto" and device.type == "cpu":
+        is_half = cpu_has_bfloat16()
+    elif params.precision == "auto":
+        is_half = pick_precision("auto", device) == torch.bfloat16
+    return torch.bfloat16 if is_half else torch.float32
+
+
+def autocast(device: torch.device, dtype: torch.dtype) -> AbstractContextManager[object]:
+    """Return a context in which networks compute in `dtype`; float32 changes nothing.
+
+    A generator must not yield inside it: its caller would go on in that type.
+    """
+    return nullcontext() if dtype == torch.float32 else torch.autocast(device.type, dtype)

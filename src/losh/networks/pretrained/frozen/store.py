@@ -1,0 +1,80 @@
+"""Read what compute_features wrote: frozen features by video and frame, and by sentence."""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import torch
+from safetensors import SafetensorError, safe_open
+from safetensors.torch import load_file
+from torch import Tensor
+
+from losh.core.runtime.files import quoted, read_json
+from losh.errors import UserError, first_line
+
+SENTENCES = "sentences.safetensors"
+
+
+def video_file(root: Path, video: str) -> Path:
+    """Return the file of a video in data/features/<name>."""
+    return root / "videos" / f"{quoted(video)}.safetensors"
+
+
+class FeatureStore:
+    """One dataset's features in data/features/<name>; empty where the stage has not run."""
+
+    def __init__(self, root: Path) -> None:
+        self.root, command = root, f"dvc repro -f -s compute_features@{root.name}"
+        self.advice = f"Run `{command}`"
+        path = root / "index.json"
+        self.index: dict[str, Any] = read_json(path, command) if path.exists() else {}
+
+    def serves(self, part: str, recipe: Any) -> bool:
+        """Return True if the features of `frames` or `text` are here.
+
+        Raises:
+            UserError: they are of another recipe: other weights, or another size.
+        """
+        stored = self.index.get("recipes", {}).get(part)
+        if stored not in (None, recipe):
+            what = f"{self.root} holds features of other weights or sizes than the model's"
+            raise UserError(what, "Run `dvc repro`")
+        return stored is not None
+
+    def has(self, video: str) -> bool:
+        """Whether a video's features are stored."""
+        return video in self.index["videos"]
+
+    def window(self, video: str, frames: Sequence[int]) -> tuple[Tensor, ...]:
+        """Return the results of `FrameEncoders.encode` for T frames, each float16 [T, h, w, C].
+
+        What no loss and no prediction reads is not stored, and is zero here.
+
+        Raises:
+            UserError: the file is missing or damaged.
+        """
+        path, parts = video_file(self.root, video), []
+        try:
+            with safe_open(path, "pt") as file:
+                names = set(file.keys())
+                for part in sorted({name.partition("/")[0] for name in names}):
+                    keys = [f"{part}/{t}" for t in frames]
+                    found = {key: file.get_tensor(key) for key in names.intersection(keys)}
+                    zero = torch.zeros_like(found[min(found)])
+                    parts.append(torch.stack([found.get(key, zero) for key in keys]))
+        except (OSError, SafetensorError, ValueError) as error:
+            raise UserError(f"{path} cannot be read ({first_line(error)})", self.advice) from None
+        return tuple(parts)
+
+    def sentences(self) -> dict[str, Tensor]:
+        """Return sentence -> the result of `TextTower.encode`.
+
+        Raises:
+            UserError: the file is missing or damaged.
+        """
+        path = self.root / SENTENCES
+        try:
+            stored = load_file(path)
+        except (OSError, SafetensorError) as error:
+            raise UserError(f"{path} cannot be read ({first_line(error)})", self.advice) from None
+        return {text: stored[str(i)] for i, text in enumerate(self.index["sentences"])}

@@ -1,0 +1,73 @@
+"""What the stage check refuses and says about frozen encoders and their cache."""
+
+import shutil
+
+from losh.core.params import PairsParams, Params, PublishedParams
+from losh.errors import UserError
+from losh.networks.pretrained.frozen.named import frozen_weights
+from losh.networks.pretrained.frozen.recipe import VisionRecipe
+from losh.networks.pretrained.frozen.weights import text_weights
+from losh.train.features.plan import input_size
+
+JHMDB_SIZE = 240, 320
+JHMDB_CLIPS = {"published": (0, 928), "halves": (461, 467), "dev": (337, 124)}
+"""Split -> so many training and scored clips."""
+
+
+def check_features(params: Params) -> None:
+    """Fetch the frozen encoders of a training, and print the disk that their cache takes.
+
+    Raises:
+        UserError: an encoder cannot be fetched or is of another kind, or the parameters ask for
+            what frozen encoders or a cache cannot do.
+    """
+    if params.train.epochs == 0:
+        return
+    if text_weights(params.model.text_encoder) and params.train.text_encoder_learning_rate:
+        raise UserError(
+            "SigLIP's text tower is frozen", "Set train.text_encoder_learning_rate to 0"
+        )
+    if params.caches_frames and (key := _uncacheable(params)):
+        raise UserError(
+            f"params.yaml: {key} changes the frames in every epoch, but their features are cached",
+            "Switch it off, or set train.cache_features to false (much slower)",
+        )
+    for weights in frozen_weights(params.model):
+        weights.config("vision")
+    if params.caches_frames:
+        needs = "; ".join(f"{name} {_disk(params, name)}" for name in params.datasets)
+        print(f"cached features: {needs}; {shutil.disk_usage('.').free / 1e9:.0f} GB are free")
+
+
+def _uncacheable(params: Params) -> str | None:
+    """Return the first augmentation that a cache cannot serve."""
+    changes = params.train.augmentation
+    kinds = [params.datasets[name].kind for name in params.train.datasets]
+    switched_on = {
+        "train.flip": params.train.flip,
+        "train.augmentation.short_sides": changes.short_sides,
+        "train.augmentation.long_side": changes.long_side,
+        "train.augmentation.crop.probability": changes.crop.probability,
+        "train.augmentation.colour": changes.colour.is_on,
+        "train.augmentation.clips": changes.clips == "sparse",
+        "frames.window above 1 on pictures": params.frames.window > 1
+        and any(kind.startswith("refcoco") for kind in kinds),
+    }
+    return next((key for key, value in switched_on.items() if value), None)
+
+
+def _disk(params: Params, name: str) -> str:
+    """Estimate a dataset's cache; per frame where only its files tell how many there are."""
+    dataset, (height, width), unit = params.datasets[name], JHMDB_SIZE, ""
+    if isinstance(dataset, PairsParams):
+        trained, scored = dataset.train_pairs * dataset.frames, dataset.test_pairs * dataset.frames
+        width *= 2
+    elif isinstance(dataset, PublishedParams) and dataset.kind == "jhmdb_sentences":
+        clips = JHMDB_CLIPS[dataset.split]
+        trained, scored = clips[0] * dataset.train_frames, clips[1] * 3
+    else:
+        trained, scored, height, width, unit = 1000, 0, 9, 16, " per 1,000 annotated frames"
+    size = input_size(params).size_of(height, width)
+    parts = VisionRecipe(params.model.backbone).frame_bytes(*size)
+    neighbours = trained * min(2, params.frames.window - 1)
+    return f"about {((trained + scored) * sum(parts) + neighbours * parts[0]) / 1e9:.2f} GB{unit}"

@@ -1,0 +1,91 @@
+"""The reader of tables that users type: the same cells however they were saved."""
+
+import csv
+import io
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from losh.core.runtime.spreadsheets import write_table
+from losh.core.tables import read_typed_table, tidy
+
+seeded = settings(derandomize=True, database=None, deadline=None, max_examples=100)
+TEXTS = st.text("aé猫1 ,;|\t\n\r\"'=-+@", max_size=8).map(lambda text: text.strip(" "))
+ROWS = st.lists(st.lists(TEXTS.filter(tidy), min_size=2, max_size=2), max_size=4)
+
+
+@pytest.fixture(scope="module")
+def path(tmp_path_factory):
+    return tmp_path_factory.mktemp("tables") / "table.csv"
+
+
+def read(path, data, columns=("long", "short")):
+    path.write_bytes(data)
+    return read_typed_table(path, columns)
+
+
+@seeded
+@given(ROWS)
+def test_what_we_write_reads_back_unchanged(path, rows):
+    write_table(path, rows, ("long", "short"))
+    table = read_typed_table(path, ("long", "short"))
+    assert (list(table.rows.values()), table.faults, table.notes) == (rows, [], [])
+
+
+@seeded
+@given(
+    rows=ROWS,
+    separator=st.sampled_from(",;\t"),
+    quoting=st.sampled_from([csv.QUOTE_ALL, csv.QUOTE_MINIMAL]),
+    encoding=st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"]),
+    title=st.sampled_from([[], [["My texts, long; short"], []]]),
+    order=st.permutations(range(4)),
+)
+def test_the_layout_does_not_matter(path, rows, separator, quoting, encoding, title, order):
+    text = io.StringIO()
+    cells = [
+        ["Long ", "SHORT", "by", ""],
+        [""] * 4,
+        *([f"a{a}", f"b{b}", "me", ""] for a, b in rows),
+    ]
+    writer = csv.writer(text, delimiter=separator, quoting=quoting)
+    writer.writerows([*title, *([row[i] for i in order] for row in cells)])
+    table = read(path, text.getvalue().encode(encoding))
+    found = [[row["long"], row["short"]] for _, row in table.records()]
+    assert not table.faults and found == [[tidy(cell) for cell in row[:2]] for row in cells[2:]]
+
+
+@seeded
+@given(st.sampled_from([b"", b"long,short\n", b"sep="]), st.binary() | TEXTS.map(str.encode))
+def test_any_bytes_give_whole_rows_or_faults_of_one_line(path, start, data):
+    table = read(path, start + data)
+    assert table.header or table.faults
+    assert all(len(cells) == len(table.header) for cells in table.rows.values())
+    assert all("\n" not in what for _, what in table.faults)
+
+
+@pytest.mark.parametrize("encoding", ["cp1252", "mac_roman", "cp850"])
+def test_a_guessed_encoding_is_a_note(path, encoding):
+    table = read(path, "long;short\rthe café;Tür\r".encode(encoding))
+    assert table.rows == {2: ["the café", "Tür"]} and "'café'" in table.notes[0][1]
+
+
+@pytest.mark.parametrize(
+    ("data", "what"),
+    [
+        ("long,short\n白色的汽车,车".encode("gbk"), "is not UTF-8"),
+        ("long,short\n白い車,車".encode("cp932"), "is not UTF-8"),
+        ("long,short\ncafé,".encode() + b"caf\xe9", "is not UTF-8"),
+        (b"PK\x03\x04", "is a workbook"),
+        (b'long,short\n"the "big" dog",dog', "has a stray quotation mark"),
+    ],
+)
+def test_what_cannot_be_known_is_not_guessed(path, data, what):
+    assert read(path, data).faults[0][1].startswith(what)
+
+
+def test_rows_typed_in_an_editor(path):
+    assert read(path, b"query\na man, in red\n```", ["query"]).rows == {2: ["a man, in red"]}
+    table = read(path, b'long, short\n"open,x\na, "b, c" \nd\n')
+    assert table.rows == {3: ["a", "b, c "], 4: ["d", ""]} and table.faults[0][0] == 2

@@ -1,0 +1,92 @@
+"""RAFT through ptlflow: the network's input, where weights come from, the sense of its flow."""
+
+import numpy as np
+import pytest
+import torch
+from fixtures.tiny_training import TINY_FLOW
+from frame_folder import textured
+from safetensors.torch import load_file, save_file
+
+from losh.data.flow.raft import EMBEDDED, FlowEstimator, load_network, run_network
+from losh.errors import UserError
+
+PARAMS = TINY_FLOW.model_copy(update={"short_side": 96, "iterations": 8})
+
+
+@pytest.fixture(scope="module")
+def estimator():
+    torch.set_num_threads(1)
+    return FlowEstimator(PARAMS)
+
+
+class Recorder:
+    """A network that keeps its input and answers with the column of each pixel."""
+
+    training = False
+
+    def __call__(self, inputs: dict) -> dict:
+        self.images = inputs["images"]
+        batch, _, _, height, width = self.images.shape
+        columns = torch.arange(width).float().expand(batch, 1, 2, height, width)
+        return {"flows": columns}
+
+
+def test_the_network_gets_blue_first_in_0_to_1_with_the_pair_in_order():
+    first, second = torch.zeros(2, 2, 3, 128, 136)
+    first[:, 0] = 1  # red
+    second[:, 2] = 0.5  # blue
+    recorder = Recorder()
+    run_network(recorder, first, second)
+    assert recorder.images.shape == (2, 2, 3, 128, 136)
+    assert recorder.images[1].mean((2, 3)).tolist() == [[0, 0, 1], [0.5, 0, 0]]
+
+
+@pytest.mark.parametrize("size", [(96, 128), (64, 80), (129, 170), (128, 136)])
+def test_padding_is_taken_off_again(size):
+    image = torch.rand(1, 3, *size)
+    recorder = Recorder()
+    (field,) = run_network(recorder, image, image)
+    height, width = recorder.images.shape[-2:]
+    # ptlflow's sampler divides by zero on images smaller than 128 px.
+    assert height % 8 == width % 8 == 0 and min(height, width) >= 128
+    assert field.shape[-2:] == size
+    left = (width - size[1]) // 2
+    assert field[0, 0, 0].tolist() == list(range(left, left + size[1]))
+
+
+def test_right_and_down_are_positive_in_a_batch_of_both_directions(estimator):
+    wide = textured(2, 108, 140)
+    moves = [(0, 0), (3, 0), (0, 3)]  # px to the right and down
+    frames = np.stack([wide[6 - y : 102 - y, 6 - x : 134 - x] for x, y in moves])
+    forward, backward = estimator.estimate_both(frames, [(0, 1), (0, 2)])
+    assert forward.dtype == np.float32 and forward.shape == (2, 2, 96, 128)
+    for fields, sign in ((forward, 1), (backward, -1)):
+        middle = fields[:, :, 16:-16, 16:-16].mean((2, 3))
+        assert np.abs(sign * middle - moves[1:]).max() < 0.6
+    alone = estimator.estimate(frames[2:], frames[:1])
+    assert np.abs(backward[1] - alone[0]).max() < 1e-3
+
+
+def test_a_path_to_safetensors_or_to_a_torch_file(tmp_path, estimator):
+    state = load_file(EMBEDDED["raft_small"])
+    save_file(state, tmp_path / "own.safetensors")
+    torch.save({"state_dict": state, "hyper_parameters": {}}, tmp_path / "own.ckpt")
+    image = textured(1, 64, 80)[None]
+    expected = estimator.estimate(image, image)
+    assert np.isfinite(expected).all()
+    for name in ("own.safetensors", "own.ckpt"):
+        own = FlowEstimator(PARAMS.model_copy(update={"checkpoint": str(tmp_path / name)}))
+        assert np.array_equal(own.estimate(image, image), expected)
+
+
+@pytest.mark.parametrize(
+    "checkpoint", ["some/where.safetensors", "other.safetensors", "broken.safetensors"]
+)
+def test_a_wrong_checkpoint_is_one_clear_line(tmp_path, monkeypatch, checkpoint):
+    monkeypatch.chdir(tmp_path)
+    save_file({"a": torch.zeros(1)}, "other.safetensors")  # another network's weights
+    (tmp_path / "broken.safetensors").write_bytes(b"not weights")
+    with pytest.raises(UserError, match=r"^flow\.checkpoint") as caught:
+        load_network("raft_small", checkpoint, 1)
+    assert checkpoint in str(caught.value)
+    assert "\n" not in str(caught.value)

@@ -1,0 +1,74 @@
+"""What a run is compared with: the newest scores in git that differ from it."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from evaluate.report.made_by_hand import NASTY, Page, make_root, page_of, put
+
+from losh.evaluate.report.scores import intervals_of, score_rows
+
+NAME = "jhmdb_sentences"
+SCORES = Path(f"metrics/eval/{NAME}.json")
+ROOT = Path(__file__).parents[3]
+
+
+def git(root: Path, *arguments: str) -> str:
+    done = subprocess.run(["git", *arguments], cwd=root, check=True, capture_output=True, text=True)
+    return done.stdout
+
+
+def repository(root: Path) -> Path:
+    root.mkdir(parents=True, exist_ok=True)
+    git(root, "init", "-q")
+    git(root, "config", "user.email", "t@example.invalid")
+    git(root, "config", "user.name", "t")
+    return root
+
+
+def commit(root: Path, message: str) -> str:
+    git(root, "add", "-A")
+    git(root, "commit", "-qm", message)
+    return git(root, "rev-parse", "--short", "HEAD").strip()
+
+
+def scores(mean_iou: float) -> dict:
+    interval = {"low": mean_iou - 0.05, "high": mean_iou + 0.05}
+    return {"mean_iou": mean_iou, "mean_iou_interval": interval, "samples": 9, "skipped": 0}
+
+
+def run(root: Path, mean_iou: float, epochs: int) -> str:
+    """What a run with other parameters leaves; its page."""
+    params = make_root(root, {NAME: scores(mean_iou)}, train__epochs=epochs)
+    return page_of(root, params)
+
+
+def test_the_commit_before_is_shown_before_and_after_committing(tmp_path):
+    root = repository(tmp_path)
+    (root / ".gitignore").write_text("metrics/report\n")
+    first = run(root, 0.4, 3)
+    assert "no earlier scores" in " ".join(first.split())
+    before = commit(root, NASTY)
+    page = run(root, 0.5, 4)
+    found = Page(page)
+    assert found.cells["earlier:mean_iou"] == "0.4000" and found.cells["mean_iou"] == "0.5000"
+    assert '<td class="number beyond">+0.1000</td>' in page
+    rows = found.text[found.text.index("train.epochs") :]
+    assert rows[:3] == ["train.epochs", "3", "4"] and before in found.text
+    assert NASTY in " ".join(found.text) and "b" not in found.tags
+    commit(root, "the run")
+    put(root / "README", "a later commit that changes no score")
+    commit(root, "words")
+    assert run(root, 0.5, 4) == page
+    assert "+0.0300" in run(root, 0.53, 4)
+    assert '<td class="number beyond">' not in run(root, 0.53, 4)
+
+
+@pytest.mark.parametrize(("was", "now"), [(0.41, False), (0.35, True), (0.37, False), (0.47, True)])
+def test_beyond_the_interval(was, now):
+    run = scores(0.41)
+    [row] = score_rows(run, {"mean_iou": was}, intervals_of(run), {})
+    assert row.significant == now and row.difference == pytest.approx(0.41 - was)
+    # Paired over the same clips, the difference has an interval of its own, and that decides.
+    [row] = score_rows(run, {"mean_iou": was}, {}, {"mean_iou": (-0.01, 0.02)})
+    assert not row.significant

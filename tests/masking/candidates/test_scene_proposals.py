@@ -1,0 +1,106 @@
+"""What is proposed to the trained chooser, with scripted networks on painted rectangles."""
+
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+import torch
+
+from losh.core.media.masks import box_of, encode, mask_iou
+from losh.core.params import ZeroShotParams
+from losh.masking.candidates import proposals
+from losh.masking.candidates.key_frames import read_key_frames
+from losh.masking.candidates.proposals import Proposer
+from losh.masking.candidates.scene import propose_scene
+from losh.networks.pretrained.detectors import Detection
+from losh.predict.clips import ArrayClip
+
+PAINTS = {"person": 60, "jacket": 90, "hat": 120, "dog": 150, "horse": 180, "lamp": 210}
+"""The horse is a camel to the phrase detector, which sees the hat in close-ups only."""
+PICTURE = np.zeros((200, 400, 3), np.uint8)
+for name, (left, top, right, bottom) in {
+    "person": (20, 60, 60, 160),
+    "jacket": (20, 75, 60, 150),
+    "hat": (32, 60, 48, 66),
+    "dog": (100, 120, 160, 160),
+    "horse": (200, 60, 300, 160),
+    "lamp": (335, 30, 365, 70),
+}.items():
+    PICTURE[top:bottom, left:right] = PAINTS[name]
+
+
+def mask_of(image, name):
+    parts = ("person", "jacket", "hat") if name == "person" else (name,)
+    return encode(np.isin(image[..., 0], [PAINTS[part] for part in parts]))
+
+
+class Networks:
+    batch, classes = 1, dict(enumerate(("person", "dog", "horse")))
+
+    def __init__(self):
+        self.searched = []
+
+    def detect(self, image, *arguments, side=None):
+        names = {name: name for name in self.classes.values()}
+        if len(arguments) == 2:
+            self.searched += arguments[0]
+            names = {"camel": "horse", "jacket": "jacket"} | (
+                {"hat": "hat"} if image.shape[1] < 400 else {}
+            )
+            names = {phrase: name for phrase, name in names.items() if phrase in arguments[0]}
+        masks = {label: mask_of(image, name) for label, name in names.items()}
+        return [Detection(box_of(mask), 0.9, label) for label, mask in masks.items() if mask]
+
+    def encode_all(self, images):
+        return [SimpleNamespace(image=image, size=image.shape[:2]) for image in images]
+
+    def segment(self, frame, where, several):
+        """The whole person is always a reading of a part, and the surest one."""
+        x, y = np.reshape(where, (-1, 2)).mean(0).astype(int)
+        under = [name for name, paint in PAINTS.items() if frame.image[y, x, 0] == paint]
+        whole = [(mask_of(frame.image, "person"), 1.3)] if {"jacket", "hat"} & {*under} else []
+        return whole + [(mask_of(frame.image, name), 0.9) for name in under]
+
+    def segment_all(self, frame, places, several):
+        return [self.segment(frame, where, several) for where in places]
+
+
+@pytest.fixture
+def networks(monkeypatch):
+    networks = Networks()
+    for name in ("load_class_detector", "load_phrase_detector", "load_sam2"):
+        monkeypatch.setattr(proposals, name, lambda *_: networks)
+    return networks
+
+
+def proposed(sentence):
+    """Return what is proposed, by the painted object: its label and `found`."""
+    frames = read_key_frames(ArrayClip(np.stack([PICTURE] * 3)), 3)
+    proposer = Proposer(frames, ZeroShotParams(), torch.device("cpu"))
+    (candidates,) = propose_scene(proposer, [sentence], 3)
+    names = [
+        max(PAINTS, key=lambda n: mask_iou(one.mask, mask_of(PICTURE, n))) for one in candidates
+    ]
+    assert len(set(names)) == len(names)
+    return {name: (c.label, c.cues.get("found")) for name, c in zip(names, candidates, strict=True)}
+
+
+@pytest.mark.parametrize("sentence", ["the woman and the dogs", "the left one"])
+def test_known_classes_need_no_phrase_detector_and_all_classes_are_proposed(networks, sentence):
+    assert proposed(sentence) == {name: (name, None) for name in ("person", "dog", "horse")}
+    assert not networks.searched
+
+
+def test_a_phrase_names_an_object_that_the_class_detector_mistook(networks):
+    found = proposed("the camel")
+    assert found == {"horse": ("horse", 1), "person": ("person", 0), "dog": ("dog", 0)}
+
+
+@pytest.mark.parametrize("part", ["jacket", "hat"])
+def test_clothes_are_proposed_beside_their_wearer(networks, part):
+    found = proposed(f"the woman's {part}")
+    assert found[part] == (part, 1) and found["person"] == ("person", 0)
+
+
+def test_what_no_detector_finds_is_proposed_without_a_label(networks):
+    assert proposed("the lamp")["lamp"] == ("", 0)
