@@ -21,7 +21,7 @@ import pandas as pd
 from losh.bases.objects.answers import answer
 from losh.bases.objects.files import load_chooser
 from losh.bases.objects.inputs import Object, Question, motion_of
-from losh.bases.objects.network import Chooser
+from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.scenes import area
 from losh.bases.objects.words import WordVectors
 from losh.core.runtime.files import write_json
@@ -73,7 +73,7 @@ def _objects(video: dict[str, Any]) -> list[Object]:
     return objects
 
 
-def score(model: Chooser, vectors: WordVectors, tracks: list[Track]) -> pd.DataFrame:
+def score(model: ChooserNetwork, vectors: WordVectors, tracks: list[Track]) -> pd.DataFrame:
     """Return a row per sentence: `video`, `right`, `empty`, `largest` (is right), `motion`."""
     answers = answer(model, vectors, [question for _, question, _ in tracks])
     rows = [

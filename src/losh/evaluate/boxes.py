@@ -16,7 +16,7 @@ from losh.bases.objects.answers import Answer, answer
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.files import load_chooser, require_encoders
 from losh.bases.objects.inputs import Question
-from losh.bases.objects.network import Chooser
+from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.scenes import RIGHT, SceneStore, Sentence, box_iou, foreign
 from losh.bases.objects.words import WordVectors
 from losh.evaluate.setup import ExpressionRow, Result
@@ -53,7 +53,9 @@ def evaluate_boxes(path: Path, name: str, root: Path, rule: str, device: torch.d
 class BoxScorer:
     """Asks a chooser the sentences of one dataset."""
 
-    def __init__(self, model: Chooser, vectors: WordVectors, store: SceneStore, rule: str) -> None:
+    def __init__(
+        self, model: ChooserNetwork, vectors: WordVectors, store: SceneStore, rule: str
+    ) -> None:
         self.model, self.vectors, self.store, self.rule = model, vectors, store, rule
 
     def score(self, sentences: list[Sentence], detected: bool) -> Result:

@@ -8,7 +8,7 @@ import torch
 
 from losh.bases.objects.inputs import Question, collate, size_of
 from losh.bases.objects.mirror import mirror
-from losh.bases.objects.network import Chooser
+from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.words import WordVectors
 
 BATCH = 128
@@ -52,7 +52,7 @@ class Answer:
 
 @torch.inference_mode()
 def answer(
-    model: Chooser, vectors: WordVectors, questions: Sequence[Question], rule: str = "long"
+    model: ChooserNetwork, vectors: WordVectors, questions: Sequence[Question], rule: str = "long"
 ) -> list[Answer]:
     """Answer questions, in float32 and in eval mode.
 

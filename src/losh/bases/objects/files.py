@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import ValidationError
 from torch import Tensor
 
-from losh.bases.objects.network import Chooser
+from losh.bases.objects.network import ChooserNetwork
 from losh.errors import UserError, first_line
 from losh.networks.losh.files import FROZEN, read_stored, sections_of, write_stored
 from losh.networks.losh.header import CHOOSES_FOR
@@ -15,7 +15,7 @@ from losh.networks.losh.header import CHOOSES_FOR
 ADVICE = "Give embedded, rules, or a model file of the recipe losh_objects"
 
 
-def save_chooser(path: Path, model: Chooser, config: dict[str, Any]) -> None:
+def save_chooser(path: Path, model: ChooserNetwork, config: dict[str, Any]) -> None:
     """Write the weights and the configuration.
 
     Args:
@@ -35,7 +35,7 @@ def read_chooser(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict
     return config, state
 
 
-def load_chooser(path: Path) -> tuple[Chooser, dict[str, Any]]:
+def load_chooser(path: Path) -> tuple[ChooserNetwork, dict[str, Any]]:
     """Rebuild a chooser on the CPU, in eval mode, with its configuration.
 
     Raises:
@@ -44,7 +44,7 @@ def load_chooser(path: Path) -> tuple[Chooser, dict[str, Any]]:
     config, state = read_chooser(path)
     try:
         widths = len(state["base.centre"]), state["base.probes"].shape[1]
-        model = Chooser(*sections_of(config), *widths)
+        model = ChooserNetwork(*sections_of(config), *widths)
         model.load_state_dict(state)
     except (KeyError, RuntimeError, ValidationError) as error:
         raise UserError(f"{path} is not a whole chooser ({first_line(error)})", ADVICE) from None

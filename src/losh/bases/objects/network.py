@@ -172,7 +172,7 @@ class Base(nn.Module):
         return Prediction(choice, members, several, present)
 
 
-class Chooser(TwoStreams):
+class ChooserNetwork(TwoStreams):
     """Both streams through one `Base`."""
 
     base: Base
@@ -196,3 +196,6 @@ class Chooser(TwoStreams):
         cues = [torch.cat([of_long, of_short * self.short_stream], 2)]
         cues += [torch.cat([torch.zeros_like(of_long), of_short], 2)] * both
         return [self.base.decode(x, batch, own) for x, own in zip(memories, cues, strict=False)]
+
+
+Chooser = ChooserNetwork  # its name in earlier releases

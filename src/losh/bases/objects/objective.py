@@ -9,7 +9,7 @@ from torch import Tensor, nn
 
 from losh.bases.objects.examples import Example
 from losh.bases.objects.inputs import Batch, Texts
-from losh.bases.objects.network import NEVER, Chooser, Prediction
+from losh.bases.objects.network import NEVER, ChooserNetwork, Prediction
 from losh.bases.objects.parameters import Losses
 from losh.core.params import LossParams
 from losh.networks.losh.losses import intersection_loss
@@ -43,7 +43,7 @@ class Answers(Tensors):
 class TrainingStep(nn.Module):
     """The chooser and its losses: what DistributedDataParallel wraps."""
 
-    def __init__(self, model: Chooser, own: Losses, of_losh: LossParams) -> None:
+    def __init__(self, model: ChooserNetwork, own: Losses, of_losh: LossParams) -> None:
         super().__init__()
         self.model, self.weights, self.of_losh = model, own, of_losh
 

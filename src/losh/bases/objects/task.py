@@ -17,7 +17,7 @@ from losh.bases.objects.files import load_chooser, require_encoders, save_choose
 from losh.bases.objects.generator import Generator
 from losh.bases.objects.inputs import Question, collate, read, size_of
 from losh.bases.objects.mirror import mirror
-from losh.bases.objects.network import Chooser
+from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.objective import Answers, TrainingStep
 from losh.bases.objects.parameters import Parameters
 from losh.bases.objects.photos import Photos
@@ -48,7 +48,7 @@ VIDEOS = 0.25
 class Training(OwnTraining):
     """See OwnTraining. An item is a human sentence, or a generated one about its scene."""
 
-    model: Chooser
+    model: ChooserNetwork
 
     def __init__(self, params: Params, root: Path) -> None:
         assert isinstance(params.pipeline, Parameters)
@@ -96,7 +96,7 @@ class Training(OwnTraining):
         self.vectors = WordVectors(find_weights(params.model.text_encoder), known)
         self.encoders = store.recipe["scenes"]["encoders"]
         centre = np.mean(list(known.values()), 0)
-        self.model = Chooser(params.model, self.own, len(centre), store.probes.shape[1])
+        self.model = ChooserNetwork(params.model, self.own, len(centre), store.probes.shape[1])
         self.model.base.centre.copy_(torch.from_numpy(centre))
         self.model.base.probes.copy_(torch.from_numpy(store.probes))
         if params.train.start_from is not None:

@@ -14,7 +14,7 @@ from losh.bases.objects.answers import Answer, answer
 from losh.bases.objects.appearance import Looks, colour_shares, cues_of, without_sex
 from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
 from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
-from losh.bases.objects.network import Chooser
+from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import area, decode
 from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
@@ -111,7 +111,7 @@ class TrainedChooser:
         """The name of the frozen encoder that it reads words by."""
         return read_chooser(self.path, weights=False)[0]["model"]["text_encoder"]
 
-    def loaded(self) -> tuple[Chooser, WordVectors, dict[str, Any]]:
+    def loaded(self) -> tuple[ChooserNetwork, WordVectors, dict[str, Any]]:
         """Return the network, its word vectors and its configuration, read once per process."""
         changed = self.path.stat().st_mtime_ns if self.path.exists() else 0
         return _load(self.path, changed, self.params.matcher)
@@ -131,7 +131,9 @@ class TrainedChooser:
 
 
 @lru_cache(maxsize=1)
-def _load(path: Path, changed: int, matcher: str) -> tuple[Chooser, WordVectors, dict[str, Any]]:
+def _load(
+    path: Path, changed: int, matcher: str
+) -> tuple[ChooserNetwork, WordVectors, dict[str, Any]]:
     model, config = load_chooser(path)
     words = find_weights(config["model"]["text_encoder"], "model.text_encoder")
     versions = {
