@@ -58,31 +58,89 @@ def test_a_point_changes_only_the_part_around_it(before, clicks, proposed, after
     assert apply_clicks(sam, None, things("b"), boxes) == things("ac")
 
 
+def corrected(track, clicks, seen=None, keys=()):
+    """Correct a track. SAM 2 follows the things of a prompt where they are `seen`."""
+    seen = (seen or "abc " * len(track.split())).split()
+
+    def apply(mask, given):
+        pixels = decode(mask) if mask and given[0].point else np.zeros((8, 40), bool)
+        for one in given:
+            pixels[decode(under((one.point or one.box)[0]))] = not one.exclude
+        return encode(pixels)
+
+    def follow(prompts, numbers):
+        assert isinstance(prompts[0], Outline) and prompts[0].frame == numbers[0]
+        for t in numbers:
+            yield t, encode(decode(prompts[0].mask) & decode(things(seen[t])))
+
+    masks = correct([*map(things, track.split())], clicks, apply, follow, keys)
+    names = {str(things(name)): name for name in ("-", "a", "b", "c", "ab", "ac", "bc", "abc")}
+    return " ".join(names[str(mask)] for mask in masks)
+
+
+def box(name, frame):
+    return Prompt(frame, (PARTS[name][0], 0, PARTS[name][1], 8))
+
+
 @pytest.mark.parametrize(
     ("track", "clicks", "expected"),
     [
         ("a a a a a", {2: "b"}, "ab ab ab ab ab"),
-        ("abc abc abc abc abc abc", {0: "B", 4: "C"}, "ac a a a a a"),
+        ("abc abc abc abc abc abc", {0: "B", 4: "C"}, "a a a a a a"),
         ("a a a a a", {0: "b", 2: "a"}, "ab ab ab ab ab"),
+        ("a a a a a a a", {0: "a", 3: "c", 6: "b"}, "abc abc abc abc abc abc abc"),
+        ("a a a a a", {0: "c", 3: "C"}, "ac a a a a"),
         ("a c c c c c c", {0: "a", 5: "aC"}, "a a a a a a a"),
         ("a a c c c - c", {3: "C"}, "a a - - - - c"),
         ("c c c c c", {1: "C", 2: "C"}, "- - - - -"),
     ],
 )
 def test_corrections_add_up_and_spread_both_ways(track, clicks, expected):
-    def apply(mask, given):
-        pixels = decode(mask) if mask else np.zeros((8, 40), bool)
-        for one in given:
-            pixels[decode(under(one.point[0]))] = not one.exclude
-        return encode(pixels)
-
-    def follow(prompts, numbers):
-        assert isinstance(prompts[0], Outline) and prompts[0].frame == numbers[0]
-        return ((t, prompts[0].mask) for t in numbers)
-
     given = [click(name, t) for t, names in clicks.items() for name in names]
-    corrected = correct([*map(things, track.split())], given, apply, follow)
-    assert corrected == [*map(things, expected.split())]
+    assert corrected(track, given) == expected
+
+
+@pytest.mark.parametrize("first", [[click("a")], [box("a", 0)], [box("a", 0), box("a", 2)]])
+def test_what_a_point_adds_is_in_every_frame_that_shows_it(first):
+    clicks, seen = [*first, click("c", 4)], "ac a ac ac c c"
+    assert corrected("a a a a - -", clicks, seen, first[:1]) == seen
+
+
+def test_what_a_point_removes_leaves_the_frame_of_the_box_too():
+    first = box("a", 0)
+    assert corrected("ab ab ab ab", [first, click("B", 2)], keys=[first]) == "a a a a"
+
+
+@pytest.mark.parametrize(("first", "second"), [(0, 4), (4, 0)])
+def test_a_box_does_not_replace_the_mask_of_another_box(first, second):
+    boxes = [box("a", first), box("c", second)]
+    found = corrected("a a a a a", boxes, keys=boxes[:1]).split()
+    assert (found[first], found[second]) == ("a", "c")
+
+
+@pytest.mark.parametrize("more", [[], [click("B", 3)], [click("c", 3)], [box("a", 3)]])
+def test_a_point_that_is_obeyed_changes_nothing(more):
+    """SAM 2 never draws a mask the same way twice, so it must be asked the same, and no more."""
+
+    def questions(clicks):
+        asked = []
+
+        def apply(mask, given):
+            asked.append(given[-1])
+            return things("ac" if given[-1] == click("c", 3) else "a")
+
+        def follow(prompts, numbers):
+            asked.append((prompts, numbers))
+            return ((t, prompts[0].mask) for t in numbers)
+
+        track = [things("a" if click("c", 3) in more else "ab")] * 6
+        return correct(track, clicks, apply, follow, clicks[:1]), asked
+
+    clicks = [box("a", 0), *more]
+    other = "c" if click("c", 3) in more else "C"
+    for obeyed in [click(name, t) for name in ("a", other) for t in (0, 1, 5)]:
+        assert questions([*clicks, obeyed]) == questions(clicks)
+    assert more or not questions(clicks)[1]
 
 
 def test_a_point_goes_to_the_nearest_object_and_one_that_excludes_to_all():

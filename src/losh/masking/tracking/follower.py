@@ -109,6 +109,10 @@ class Follower:
             if own := shot.own(clicks):
                 apply, again = partial(self._apply, shot), self._again(shot)
                 corrected[shot.part] = correct(masks[shot.part], own, apply, again, shot.own(keys))
+                for t, pair in enumerate(zip(masks[shot.part], corrected[shot.part], strict=True)):
+                    old, new = (one["counts"] if one else "" for one in pair)
+                    if (t, old) in shot.scores:  # a mask that is joined to another keeps its score
+                        shot.scores.setdefault((t, new), shot.scores[t, old])
         return corrected
 
     def confidences(self, masks: Masks) -> dict[int, float]:

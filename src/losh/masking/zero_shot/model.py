@@ -165,7 +165,7 @@ def _parts_of(target: Target, video: Video) -> tuple[list[Candidate], list[Promp
     first = next((click for click in clicks if not click.exclude), None)
     if first is None:
         raise UserError("all points exclude", "Also give an option, a box or a point on the object")
-    return [Candidate(1.0, [], prompts=(first,))], clicks if len(clicks) > 1 else []
+    return [Candidate(1.0, [], prompts=(first,))], clicks
 
 
 def _tracked(follower: Follower, candidates: Sequence[Candidate]) -> list[Candidate]:
