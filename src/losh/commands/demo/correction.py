@@ -17,7 +17,7 @@ from losh.errors import UserError
 from losh.networks.pretrained.prompts import Prompt
 from losh.predict.candidate_picture import draw_tiles
 from losh.predict.clips import Clip
-from losh.predict.corrections import Part
+from losh.predict.corrections import Choice, Part
 from losh.predict.video import COLOURS
 
 ADD, REMOVE, BOX, ANEW = "adds", "removes", "draws a box", "selects another object"
@@ -31,7 +31,7 @@ class CorrectionPanel:
 
     Args:
         open_clip: opens an upload by its path.
-        search: the state that holds the visitor's `Search`.
+        search: the state that holds the visitor's `Search`; None: its own, among its `outputs`.
     """
 
     def __init__(self, open_clip: Callable[[str], Clip], search: Any = None) -> None:
@@ -71,7 +71,35 @@ class CorrectionPanel:
         self.outputs = [
             *(self.gallery, self.slider, self.mode),
             *(self.frame, self.shown_frame, self.corner),
+            *([self.search] if search is None else []),
         ]
+
+    def show(self, search: Search, clip: Clip) -> Values:
+        """Return `after_search`, and the search as the value of its state."""
+        return self.after_search(search, clip) | {self.search: search}
+
+    def on_click(self, run: Callable[..., Any], **event: Any) -> None:
+        """Call `run(path, sentence, short, progress, choice)` with each click alone.
+
+        For a page that keeps no results. Clicks add up only with `connect`.
+
+        Args:
+            event: Gradio's arguments of that call, such as `outputs`.
+        """
+        bar = gr.Progress()  # Gradio finds it among a function's defaults
+
+        def call(search: Search | None, t: int, click: gr.SelectData, progress: Any = bar) -> Any:
+            if search is None:
+                return gr.skip()
+            at = click.index
+            part = at + 1 if isinstance(at, int) else Prompt(t, point=(at[0], at[1]))
+            choice = Choice.of(search.ranking, part)
+            return run(search.path, search.sentence, search.short, progress, choice)
+
+        self.join.visible = self.mode.visible = self.undo.visible = False
+        for clicked in self.gallery, self.frame:
+            clicked.select(call, [self.search, self.shown_frame], **event)
+        self._connect_slider()
 
     def after_search(self, search: Search, clip: Clip) -> Values:
         """Return the components' values after a search."""
@@ -146,6 +174,9 @@ class CorrectionPanel:
         self.gallery.select(pick, [*shown, self.join], **event)
         self.frame.select(point, [*shown, self.mode, self.corner], **event)
         self.undo.click(undo, shown, **event)
+        self._connect_slider()
+
+    def _connect_slider(self) -> None:
         self.slider.change(
             lambda search, t: self._seek(search, t),
             [self.search, self.slider],
@@ -165,11 +196,16 @@ class CorrectionPanel:
 
     def _draw(self, search: Search, t: int, corner: Prompt | None = None) -> Values:
         """Show a frame with its mask, its boxes and points, and the first corner of a box."""
-        clip, result = self.open_clip(search.path), search.results[-1]
+        clip, parts = (
+            self.open_clip(search.path),
+            search.results[-1].parts if search.results else (),
+        )
         t = min(max(t, 0), clip.count - 1)
-        mask = decode(stored_masks(result.folder)[t])
-        image = overlay(next(frames_from(clip, t)).image, mask, COLOURS[0], 0.3)
-        for part in (*result.parts, corner):
+        image = next(frames_from(clip, t)).image
+        if search.results:
+            mask = decode(stored_masks(search.results[-1].folder)[t])
+            image = overlay(image, mask, COLOURS[0], 0.3)
+        for part in (*parts, corner):
             if isinstance(part, Prompt) and part.frame == t:
                 _mark(image, part, WHITE if part is corner else RED if part.exclude else GREEN)
         return {self.frame: image, self.shown_frame: t, self.corner: corner}
