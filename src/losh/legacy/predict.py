@@ -1,7 +1,51 @@
-"""Names that `losh.predict.model` had in earlier releases."""
+"""Names that `losh.predict` had in earlier releases."""
 
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from losh.core.runtime.files import atomic_write
+from losh.masking.candidates.candidate import Target
 from losh.masking.segmenters.factory import Options
+from losh.predict.clips import Clip
+from losh.predict.job import Job
 from losh.predict.model import Model
+from losh.predict.outputs import OutputPaths, json_lists
+from losh.predict.predict import Summary, Watch, write_stream
+from losh.predict.settings import Expression
 
 PROTOCOL = Options.protocol
 ZeroShotModel = Model
+
+
+def mask_into_files(
+    clip: Clip,
+    model: Model,
+    expressions: Sequence[Expression],
+    files: OutputPaths,
+    watch: Watch | None = None,
+    targets: Sequence[Target] | None = None,
+) -> Summary:
+    """Mask what each sentence refers to in every frame, and write the files.
+
+    Args:
+        watch: also gets the masks that each stream makes alone.
+        targets: what to track for each sentence; None: the model chooses.
+
+    Raises:
+        UserError: the clip does not decode, or a file cannot be written; nothing is left then.
+    """
+    streams = watch is not None
+    stream = (
+        model.track(clip, targets, streams=streams)
+        if targets
+        else model.mask(clip, expressions, streams)
+    )
+    return write_stream(Job(clip, expressions), stream, files, watch)
+
+
+def write_frames(path: Path, head: dict[str, Any], rows: Sequence[dict[str, Any]]) -> None:
+    """Write a JSON object with the items of `head` and the list `frames`, one frame per line."""
+    with atomic_write(path) as part, json_lists(part, head, "frames") as add:
+        for row in rows:
+            add("frames", row)

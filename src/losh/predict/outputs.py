@@ -4,7 +4,7 @@ import json
 import re
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import permutations
@@ -14,7 +14,6 @@ from typing import Any, NamedTuple
 import numpy as np
 from PIL import Image
 
-from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.predict.ownership import is_own, marked_png, seal_of
 from losh.predict.video import CUTOUTS, MATTES
@@ -245,10 +244,3 @@ def json_lists(
                 shutil.copyfileobj(rows, file)
                 file.write(b"\n ]")
             file.write(b"\n}\n")
-
-
-def write_frames(path: Path, head: dict[str, Any], rows: Sequence[dict[str, Any]]) -> None:
-    """Write a JSON object with the items of `head` and the list `frames`, one frame per line."""
-    with atomic_write(path) as part, json_lists(part, head, "frames") as add:
-        for row in rows:
-            add("frames", row)

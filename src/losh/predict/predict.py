@@ -42,7 +42,6 @@ from losh.predict.writers import UNCALIBRATED as UNCALIBRATED
 from losh.predict.writers import write_outputs
 
 if TYPE_CHECKING:
-    from losh.masking.candidates.candidate import Target
     from losh.predict.model import Model
 
 CORRECT_IT = "to correct a choice: --candidates FILE.png shows all; then --pick, --point or --box"
@@ -238,32 +237,6 @@ def warnings_about(sentences: Sequence[str], model: Model) -> list[str]:
             f"the weights have never seen {quoted}: do not rely on masks for these words"
         )
     return warnings
-
-
-def mask_into_files(
-    clip: Clip,
-    model: Model,
-    expressions: Sequence[Expression],
-    files: OutputPaths,
-    watch: Watch | None = None,
-    targets: Sequence[Target] | None = None,
-) -> Summary:
-    """Mask what each sentence refers to in every frame, and write the files.
-
-    Args:
-        watch: also gets the masks that each stream makes alone.
-        targets: what to track for each sentence; None: the model chooses.
-
-    Raises:
-        UserError: the clip does not decode, or a file cannot be written; nothing is left then.
-    """
-    streams = watch is not None
-    stream = (
-        model.track(clip, targets, streams=streams)
-        if targets
-        else model.mask(clip, expressions, streams)
-    )
-    return write_stream(Job(clip, expressions), stream, files, watch)
 
 
 def write_stream(
