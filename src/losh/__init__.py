@@ -11,15 +11,16 @@ from losh.legacy.imports import keep_old_paths
 
 if TYPE_CHECKING:
     from losh.networks.pretrained.prompts import Prompt
-    from losh.predict.clips import MaskedFrame
+    from losh.predict.masked import Instance, MaskedFrame
     from losh.predict.model import Model, load
     from losh.predict.settings import Settings
 
 __version__ = "0.3.0"
-__all__ = ["MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
+__all__ = ["Instance", "MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 
 _PLACES = {
-    "MaskedFrame": "losh.predict.clips",
+    "Instance": "losh.predict.masked",
+    "MaskedFrame": "losh.predict.masked",
     "Model": "losh.predict.model",
     "Prompt": "losh.networks.pretrained.prompts",
     "Settings": "losh.predict.settings",

@@ -66,23 +66,6 @@ class Frame:
     """The image's file without its ending; empty in a video."""
 
 
-@dataclass(frozen=True)
-class MaskedFrame:
-    """A frame with the masks of all sentences."""
-
-    frame: Frame
-    masks: np.ndarray
-    """bool [N, H, W], one per sentence, at the frame's own size."""
-    scores: np.ndarray
-    """float32 [N]: the network's scores, 0 to 1. They are not calibrated: trained where every
-    sentence has its object, they are high even where there is none.
-    """
-    streams: np.ndarray | None = None
-    """bool [N, S, H, W] on request: the mask that each stream gives alone, the long one first. S is
-    1 where the long one decides alone.
-    """
-
-
 class Clip(ABC):
     """What can be masked; it can be read more than once.
 

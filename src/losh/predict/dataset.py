@@ -21,8 +21,9 @@ from losh.data.datasets.formats import mask_of_code
 from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
 from losh.data.download.folder_media import inspect, visible
 from losh.errors import UserError
-from losh.predict.clips import IMAGES, MaskedFrame, spans
+from losh.predict.clips import IMAGES, spans
 from losh.predict.job import Job, Write
+from losh.predict.masked import MaskedFrame
 from losh.predict.outputs import OutputPaths
 from losh.predict.ownership import is_own, seal_of
 

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, TypeVar
 import numpy as np
 
 from losh.masking.candidates.candidate import Ranking
-from losh.predict.clips import Clip, MaskedFrame
+from losh.predict.clips import Clip
+from losh.predict.masked import MaskedFrame
 from losh.predict.settings import Expression
 from losh.short_text.wording import inverse_of
 from losh.short_text.words import ANIMALS, BEINGS
@@ -107,7 +108,9 @@ class Subjects:
                         scores.min(keepdims=True),
                     )
                 streams = None if masked.streams is None else masks[:, None]
-                yield replace(masked, masks=masks, scores=scores, streams=streams)
+                kept = [] if self.invert else [i for i in plain if i in masked.parts]
+                parts = {self.places[i]: masked.parts[i] for i in kept}
+                yield replace(masked, masks=masks, scores=scores, streams=streams, parts=parts)
 
 
 def rank(model: Model, clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:

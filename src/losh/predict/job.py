@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from losh.predict.clips import Clip, Frame, MaskedFrame
+from losh.predict.clips import Clip, Frame
+from losh.predict.masked import MaskedFrame
 from losh.predict.settings import Expression
 
 Write = Callable[[int, MaskedFrame], None]

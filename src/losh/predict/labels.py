@@ -12,8 +12,9 @@ import yaml
 
 from losh.core.media.masks import encode_mask
 from losh.core.runtime.files import content_digest
-from losh.predict.clips import IMAGES, Frame, MaskedFrame
+from losh.predict.clips import IMAGES, Frame
 from losh.predict.job import Job, Write
+from losh.predict.masked import MaskedFrame
 from losh.predict.outputs import json_lists
 from losh.predict.ownership import MARK, marked_jpeg, seal_of
 

@@ -12,12 +12,13 @@ import torch
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
-from losh.masking.candidates.candidate import Ranking, Target
+from losh.masking.candidates.candidate import FoundObject, Ranking, Target
 from losh.masking.inference.interface import TrackedObject
 from losh.masking.segmenters.factory import Options, make_segmenter
 from losh.masking.zero_shot.model import CandidateModel
-from losh.predict.clips import ArrayClip, Clip, Frame, MaskedFrame, open_clip
+from losh.predict.clips import ArrayClip, Clip, Frame, open_clip
 from losh.predict.inverse import FOREGROUND, Subjects, rank
+from losh.predict.masked import MaskedFrame
 from losh.predict.settings import (
     Expression,
     Settings,
@@ -224,6 +225,11 @@ class Model:
                     np.stack([found.mask(size) for found in objects]),
                     np.array([found.score for found in objects], np.float32),
                     np.stack([found.stream_masks(size) for found in objects]) if streams else None,
+                    {
+                        place: [(part.mask(size), float(part.score)) for part in found.parts]
+                        for place, found in enumerate(objects)
+                        if isinstance(found, FoundObject) and found.parts
+                    },
                 )
 
     def expressions(

@@ -22,11 +22,12 @@ from losh.masking.zero_shot import MODELS
 from losh.networks.losh.header import is_zero_shot_file
 from losh.networks.pretrained.prompts import Prompt
 from losh.predict.candidate_picture import draw_candidates
-from losh.predict.clips import Clip, MaskedFrame, open_clip, spans
+from losh.predict.clips import Clip, open_clip, spans
 from losh.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
 from losh.predict.dataset import check_entry
 from losh.predict.inverse import Subjects, rank
 from losh.predict.job import Job
+from losh.predict.masked import MaskedFrame
 from losh.predict.outputs import OutputPaths
 from losh.predict.ownership import marked_png
 from losh.predict.ranges import Bound

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -11,15 +10,13 @@ import av
 import cv2
 import numpy as np
 
-from losh.core.media.drawing import overlay
-from losh.core.media.masks import encode_mask
-from losh.core.media.resizing import resize_frame, resize_mask
+from losh.core.media.drawing import overlay, shade
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
-from losh.predict.clips import MaskedFrame
 from losh.predict.dataset import dataset_entry, write_runs
 from losh.predict.job import Job, Write
 from losh.predict.labels import write_coco, write_yolo
+from losh.predict.masked import MaskedFrame
 from losh.predict.outputs import KINDS, STILLS, OutputPaths, json_lists, mask_folder, write_masks
 from losh.predict.ownership import VIDEO_MARK, marked_jpeg, marked_png
 from losh.predict.video import COLOURS, CUTOUTS, MATTES, OVERLAY, Encoding, encoded, legend
@@ -84,7 +81,9 @@ def _pictures(
             file.write_bytes(marked_png(image[..., [2, 1, 0, 3][: image.shape[2]]]))
 
     def write_frame(t: int, masked: MaskedFrame) -> None:
-        image = draw(_at_size(masked, job.clip.size))
+        image = draw(
+            masked.resized(job.clip.size)
+        )  # a folder's images may differ by a pixel or two
         is_grey = image.ndim == 2
         video.write(cv2.cvtColor(image, cv2.COLOR_GRAY2RGB) if is_grey else image, masked.frame)
 
@@ -97,22 +96,14 @@ def _pictures(
     job.notes.extend(video.notes)
 
 
-def _at_size(masked: MaskedFrame, size: tuple[int, int]) -> MaskedFrame:
-    """Return a frame at the clip's size: images of a folder may differ by a pixel or two."""
-    if masked.frame.image.shape[:2] == size:
-        return masked
-    frame = replace(masked.frame, image=resize_frame(masked.frame.image, size))
-    masks = np.stack([resize_mask(mask, size) for mask in masked.masks])
-    return replace(masked, frame=frame, masks=masks)
-
-
 def _write_overlay(path: Path, job: Job) -> AbstractContextManager[Write]:
     strip = legend(job.sentences, *job.clip.size)
 
     def draw(masked: MaskedFrame) -> np.ndarray:
         picture = masked.frame.image
-        for i, mask in enumerate(masked.masks):
-            picture = overlay(picture, mask, COLOURS[i % len(COLOURS)])
+        for one in masked.instances:
+            colour = shade(COLOURS[one.sentence % len(COLOURS)], one.number)
+            picture = overlay(picture, one.mask, colour)
         return np.concatenate([picture, strip])
 
     return _pictures(path, job, draw, {".mp4": OVERLAY})
@@ -163,10 +154,6 @@ def _frame_rows(
         yield write
 
 
-def _codes(masked: MaskedFrame) -> dict[str, Any]:
-    return {"masks": [encode_mask(mask) for mask in masked.masks]}
-
-
 def _scores(masked: MaskedFrame) -> dict[str, Any]:
     return {
         "scores": [round(float(score), 4) for score in masked.scores],
@@ -182,6 +169,6 @@ WRITERS: dict[str, Writer] = {
     "--coco": write_coco,
     "--yolo": write_yolo,
     "--dataset": write_runs,
-    "--rle": partial(_frame_rows, values=_codes),
+    "--rle": partial(_frame_rows, values=MaskedFrame.codes),
     "--scores": partial(_frame_rows, values=_scores, about_scores=UNCALIBRATED),
 }

@@ -14,13 +14,14 @@ import numpy as np
 import pandas as pd
 
 from losh.core.media.drawing import overlay
-from losh.core.media.masks import Rle, decode
+from losh.core.media.masks import Rle
 from losh.core.media.resizing import resize_frame
 from losh.errors import UserError
-from losh.predict.clips import Clip, MaskedFrame, VideoFile
+from losh.predict.clips import Clip, VideoFile
 from losh.predict.corrections import Choice
 from losh.predict.inverse import Subjects
 from losh.predict.job import Job
+from losh.predict.masked import MaskedFrame
 from losh.predict.model import Model
 from losh.predict.outputs import OutputPaths
 from losh.predict.predict import warnings_about, write_stream
@@ -153,11 +154,11 @@ def export(
     clip: Clip, folder: Path, label: str, invert: bool, made_by: str
 ) -> tuple[Path, list[str]]:
     """Write the masks of `mask_clip` in one of FORMATS, without the model; also return notes."""
-    masks, scores = stored_masks(folder), stored(folder, "scores")
+    rows, scores = stored(folder)["frames"], stored(folder, "scores")
     said = Expression(*scores["expressions"][0].values())
     stream = (
-        MaskedFrame(frame, decode(mask)[None], np.array(row["scores"], np.float32))
-        for frame, mask, row in zip(clip.frames(), masks, scores["frames"], strict=True)
+        MaskedFrame.of_codes(frame, row, scored["scores"])
+        for frame, row, scored in zip(clip.frames(), rows, scores["frames"], strict=True)
     )
     subjects = Subjects([said.long], invert, [said.long], [0])
     field, name = FORMATS[label]

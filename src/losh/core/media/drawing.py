@@ -19,6 +19,13 @@ def overlay(
     return outline(tinted, mask, colour)
 
 
+def shade(colour: tuple[int, int, int], number: int) -> tuple[int, int, int]:
+    """Return a colour itself for 0, and for 1, 2, ... lighter and darker ones that never repeat."""
+    step = 1.4 * ((number * 0.382 + 0.5) % 1 - 0.5)  # the golden section spreads them evenly
+    red, green, blue = (round(c + step * (255 - c if step > 0 else c)) for c in colour)
+    return red, green, blue
+
+
 def outline(frame: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int]) -> np.ndarray:
     """Draw the mask's outline: uint8 [H, W, 3] and bool [H, W] -> uint8 [H, W, 3]."""
     drawn = frame.copy()

@@ -157,6 +157,8 @@ class FoundObject:
     """One, or several whose union is the object; empty where nothing is found."""
     priority: float | None = None
     """Decides overlaps in place of `score`, so that they do not flicker: the chooser's score."""
+    parts: tuple[FoundObject, ...] = field(default=(), compare=False)
+    """Of a union of candidates, each by itself. One that is absent keeps its place."""
 
     @classmethod
     def of(cls, score: float, mask: Rle | None) -> FoundObject:
@@ -174,6 +176,7 @@ class FoundObject:
             max((one.confidences.get(t, one.score) for one in seen), default=0.0),
             [rle for one in candidates if (rle := one.masks[t])],
             max((one.score for one in seen if one.confidences), default=None),
+            tuple(cls.in_frame([one], t) for one in candidates) if len(candidates) > 1 else (),
         )
 
     def mask(self, size: Size) -> np.ndarray:
