@@ -1,75 +1,25 @@
 """The loader of pretrained weights, with the hub's real client and a local server as the hub."""
 
-import hashlib
-import json
-import shutil
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
 import pytest
 import torch
 import transformers as hf
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.local_hub import COMMIT
+from fixtures.local_hub import hub as hub
 from huggingface_hub import constants, hf_hub_download
 from safetensors.torch import load_file
 
+from losh.core.runtime.hub import model_identity
 from losh.networks.losh.text_encoder import EMBEDDED, TextEncoder, load_tokenizer
 from losh.networks.pretrained.frozen.text import TextTower
 from losh.networks.pretrained.frozen.weights import Weights as FrozenWeights
 from losh.networks.pretrained.weights import find_weights, is_at_hand, set_existing
 
-NAME, COMMIT = "some/model", "a" * 40
+NAME = "some/model"
 PINNED = f"{NAME}@{COMMIT}"
 WORDS = {"tokenizer.json", "tokenizer_config.json"}
-
-
-@pytest.fixture
-def hub(tmp_path, monkeypatch):
-    """One repository: the files in `Hub.folder`, at first our small text encoder."""
-
-    class Hub(BaseHTTPRequestHandler):
-        folder = shutil.copytree(EMBEDDED, tmp_path / "repository")
-        requests, sent, refused = 0, set(), None
-
-        def do_GET(self):
-            Hub.requests += 1
-            name = self.path.partition("/resolve/")[2].partition("/")[2]
-            status, content = 200, b""
-            if "/tree/" in self.path:
-                files = [path for path in Hub.folder.rglob("*") if path.is_file()]
-                names = [str(path.relative_to(Hub.folder)) for path in files]
-                tree = [{"type": "file", "path": n, "size": 1, "oid": "0"} for n in names]
-                content = json.dumps(tree).encode()
-            elif (Hub.folder / name).is_file() and name != Hub.refused:
-                content = (Hub.folder / name).read_bytes()
-                Hub.sent.add(name)
-            else:
-                status = 403
-            self.send_response(status)
-            self.send_header("X-Repo-Commit", COMMIT)
-            self.send_header("ETag", hashlib.sha256(content).hexdigest())
-            self.send_header("Content-Length", str(len(content)))
-            self.end_headers()
-            if self.command == "GET":
-                self.wfile.write(content)
-
-        do_HEAD = do_GET
-
-        def log_message(self, *_):
-            pass
-
-    with ThreadingHTTPServer(("127.0.0.1", 0), Hub) as server:
-        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        address = f"http://127.0.0.1:{server.server_port}"
-        template = constants.HUGGINGFACE_CO_URL_TEMPLATE.replace(constants.ENDPOINT, address)
-        monkeypatch.setattr(constants, "ENDPOINT", address)
-        monkeypatch.setattr(constants, "HUGGINGFACE_CO_URL_TEMPLATE", template)
-        monkeypatch.setattr(constants, "HF_HUB_CACHE", str(tmp_path / "cache"))
-        monkeypatch.setattr(constants, "HF_HUB_OFFLINE", False)
-        monkeypatch.setattr(constants, "HF_HUB_DISABLE_IMPLICIT_TOKEN", True)
-        yield Hub
-        server.shutdown()
 
 
 @pytest.fixture
@@ -193,3 +143,16 @@ def test_an_attribute_that_is_gone_is_named():
     with one_line_error("transformers", "SimpleNamespace.target_size"):
         set_existing(model, target_size=448)
     assert vars(model) == {"num_maskmem": 3}
+
+
+def test_a_model_is_known_by_its_owner_and_the_commit_that_is_loaded(hub, monkeypatch):
+    assert model_identity(PINNED) == PINNED and hub.requests == 0
+    assert model_identity(NAME) == PINNED and "model.safetensors" not in hub.sent
+    assert model_identity("hf://other/model") == f"other/model@{COMMIT}"
+    hub.commit = "b" * 40
+    assert model_identity(NAME) == PINNED == f"{NAME}@{find_weights(NAME).version}"
+    assert model_identity("hf://other/model") == f"other/model@{hub.commit}"
+    monkeypatch.setattr(constants, "HF_HUB_OFFLINE", True)
+    assert model_identity("hf://other/model") == f"other/model@{hub.commit}"
+    with one_line_error("third/model", "cannot be fetched"):
+        model_identity("hf://third/model")

@@ -6,6 +6,7 @@ from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from losh.core.runtime.files import content_digest, resolve_in_repo
 from losh.errors import UserError, first_line
 
 PREFIX = "hf:/"
@@ -212,3 +213,23 @@ def model_file(path: Path) -> Path:
     """Return where a model file lies on this disk: that of hf://owner/name is fetched."""
     text = str(path)
     return fetch(text.removeprefix(PREFIX).strip("/"), MODEL) if text.startswith(PREFIX) else path
+
+
+def model_identity(name: str | Path) -> str:
+    """Return `owner/name@commit` of what a name loads now, or the digest of a file or folder.
+
+    Args:
+        name: hf://owner/name, whose file is fetched; owner/name, whose weights are not; or a path.
+
+    Raises:
+        UserError: see `explained`.
+    """
+    text, path = str(name), resolve_in_repo(Path(name))
+    if path.exists():
+        return content_digest(path)
+    repository, _, commit = text.removeprefix(PREFIX).strip("/").partition("@")
+    if text.startswith(PREFIX):
+        commit = model_file(Path(name)).parent.name
+    elif not re.fullmatch("[0-9a-f]{40}", commit):
+        commit = (snapshot(text) or fetch(text, "config.json").parent).name
+    return f"{repository}@{commit}"

@@ -23,6 +23,17 @@ def precision_of(params: ZeroShotParams, device: torch.device) -> torch.dtype:
     return torch.bfloat16 if is_half else torch.float32
 
 
+def settled(params: ZeroShotParams, device: torch.device) -> ZeroShotParams:
+    """Return the parameters with each `auto` replaced by what the device takes."""
+    taken = {
+        "quality": "best" if is_best(params, device) else "fast",
+        "precision": "bf16" if precision_of(params, device) == torch.bfloat16 else "fp32",
+    }
+    return params.model_copy(
+        update={k: v for k, v in taken.items() if getattr(params, k) == "auto"}
+    )
+
+
 def autocast(device: torch.device, dtype: torch.dtype) -> AbstractContextManager[object]:
     """Return a context in which networks compute in `dtype`; float32 changes nothing.
 
