@@ -16,6 +16,7 @@ from pycocotools import mask as coco_mask
 from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
+from losh.core.media.masks import box_iou, box_of
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample
 from losh.errors import UserError
@@ -109,14 +110,10 @@ def _score(
         *areas[MODEL],
         kind=kind,
         right_object=is_right_object(masks[MODEL], truths, sample.instance),
-        box_iou=_box_iou(codes[best], true_code) if sample.picture else None,
+        box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if sample.picture else None,
         shown=ShownMask(t, codes[best], streams, sample),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)
-
-
-def _box_iou(mask: Rle, truth: Rle) -> float:
-    return float(coco_mask.iou(coco_mask.toBbox([mask]), coco_mask.toBbox([truth]), [0])[0, 0])
 
 
 def _metrics(samples: list[ScoredSample]) -> dict[str, Any]:

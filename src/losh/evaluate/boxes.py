@@ -17,8 +17,9 @@ from losh.bases.objects.appearance import CUES
 from losh.bases.objects.files import load_chooser, require_encoders
 from losh.bases.objects.inputs import Question
 from losh.bases.objects.network import ChooserNetwork
-from losh.bases.objects.scenes import RIGHT, SceneStore, Sentence, box_iou, foreign
+from losh.bases.objects.scenes import RIGHT, SceneStore, Sentence, foreign
 from losh.bases.objects.words import WordVectors
+from losh.core.media.masks import box_iou
 from losh.evaluate.setup import ExpressionRow, Result
 from losh.masking.candidates.cues import salience, stated
 from losh.masking.candidates.proposals import SURE_CLASS

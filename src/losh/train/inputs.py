@@ -1,6 +1,5 @@
 """What a training reads before its first step: samples, sentences, and weights to start from."""
 
-import hashlib
 import json
 import shutil
 from collections import Counter
@@ -25,7 +24,7 @@ from losh.core.runtime.files import (
     sha256_of,
     write_json,
 )
-from losh.core.runtime.stage import fingerprint, library_versions, stage_params
+from losh.core.runtime.stage import draw, fingerprint, library_versions, stage_params
 from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks
@@ -99,16 +98,11 @@ def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[
     of pictures may share them: a picture is held out of all. Clips cut from one recording
     are held out together; a video of several recordings only if all of them are.
     """
-
-    def draw(dataset: str, video: str) -> float:
-        digest = hashlib.sha256(f"{seed}/{dataset}/{video}".encode()).digest()
-        return int.from_bytes(digest[:8], "big") / 2**64
-
     videos = {(s.dataset, s.video): "" if s.picture else s.dataset for s in samples}
-    draws = {video: draw(source, video[1]) for video, source in videos.items()}
+    draws = {video: draw(f"{seed}/{source}/{video[1]}") for video, source in videos.items()}
     for s in samples:
         if s.sources:
-            draws[s.dataset, s.video] = max(draw("", source) for source in s.sources)
+            draws[s.dataset, s.video] = max(draw(f"{seed}//{source}") for source in s.sources)
     if fraction == 0 or len(draws) < 2:
         return set()
     held_out = {video for video, value in draws.items() if value < fraction}

@@ -7,7 +7,8 @@ from losh.bases.objects import examples as change
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.examples import Example
 from losh.bases.objects.inputs import Question, read
-from losh.bases.objects.scenes import RIGHT, TRIES, SceneStore, Sentence, box_iou, foreign
+from losh.bases.objects.scenes import RIGHT, TRIES, SceneStore, Sentence, foreign
+from losh.core.media.masks import box_iou
 from losh.short_text.wording import places_of
 
 BESIDE = 0.3

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gzip
-import hashlib
 import json
 from dataclasses import dataclass
 from pathlib import Path
@@ -132,11 +131,6 @@ class SceneStore:
         return Question(long, short, objects, seen=True)
 
 
-def draw(name: str) -> float:
-    """Return a number from 0 to 1 that depends on the name alone, to take a share of pictures."""
-    return int.from_bytes(hashlib.sha256(name.encode()).digest()[:8], "big") / 2**64
-
-
 def foreign(
     sentence: Sentence, pool: list[Sentence], rng: Random, look_alike: bool
 ) -> Sentence | None:
@@ -168,9 +162,3 @@ def true_objects(scene: Scene, most: int) -> dict[str, Object]:
 def area(box: Box) -> float:
     """Return a box's share of the frame."""
     return max(box[2] - box[0], 0) * max(box[3] - box[1], 0)
-
-
-def box_iou(a: Box, b: Box) -> float:
-    """Return the IoU of two boxes; for one pair, plain Python is faster than arrays."""
-    shared = area((max(a[0], b[0]), max(a[1], b[1]), min(a[2], b[2]), min(a[3], b[3])))
-    return shared and shared / (area(a) + area(b) - shared)

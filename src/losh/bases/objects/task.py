@@ -25,15 +25,15 @@ from losh.bases.objects.scenes import (
     RIGHT,
     SceneStore,
     Sentence,
-    box_iou,
-    draw,
     foreign,
     true_objects,
 )
 from losh.bases.objects.words import WordVectors
 from losh.bases.task import OwnTraining
+from losh.core.media.masks import box_iou
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
+from losh.core.runtime.stage import draw
 from losh.data.clips.dataset import ClipRequest
 from losh.errors import UserError
 from losh.networks.losh.files import FROZEN

@@ -46,6 +46,13 @@ def box_of(mask: Rle) -> Box:
     return left, top, left + width, top + height
 
 
+def box_iou(a: Box, b: Box) -> float:
+    """Return the IoU of two boxes in any one unit; for one pair, this is faster than arrays."""
+    both = max(a[0], b[0]), max(a[1], b[1]), min(a[2], b[2]), min(a[3], b[3])
+    shared, first, second = (max(x[2] - x[0], 0) * max(x[3] - x[1], 0) for x in (both, a, b))
+    return shared / (first + second - shared) if shared else 0.0
+
+
 def areas_of(prediction: np.ndarray, truth: np.ndarray) -> Areas:
     """Return intersection and union of two masks, bool `[H, W]`."""
     return int(np.count_nonzero(prediction & truth)), int(np.count_nonzero(prediction | truth))

@@ -176,6 +176,11 @@ def fingerprint(*parts: Any) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
+def draw(name: str) -> float:
+    """Return a number from 0 to 1 that depends on the name alone, to take a share of the data."""
+    return int.from_bytes(hashlib.sha256(name.encode()).digest()[:8], "big") / 2**64
+
+
 def library_versions(*names: str) -> dict[str, str]:
     """Return the versions of those of the named distributions that are installed."""
     versions = {}

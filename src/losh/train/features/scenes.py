@@ -13,7 +13,7 @@ import pandas as pd
 from safetensors.numpy import save
 
 from losh.bases.objects.appearance import PROBES, captions_of, colour_shares
-from losh.bases.objects.scenes import SCENES, VECTORS, draw
+from losh.bases.objects.scenes import SCENES, VECTORS
 from losh.bases.objects.words import WordVectors, words_of
 from losh.core.media.masks import box_of, decode
 from losh.core.media.stores import FrameStore
@@ -21,7 +21,7 @@ from losh.core.params import Params
 from losh.core.runtime.files import atomic_write, read_json, sha256_of
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import fingerprint
+from losh.core.runtime.stage import draw, fingerprint
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.siglip import VIEWS
