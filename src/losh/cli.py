@@ -138,7 +138,7 @@ def predict(
     ] = None,
     invert: Annotated[bool, typer.Option("--invert", help="mask everything else")] = False,
     start: Annotated[
-        str | None, typer.Option(metavar="WHEN", help="first frame (12) or time (1.5s, 1:02)")
+        str | None, typer.Option(metavar="WHEN", help="first frame (12), time (1.5s) or timecode")
     ] = None,
     end: Annotated[
         str | None, typer.Option(metavar="WHEN", help="first frame or time that is left out")

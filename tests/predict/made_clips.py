@@ -7,6 +7,7 @@ from pathlib import Path
 import av
 import numpy as np
 
+GREEN = (39, 199, 39)
 TURNS = {  # a b u c d v of the display matrix, which shows the stored picture turned clockwise
     0: (1, 0, 0, 0, 1, 0),
     90: (0, 1, 0, -1, 0, 0),
@@ -51,6 +52,37 @@ def write_clip(
         if tone is not None:
             write_tone(container, tone, float((times[-1] + 1) * time_base))
     return path
+
+
+def source(name, size=(48, 64), count=3, rate=25, sounds=(), code="", form="yuv420p", **context):
+    """Write a clip. `sounds`: a layout and int32 [samples, channels] at 48 kHz for each track.
+
+    With a `matrix` it is GREEN by that one. `times` are in frames; all else goes to the encoder.
+    """
+    codec = {".webm": "libvpx-vp9", ".mov": "prores_ks"}.get(Path(name).suffix, "libx264")
+    form = "yuv422p10le" if codec == "prores_ks" else form
+    matrix, times = context.pop("matrix", None), context.pop("times", range(count))
+    with av.open(name, "w") as file:
+        stream = file.add_stream(codec, rate, width=size[1], height=size[0], pix_fmt=form)
+        stream.metadata.update({"timecode": code} if code else {})
+        for key, value in context.items():
+            setattr(stream.codec_context, key, value)
+        tracks = [file.add_stream("pcm_s24le", 48000, layout=layout) for layout, _ in sounds]
+        for t in times:
+            image = np.full((*size, 3), GREEN, np.uint8) if matrix else picture(*size, t)
+            frame = av.VideoFrame.from_ndarray(image).reformat(
+                format=form,
+                dst_colorspace=matrix or 5,
+                dst_color_range=context.get("color_range", 1),
+            )
+            frame.pts = t
+            file.mux(stream.encode(frame))
+        file.mux(stream.encode(None))
+        for track, (layout, samples) in zip(tracks, sounds, strict=True):
+            frame = av.AudioFrame.from_ndarray(samples.reshape(1, -1), "s32", layout)
+            frame.sample_rate, frame.pts = 48000, 0
+            file.mux([*track.encode(frame), *track.encode(None)])
+    return Path(name)
 
 
 def write_tone(container: av.container.OutputContainer, stream: av.AudioStream, seconds: float):

@@ -5,8 +5,8 @@ A clip can be read more than once, frame by frame.
 
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from fractions import Fraction
 from itertools import accumulate, islice
@@ -19,7 +19,9 @@ from PIL.TiffImagePlugin import IMAGELENGTH, IMAGEWIDTH, TiffImageFile
 
 from losh.core.media.decoding import (
     CUT_SHORT,
+    PLANES,
     TRANSPARENT_NOTE,
+    Colours,
     VideoDecoder,
     in_frame_order,
     is_transparent,
@@ -30,10 +32,12 @@ from losh.core.media.decoding import (
     video_streams,
 )
 from losh.core.media.decoding import DEFAULT_RATE as DEFAULT_RATE
+from losh.core.media.resizing import resize_frame
 from losh.core.media.videos import frames_from
 from losh.errors import UserError, reason
 from losh.predict.ranges import Bound, Range
 from losh.predict.seeking import FrameIndex
+from losh.predict.timecodes import Timecode
 
 FOLDER_RATE = 10.0
 """Frames per second of a folder of images for which no rate is given."""
@@ -74,7 +78,12 @@ class Clip(ABC):
         count: the number of frames.
         first: the number that its first frame has in the whole clip; above 0 in a part.
         size: (H, W) of the first frame.
+        aspect: width over height of a stored pixel, upright. `frames` stretches them to squares.
+        colours: the tags of its values.
+        profile: the ICC profile of its images; or empty.
         rate: frames per second, the mean where the clip has no fixed rate.
+        is_steady: its times keep that rate, but for their rounding.
+        timecode: of the whole clip's first frame.
         time_base: seconds of one unit of `Frame.pts`.
         sound: the file that holds its sound.
         start: seconds of that file's clock at which the clip's own begins.
@@ -90,6 +99,16 @@ class Clip(ABC):
     sound: Path | None = None
     start = Fraction(0)
     notes: Sequence[str] = ()
+    aspect = Fraction(1)
+    colours = Colours()
+    profile = b""
+    is_steady = False
+    timecode: Timecode | None = None
+
+    @property
+    def stored_size(self) -> tuple[int, int]:
+        """(H, W) of a frame that is upright but not stretched, as FFmpeg extracts it."""
+        return self.size
 
     @abstractmethod
     def frames(self, start: int = 0) -> Iterator[Frame]:
@@ -98,6 +117,14 @@ class Clip(ABC):
     def times(self) -> Iterable[int]:
         """Return each frame's `pts`."""
         return (frame.pts for frame in self.frames())
+
+    def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
+        """Yield the pictures at `stored_size`: uint8 [H, W, 3] RGB, or uint16 Y, Cb and Cr."""
+        for frame in frames_from(self, start):
+            image = resize_frame(frame.image, self.size)
+            if not as_rgb:
+                image = self.colours.convert(av.VideoFrame.from_ndarray(image), PLANES).to_ndarray()
+            yield image
 
 
 class ArrayClip(Clip):
@@ -162,7 +189,7 @@ class ImageFolder(Clip):
         if self.files != sorted(images, key=lambda file: natural(file.name)):
             first = ", ".join(file.name for file in self.files[:4])
             notes.append(f"the names in {path} are ordered as decimal numbers: {first}, ...")
-        self.notes = notes
+        self.notes, self.profile = notes, _profile(self.files[0])
         for file in self.files[1:]:
             size = _shown_size(file)
             if any(abs(a - b) > SLACK for a, b in zip(size, self.size, strict=True)):
@@ -252,6 +279,13 @@ def _image_notes(file: Path) -> list[str]:
     return [f"{file} {note}" for note, applies in notes.items() if applies]
 
 
+def _profile(file: Path) -> bytes:
+    """Return an RGB image's ICC profile, such as a phone's Display P3; or nothing."""
+    with _opened(file) as image:
+        profile = image.info.get("icc_profile") or b""
+    return profile if profile[16:20] == b"RGB " else b""
+
+
 @contextmanager
 def _opened(file: Path) -> Iterator[Image.Image]:
     """Open an image; Pillow's errors, also those in the block, become UserErrors."""
@@ -284,7 +318,8 @@ class VideoFile(Clip):
         try:
             decoder = VideoDecoder(path, PLAYABLE)
             self.path, self.start = decoder.path, decoder.start
-            self.rate, self.time_base = decoder.rate, decoder.time_base
+            self.time_base, self.timecode = decoder.time_base, Timecode.parse(decoder.timecode)
+            part = part.counted(decoder.rate, self.timecode)
             with decoder.open() as stream:
                 self.sound = self.path if sound_track(stream.container) else None
                 if (videos := len(video_streams(stream.container))) > 1:
@@ -299,6 +334,10 @@ class VideoFile(Clip):
             raise
         except (av.error.FFmpegError, OSError, ValueError) as error:
             raise UserError(f"{path} is not a video ({reason(error)})", PLAYABLE) from None
+        self.rate, self.is_steady = self._index.rate()
+        if path.suffix.lower() in IMAGES:
+            with suppress(UserError):  # FFmpeg reads more than Pillow
+                self.profile = _profile(path)
         self.matrix, self.promised = decoder.matrix, decoder.promised - self._index.hidden
         end = self.first + self.count
         self.damage = {t for t in self._index.damage if t < end or has_ended}
@@ -320,9 +359,8 @@ class VideoFile(Clip):
                     raise part.without_frames(self.name)
                 return False
             if stored is None:
-                picture = self._index.decoder.as_shown(frame)
                 stored, self.first = (frame.height, frame.width), number
-                self.size = (picture.shape[0], picture.shape[1])
+                self._measure(frame)
             if (frame.height, frame.width) != stored:
                 raise UserError(
                     f"{self.name} changes its size at frame {number + 1}",
@@ -336,6 +374,27 @@ class VideoFile(Clip):
         if not self.count:
             raise part.past_the_end(self.name, *last)
         return True
+
+    def _measure(self, frame: av.VideoFrame) -> None:
+        decoder, self.colours = self._index.decoder, Colours.of(frame)
+        height, width = decoder.as_shown(frame).shape[:2]
+        rows, columns = decoder.as_shown(frame, square=False).shape[:2]
+        self.size, self._stored_size = (height, width), (rows, columns)
+        if self.size != self._stored_size:
+            self.aspect = decoder.aspect if rows == height else 1 / decoder.aspect
+
+    @property
+    def stored_size(self) -> tuple[int, int]:
+        """See Clip."""
+        return self._stored_size
+
+    def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
+        """See Clip. Y, Cb and Cr are the file's own, with all their bits."""
+        decoder = self._index.decoder
+        for frame in self._index.frames(self.first + start, self.first + self.count):
+            yield (
+                decoder.as_shown(frame, False) if as_rgb else decoder.as_stored(frame, self.colours)
+            )
 
     def frames(self, start: int = 0) -> Iterator[Frame]:
         """See Clip. Decoding begins at the key frame before `start`."""
@@ -358,7 +417,7 @@ class ClipPart(Clip):
         Raises:
             UserError: there is none.
         """
-        times = list(clip.times())
+        times, part = list(clip.times()), part.counted(clip.rate, clip.timecode)
         moments = [(t, pts * clip.time_base) for t, pts in enumerate(times, clip.first)]
         begun = [moment for moment in moments if part.has_begun(*moment)]
         if not begun:
@@ -369,7 +428,19 @@ class ClipPart(Clip):
         self.whole, self._times = clip, times[self.first - clip.first :][: self.count]
         self.name, self.size, self.notes = clip.name, clip.size, clip.notes
         self.rate, self.time_base = clip.rate, clip.time_base
-        self.sound, self.start = clip.sound, clip.start
+        self.sound, self.start, self.timecode = clip.sound, clip.start, clip.timecode
+        self.aspect, self.colours, self.profile = clip.aspect, clip.colours, clip.profile
+        self.is_steady = clip.is_steady
+
+    @property
+    def stored_size(self) -> tuple[int, int]:
+        """See Clip."""
+        return self.whole.stored_size
+
+    def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
+        """See Clip."""
+        pictures = self.whole.stored(self.first - self.whole.first + start, as_rgb)
+        yield from islice(pictures, max(0, self.count - start))
 
     def frames(self, start: int = 0) -> Iterator[Frame]:
         """See Clip."""

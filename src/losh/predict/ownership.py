@@ -26,10 +26,10 @@ JSON_HEAD = re.compile(rb'\{\s*"clip": ".*",\s*"frames_per_second": \S+,\s*"(exp
 CONTAINERS = {".mp4": "mp4", ".mov": "mov", ".webm": "webm"}
 
 
-def marked_png(image: np.ndarray) -> bytes:
-    """Encode uint8 [H, W], BGR or BGRA as a PNG that `is_own` recognises."""
+def marked_png(image: np.ndarray, chunks: bytes = b"") -> bytes:
+    """Encode uint8 [H, W], BGR or BGRA as a PNG that `is_own` recognises, with further chunks."""
     png = cv2.imencode(".png", image)[1].tobytes()
-    return png[:PNG_HEADER] + PNG_MARK + png[PNG_HEADER:]
+    return png[:PNG_HEADER] + PNG_MARK + chunks + png[PNG_HEADER:]
 
 
 def marked_jpeg(image: np.ndarray) -> bytes:

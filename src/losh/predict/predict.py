@@ -40,7 +40,7 @@ from losh.predict.settings import (
     default_model,
 )
 from losh.predict.writers import UNCALIBRATED as UNCALIBRATED
-from losh.predict.writers import write_outputs
+from losh.predict.writers import check_sizes, write_outputs
 
 if TYPE_CHECKING:
     from losh.predict.model import Model
@@ -150,6 +150,7 @@ class Session:
         check_model_file(self.model)
         clip = open_clip(request.path, request.rate, request.start, request.end)
         request.files.check_count(clip.count)
+        check_sizes(clip, request.sentences, request.files)
         if request.files.dataset:
             check_entry(request.files, request.path)
         held = min(clip.count, self.settings.chunk or clip.count)

@@ -1,13 +1,16 @@
-"""A range of a clip, by frame numbers or times: `--start` and `--end`."""
+"""A range of a clip, by frame numbers, times or timecodes: `--start` and `--end`."""
 
 import re
 from dataclasses import dataclass
 from fractions import Fraction
 
 from losh.errors import UserError
+from losh.predict.timecodes import Timecode
 
 Bound = int | str | None
-"""A frame's number from 0, or text: "12" is a frame; "1.5s", "1.5" and "1:02.5" are times."""
+"""A frame's number from 0, or text: "12" is a frame; "1.5s", "1.5" and "1:02.5" are times;
+"10:00:00:05" is a timecode.
+"""
 TIME = re.compile(r"(?:[0-9]{1,9}:){0,2}(?:[0-9]{1,9}(?:\.[0-9]{0,9})?|\.[0-9]{1,9})s?")
 
 
@@ -15,8 +18,8 @@ TIME = re.compile(r"(?:[0-9]{1,9}:){0,2}(?:[0-9]{1,9}(?:\.[0-9]{0,9})?|\.[0-9]{1
 class Range:
     """From `start` up to, but without, `end`. An int is a frame's number, a Fraction seconds."""
 
-    start: int | Fraction = 0
-    end: int | Fraction | None = None
+    start: int | Fraction | Timecode = 0
+    end: int | Fraction | Timecode | None = None
 
     @classmethod
     def parse(cls, start: Bound, end: Bound) -> "Range":
@@ -27,6 +30,27 @@ class Range:
         """
         first = 0 if start is None else _parse("--start", start)
         return cls(first, None if end is None else _parse("--end", end))
+
+    def counted(self, rate: Fraction, first: Timecode | None) -> "Range":
+        """Return it with frames' numbers for timecodes, in a clip that begins at `first`.
+
+        A timecode is read on the clip's own clock, or from the clip's beginning if that is nearer.
+
+        Raises:
+            UserError: no frame has such a timecode at this rate.
+        """
+
+        def number(option: str, code: Timecode) -> int:
+            code = code._replace(drops=first.drops) if first else code
+            if code.later(0, rate) != code:
+                what = f"{option} is {code}, which no frame has at {float(rate):.5g} a second"
+                raise UserError(what, "Give hours, minutes, seconds and frames")
+            return min(code.number(rate), code.since(first or Timecode(), rate))
+
+        return Range(
+            number("--start", self.start) if isinstance(self.start, Timecode) else self.start,
+            number("--end", self.end) if isinstance(self.end, Timecode) else self.end,
+        )
 
     def has_begun(self, number: int, seconds: Fraction) -> bool:
         """Whether a frame is the range's first or a later one."""
@@ -52,20 +76,23 @@ class Range:
         )
 
 
-def _has_reached(bound: int | Fraction, number: int, seconds: Fraction) -> bool:
+def _has_reached(bound: int | Fraction | Timecode, number: int, seconds: Fraction) -> bool:
+    assert not isinstance(bound, Timecode), "see Range.counted"
     return (seconds if isinstance(bound, Fraction) else number) >= bound
 
 
-def _text(bound: int | Fraction) -> str:
+def _text(bound: int | Fraction | Timecode) -> str:
     return f"{float(bound):g} s" if isinstance(bound, Fraction) else f"frame {bound}"
 
 
-def _parse(option: str, bound: int | str) -> int | Fraction:
+def _parse(option: str, bound: int | str) -> int | Fraction | Timecode:
     text = str(bound).strip()
+    if code := Timecode.parse(text):
+        return code
     if not TIME.fullmatch(text):
         raise UserError(
             f"{option} is {text[:40]!r}",
-            "Give a frame's number such as 12, or a time such as 1.5s or 1:02.5",
+            "Give a frame's number such as 12, a time such as 1.5s or 1:02.5, or a timecode",
         )
     if text.isdigit():
         return int(text)

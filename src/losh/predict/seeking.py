@@ -27,6 +27,8 @@ REORDERED = 32
 """Packets at most by which a frame is stored out of order; H.264 and HEVC allow 16."""
 COUNTABLE = {"h264", "hevc", "vp9", "av1", "mpeg2video", "mpeg4", "mjpeg", "prores", "dnxhd"}
 """Codecs with one packet for each progressive frame."""
+JITTER = 0.00101
+"""Seconds by which times may miss a constant rate: Matroska and FLV round them to milliseconds."""
 
 
 @dataclass(frozen=True)
@@ -110,6 +112,27 @@ class FrameIndex:
                 self.keys = []  # this video's key frames cannot be trusted
         if start < end:
             yield from islice(self._from(self.origin), start - self.first, end - self.first)
+
+    def rate(self) -> tuple[Fraction, bool]:
+        """Return the frames per second of the first pass, and whether the rate is constant.
+
+        Rounded times also blur the header's rate, so the nearest usual one is tried first.
+        """
+        rate, tick, steps = self.decoder.rate, self.decoder.time_base, len(self.times) - 1
+        seconds = (np.array(self.times) - self.times[0]) * float(tick)
+
+        def miss(rate: Fraction) -> float:
+            return np.abs(seconds - np.arange(steps + 1) / float(rate)).max()
+
+        if steps and miss(rate) < 1e-9:
+            return rate, True
+        if steps and rate >= 1000:  # a file without a rate gives its clock's
+            rate = (steps / tick / (self.times[-1] - self.times[0])).limit_denominator(1001)
+        usual = Fraction(round(rate)), round(rate * Fraction("1.001")) / Fraction("1.001")
+        for one in *sorted(usual, key=lambda one: abs(one - rate)), rate:
+            if abs(one - rate) < rate / 100 and miss(one) < JITTER:
+                return one, True
+        return rate, False
 
     def _from(self, key: KeyFrame | None) -> Iterator[av.VideoFrame]:
         return (frame for frame in self._decode(self._packets(key), key) if frame is not None)

@@ -1,23 +1,28 @@
 """Write videos: pictures with a clip's times and sound, and the strip of sentences below."""
 
-import errno
 import math
+import re
+import struct
 import textwrap
-from collections.abc import Generator, Iterator, Sequence
+import zlib
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from fractions import Fraction
-from itertools import dropwhile
+from functools import partial
 from pathlib import Path
 
 import av
+import cv2
 import numpy as np
-from av.video.reformatter import ColorPrimaries, ColorRange, Colorspace, ColorTrc
+from av.video.reformatter import ColorRange
 from PIL import Image, ImageDraw, ImageFont
 
+from losh.core.media.decoding import HDR, Colours
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
-from losh.predict.clips import Clip, Frame, sound_track
+from losh.predict.clips import Clip, Frame
+from losh.predict.sound import PCM, SoundTrack
 
 X264 = {"crf": "18", "preset": "veryfast", "bf": "0"}
 """Close to the source, and fast. Without B-frames packets are in the order of their times, and the
@@ -28,7 +33,16 @@ PRORES = {"profile": "4", "vendor": "apl0"}
 """ProRes 4444. The encoder prores_aw takes a third of the time of prores_ks."""
 MUXER = {"movflags": "+faststart"}
 """Play before the whole file is there."""
-DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+AW_PRIMARIES, AW_TRANSFERS = (1, 5, 6, 9, 11, 12), (1, 16, 18)
+"""The colour tags that prores_aw writes; it drops others."""
+WIDE = (9, 11, 12)
+"""The primaries of BT.2020 and P3."""
+LONGEST = {"libx264": 16384, "libvpx-vp9": 16384, "prores_aw": 65535}
+"""Pixels of a side, by codec."""
+BLACK = np.array([16, 128, 128], np.uint16) << 8
+"""As Y, Cb and Cr of 16 bits."""
+ROOM = "pixel shape"
+"""A WebM track's name of as many bytes as `_shape_pixels` needs."""
 COLOURS = (
     (64, 160, 255),
     (255, 64, 64),
@@ -57,23 +71,37 @@ class Encoding:
     """The codec of the clip's sound; None: silent."""
     pad: bool = False
     """Repeat the last row or column of an odd side, which H.264 in 4:2:0 cannot hold."""
+    is_stored: bool = False
+    """Pictures of the clip's stored size get its pixel shape; else pixels are square."""
+    colours: Colours | None = None
+    """None: the clip's."""
+
+    def check(self, what: str, height: int, width: int) -> None:
+        """Raise a UserError, which begins with `what`, if the codec cannot hold this size."""
+        if max(height, width) > (limit := LONGEST.get(self.codec, math.inf)):
+            raise UserError(
+                f"{what} would be {width} x {height}, and its codec holds {limit:,} pixels a side",
+                "Shrink the video, or write PNGs instead",
+            )
 
 
 OVERLAY = Encoding("mp4", "libx264", "yuv420p", X264, "aac", pad=True)
 """Plays everywhere."""
+_Matte = partial(Encoding, is_stored=True, colours=Colours())
+_Cutout = partial(Encoding, is_stored=True)
 MATTES = {
-    ".mp4": Encoding("mp4", "libx264", "yuv420p", X264 | {"crf": "6"}),
-    ".mov": Encoding("mov", "prores_aw", "yuv444p10le", PRORES),
-    ".webm": Encoding("webm", "libvpx-vp9", "yuv420p", VP9 | {"lossless": "1"}),
+    ".mp4": _Matte("mp4", "libx264", "yuv420p", X264 | {"crf": "6"}),
+    ".mov": _Matte("mov", "prores_aw", "yuv444p10le", PRORES),
+    ".webm": _Matte("webm", "libvpx-vp9", "yuv420p", VP9 | {"lossless": "1"}),
 }
 CUTOUTS = {
-    ".mov": Encoding("mov", "prores_aw", "yuva444p10le", PRORES, "pcm_s16le"),
-    ".webm": Encoding("webm", "libvpx-vp9", "yuva420p", VP9 | {"crf": "12"}, "libopus"),
+    ".mov": _Cutout("mov", "prores_aw", "yuva444p10le", PRORES, PCM),
+    ".webm": _Cutout("webm", "libvpx-vp9", "yuva420p", VP9 | {"crf": "12"}, "libopus"),
 }
 
 
 class VideoWriter:
-    """Writes pictures with the times of the clip's frames, and the clip's sound.
+    """Writes pictures with the clip's frame times, timecode, colour tags and sound.
 
     Attributes:
         notes: warnings, each one line; complete at the end.
@@ -88,22 +116,27 @@ class VideoWriter:
     ) -> None:
         """Add the video's stream. A part begins at time 0, and has only its own sound."""
         self.container, self.clip, self.notes = container, clip, list[str]()
+        self.colours = colours = encoding.colours or clip.colours
         codec = encoding.codec
-        if codec == "prores_aw" and clip.size[1] % 2:  # which takes only even widths
+        has_tags = colours.primaries in AW_PRIMARIES and colours.transfer in AW_TRANSFERS
+        if codec == "prores_aw" and (clip.stored_size[1] % 2 or not has_tags):  # even widths only
             codec = "prores_ks"
         stream = container.add_stream(codec, rate=clip.rate, options=encoding.options)
         assert isinstance(stream, av.VideoStream)
-        self.stream, self.encoding = stream, encoding
+        self.stream, self.encoding, self.tick = stream, encoding, clip.time_base
+        if clip.is_steady and (1 / clip.rate) % self.tick:
+            self.tick = Fraction(1, clip.rate.numerator * math.ceil(1000 / clip.rate.numerator))
         context = stream.codec_context
-        context.pix_fmt, context.time_base = encoding.pixels, clip.time_base
-        context.colorspace, context.color_range = Colorspace.ITU709, ColorRange.MPEG
-        context.color_primaries, context.color_trc = ColorPrimaries.BT709, ColorTrc.BT709
+        context.pix_fmt, context.time_base = encoding.pixels, self.tick
+        context.colorspace, context.color_primaries, context.color_trc = colours
+        context.color_range = ColorRange.MPEG
+        if clip.timecode:
+            stream.metadata["timecode"] = str(clip.timecode.later(clip.first, clip.rate))
         self.durations: dict[int, int] = {}
-        self.is_part, self.origin, self.end = is_part, 0, 0
-        """The clip's time at which the video begins, and its length so far, in `time_base`."""
-        self.sound = self._write_sound()
-        self.heard = Fraction(0)
-        """Seconds of sound that are written."""
+        self.is_part, self.origin, self.first, self.end = is_part, 0, 0, 0
+        """The clip's `pts` at which the video begins and of its first frame; its ticks so far."""
+        self.tracks: list[SoundTrack] = []
+        self.planes = clip.stored(as_rgb=False)
 
     def write(self, picture: np.ndarray, frame: Frame) -> None:
         """Write uint8 [H, W, 3] RGB or [H, W, 4] RGBA at the frame's time; all have one size."""
@@ -117,25 +150,48 @@ class VideoWriter:
                 "H.264 holds an odd width or height only in 4:4:4, which some editors do not "
                 "read; a .mov has no such limit"
             )
-        if not context.is_open:
-            self.stream.height, self.stream.width = picture.shape[:2]
-            self.origin = frame.pts if self.is_part else 0
-            next(self.sound, None)  # adds its stream, before the file's header is written
         form = "rgba" if picture.shape[2] == 4 else "rgb24"
-        image = av.VideoFrame.from_ndarray(np.ascontiguousarray(picture), format=form)
-        image = image.reformat(
-            format=context.pix_fmt,
-            dst_colorspace=Colorspace.ITU709,
-            dst_color_range=ColorRange.MPEG,
-        )
-        image.pts, image.time_base = frame.pts - self.origin, self.clip.time_base
-        self.durations[frame.pts - self.origin] = frame.duration
+        self._encode(av.VideoFrame.from_ndarray(np.ascontiguousarray(picture), format=form), frame)
+
+    def cut_out(self, alpha: np.ndarray, frame: Frame) -> None:
+        """Write the clip's next frame with its own values, and uint8 [H, W] of the stored size.
+
+        It is black where it is transparent. VP9 shares colours between neighbours, so there a
+        margin keeps black out of the object's edge.
+        """
+        is_vp9 = self.encoding.codec == "libvpx-vp9"
+        kept = cv2.dilate(alpha, np.ones((7, 7), np.uint8)) if is_vp9 else alpha
+        planes = np.where(kept[..., None], next(self.planes), BLACK)
+        values = np.dstack([planes, alpha * np.uint16(257)])
+        image = av.VideoFrame.from_ndarray(values, format="yuva444p16le")
+        image.colorspace, image.color_range = self.colours.matrix, ColorRange.MPEG
+        self._encode(image, frame)
+
+    def _encode(self, image: av.VideoFrame, frame: Frame) -> None:
+        clip, context = self.clip, self.stream.codec_context
+        if not context.is_open:
+            self.encoding.check("a video", image.height, image.width)
+            self.stream.height, self.stream.width = image.height, image.width
+            is_stored = self.encoding.is_stored and (image.height, image.width) == clip.stored_size
+            if is_stored and clip.aspect != 1:
+                context.sample_aspect_ratio = clip.aspect
+                if self.encoding.container == "webm":
+                    self.stream.metadata["title"] = ROOM
+            self.first, self.origin = frame.pts, frame.pts if self.is_part else 0
+            self._add_sound()  # before the file's header is written
+        pts, duration = frame.pts - self.origin, frame.duration
+        if clip.is_steady:
+            number = round((frame.pts - self.first) * clip.time_base * clip.rate)
+            duration = round(1 / clip.rate / self.tick)
+            pts = round((self.first - self.origin) * clip.time_base / self.tick) + number * duration
+        assert context.pix_fmt is not None
+        image = self.colours.convert(image, context.pix_fmt)
+        image.pts, image.time_base, self.durations[pts] = pts, self.tick, duration
         try:
             packets = self.stream.encode(image)
-        except (av.error.ExternalError, av.error.ArgumentError):  # x264 does not say which
+        except (av.error.ExternalError, av.error.ArgumentError):  # x264 does not say why
             raise UserError(
-                f"a video of {image.width} x {image.height} cannot be encoded: memory ran out, "
-                "or a side is above the limit of 16,384",
+                f"a video of {image.width} x {image.height} cannot be encoded: memory ran out",
                 "Shrink the video, or write PNGs instead",
             ) from None
         self.mux(packets)
@@ -146,59 +202,35 @@ class VideoWriter:
             # No later frame ends the last one. A file may lack its duration: then the mean rate
             # gives it.
             duration = self.durations.pop(packet.pts or 0, 0)
-            packet.duration = duration or max(1, round(1 / self.clip.rate / self.clip.time_base))
+            packet.duration = duration or max(1, round(1 / self.clip.rate / self.tick))
             self.end = (packet.pts or 0) + packet.duration
-            self._hear((packet.pts or 0) * self.clip.time_base)
+            for track in self.tracks:
+                track.write_until((packet.pts or 0) * self.tick)
             self.container.mux(packet)
 
     def finish(self) -> None:
         """Write what the encoders still hold, and the rest of the sound."""
         self.mux(self.stream.encode(None))
-        self._hear(self.end * self.clip.time_base if self.is_part else math.inf)
-        if len(self.container.streams) > 1:
-            self.container.mux(self.container.streams.audio[0].encode(None))
+        for track in self.tracks:
+            track.write_until(self.end * self.tick if self.is_part else math.inf)
+            self.container.mux(track.stream.encode(None))
 
-    def _hear(self, seconds: Fraction | float) -> None:
-        while self.heard < seconds and (heard := next(self.sound, None)) is not None:
-            self.heard = heard
+    def close(self) -> None:
+        """Let go of the clip's file."""
+        for reader in self.planes, *(track.pieces for track in self.tracks):
+            reader.close()
 
-    def _write_sound(self) -> Generator[Fraction]:
-        """Encode the first sound track step by step; yield the seconds that are written.
-
-        Damage ends the sound, not the work.
-        """
-        codec = self.encoding.sound
-        if not (self.clip.sound and codec):
+    def _add_sound(self) -> None:
+        clip, codec = self.clip, self.encoding.sound
+        if not (clip.sound and codec):
             return
-        with av.open(str(self.clip.sound), metadata_errors="ignore") as source:
-            track = sound_track(source)
-            assert track is not None
-            rates = av.Codec(codec, "w").audio_rates or [track.sample_rate]
-            rate = track.sample_rate if track.sample_rate in rates else 48000
-            output = self.container.add_stream(codec, rate=rate)
-            assert isinstance(output, av.AudioStream)
-            output.codec_context.layout = "mono" if track.layout.nb_channels == 1 else "stereo"
-            yield (heard := Fraction(0))
-            begin = self.clip.start + self.origin * self.clip.time_base
-            # A decoder needs a few packets before its sound is right.
-            packets = dropwhile(
-                lambda packet: packet.pts is not None and packet.pts * packet.time_base < begin - 1,
-                source.demux(track),
-            )
-            try:
-                for frame in (frame for packet in packets for frame in packet.decode()):
-                    if frame.pts is not None and frame.time_base is not None:
-                        frame.pts -= round(begin / frame.time_base)
-                        if frame.pts < 0:  # WebM would shift the pictures
-                            continue
-                        heard = frame.pts * frame.time_base
-                    heard += Fraction(frame.samples, frame.sample_rate)
-                    self.container.mux(output.encode(frame))
-                    yield heard
-            except (av.error.FFmpegError, ValueError) as error:
-                if isinstance(error, OSError) and error.errno in DISK_FULL:
-                    raise
-                self.notes.append(f"the sound is damaged ({reason(error)}): it ends early")
+        begin = clip.start + self.origin * clip.time_base
+        with av.open(str(clip.sound), metadata_errors="ignore") as source:
+            for number, track in enumerate(source.streams.audio, 1):
+                if track.codec_context and track.format and track.sample_rate:
+                    self.tracks.append(SoundTrack(self.container, codec, track, begin, self.notes))
+                else:
+                    self.notes.append(f"sound track {number} cannot be decoded: it is left out")
 
 
 @contextmanager
@@ -209,15 +241,32 @@ def encoded(
     options = MUXER if encoding.container == "mp4" else {}
     file = av.open(str(path.absolute()), "w", format=encoding.container, options=options)
     try:
-        writer = VideoWriter(file, clip, encoding, is_part)
-        with closing(writer.sound):
+        with closing(VideoWriter(file, clip, encoding, is_part)) as writer:
             yield writer
             writer.finish()
+        has_room = writer.stream.metadata.get("title") == ROOM
     except BaseException:
         with suppress(av.error.FFmpegError):  # it would hide the first error
             file.close()
         raise
     file.close()
+    if has_room:
+        _shape_pixels(path, clip)
+
+
+def _shape_pixels(path: Path, clip: Clip) -> None:
+    """Give a WebM the size at which it is shown, which PyAV cannot set.
+
+    Matroska's elements DisplayWidth and DisplayHeight (RFC 9559) join the element Video in place of
+    the track's name, so that nothing else in the file moves.
+    """
+    shown = struct.pack(">3sI3sI", b"\x54\xb0\x84", clip.size[1], b"\x54\xba\x84", clip.size[0])
+    with path.open("r+b") as file:
+        pattern = rb"(?s)\x53\x6e\x8b" + ROOM.encode() + rb"(.*?\xe0)([\x80-\xf0])(?=\xb0)"
+        found = re.search(pattern, file.read(4096))
+        assert found is not None
+        file.seek(found.start())
+        file.write(found[1] + bytes([ord(found[2]) + len(shown)]) + shown)
 
 
 @contextmanager
@@ -234,6 +283,18 @@ def video_writer(path: Path, clip: Clip) -> Iterator[VideoWriter]:
         raise
     except av.error.FFmpegError as error:
         raise UserError(f"{path} cannot be written ({reason(error)})") from None
+
+
+def colour_chunk(clip: Clip) -> bytes:
+    """Return the PNG chunk that says what the clip's RGB means; nothing where sRGB is near."""
+    _, primaries, transfer = clip.colours
+    if clip.profile:
+        body = b"iCCPprofile\0\0" + zlib.compress(clip.profile)
+    elif primaries in WIDE or transfer in HDR:
+        body = b"cICP" + bytes([primaries, transfer, 0, 1])  # RGB of full range
+    else:
+        return b""
+    return struct.pack(">I", len(body) - 4) + body + struct.pack(">I", zlib.crc32(body))
 
 
 def legend(

@@ -1,7 +1,8 @@
 """Write a clip's masks to all requested outputs in one pass, frame by frame."""
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -13,25 +14,53 @@ import numpy as np
 from losh.core.media.drawing import overlay, shade
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
+from losh.predict.clips import Clip
 from losh.predict.dataset import dataset_entry, write_runs
 from losh.predict.job import Job, Write
 from losh.predict.labels import write_coco, write_yolo
 from losh.predict.masked import MaskedFrame
 from losh.predict.outputs import KINDS, STILLS, OutputPaths, json_lists, mask_folder, write_masks
 from losh.predict.ownership import VIDEO_MARK, marked_jpeg, marked_png
-from losh.predict.video import COLOURS, CUTOUTS, MATTES, OVERLAY, Encoding, encoded, legend
+from losh.predict.video import (
+    COLOURS,
+    CUTOUTS,
+    MATTES,
+    OVERLAY,
+    Encoding,
+    colour_chunk,
+    encoded,
+    legend,
+)
 
 UNCALIBRATED = (
     "0 to 1, not calibrated. losh_sam2, boxes and points: SAM 2's confidence that the object is in "
     "the frame, times the IoU that it expects of the mask; 0 for an empty mask. Other models: the "
     "score of the chosen object, which may be high where it is absent"
 )
+SQUARE = ("-o", "--dataset")
+"""Outputs with square pixels, as players and training show a video; all others are as stored."""
+VIDEOS = {"-o": {".mp4": OVERLAY}, "--matte": MATTES, "--cutout": CUTOUTS}
+JPEG_SIDE = 65500
 Writer = Callable[[Path, Job], AbstractContextManager[Write]]
 """Fills a file or an empty folder, which is complete when the block ends."""
 
 
 class Unwritable(UserError):
     """The disk takes no more: the next clip would fail too."""
+
+
+def check_sizes(clip: Clip, sentences: Sequence[str], files: OutputPaths) -> None:
+    """Raise a UserError if an output's format cannot hold the clip's frames."""
+    for option, path in files.requested().items():
+        (height, width), ending = clip.size if option in SQUARE else clip.stored_size, path.suffix
+        if option == "-o":
+            height += len(legend(sentences, height, width))
+        if encoding := VIDEOS.get(option, {}).get(ending.lower()):
+            encoding.check(f"{option} {path}", height, width)
+        is_jpeg = option == "--yolo" or (option == "-o" and ending.lower() != ".png")
+        if is_jpeg and max(height, width) > JPEG_SIDE:
+            what = f"{option} {path} would be {width} x {height}"
+            raise UserError(f"{what}, and JPEG holds {JPEG_SIDE:,} pixels a side", "Shrink it")
 
 
 def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: OutputPaths) -> None:
@@ -43,7 +72,7 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
     wanted = {option: path for option, path in files.requested().items() if option in WRITERS}
     try:
         with ExitStack() as places, ExitStack() as writers:
-            writes = []
+            writes, stored = {}, writers.enter_context(closing(job.clip.stored()))
             # A dataset's entry writes as it appears, so it comes last, to end first.
             for option, path in sorted(wanted.items(), key=lambda item: item[0] == "--dataset"):
                 if option == "--dataset":
@@ -52,11 +81,12 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
                     part = places.enter_context(mask_folder(path, option))
                 else:
                     part = places.enter_context(atomic_write(path))
-                writes.append(writers.enter_context(WRITERS[option](part, job)))
+                writes[option] = writers.enter_context(WRITERS[option](part, job))
             for t, masked in frames:
                 job.seen.update(np.flatnonzero(masked.masks.any((1, 2))).tolist())
-                for write in writes:
-                    write(t, masked)
+                own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
+                for option, write in writes.items():
+                    write(t, masked if option in SQUARE else own)
     except MemoryError:  # PyAV's is an FFmpegError too
         raise
     except (OSError, av.error.FFmpegError) as error:
@@ -78,22 +108,32 @@ def _pictures(
         elif image.ndim == 2:
             file.write_bytes(marked_png(image))
         else:
-            file.write_bytes(marked_png(image[..., [2, 1, 0, 3][: image.shape[2]]]))
+            file.write_bytes(marked_png(image[..., [2, 1, 0, 3][: image.shape[2]]], tags))
 
     def write_frame(t: int, masked: MaskedFrame) -> None:
-        image = draw(
-            masked.resized(job.clip.size)
-        )  # a folder's images may differ by a pixel or two
+        # A folder's images may differ by a pixel or two.
+        masked = masked.resized(job.clip.stored_size if video.encoding.is_stored else job.clip.size)
+        if videos is CUTOUTS:
+            video.cut_out(_matte(masked), masked.frame)
+            return
+        image = draw(masked)
         is_grey = image.ndim == 2
         video.write(cv2.cvtColor(image, cv2.COLOR_GRAY2RGB) if is_grey else image, masked.frame)
 
     if path.is_dir() or path.suffix.lower() in STILLS:
+        tags = colour_chunk(job.clip)
         yield write_still
         return
     with encoded(path, job.clip, videos[path.suffix.lower()], job.is_part) as video:
         video.container.metadata.update(VIDEO_MARK)
         yield write_frame
     job.notes.extend(video.notes)
+
+
+def _as_stored(masked: MaskedFrame, image: np.ndarray) -> MaskedFrame:
+    """Return the masks of a stretched frame at the size of its stored picture, with that."""
+    masked = masked.resized((image.shape[0], image.shape[1]))
+    return replace(masked, frame=replace(masked.frame, image=image))
 
 
 def _write_overlay(path: Path, job: Job) -> AbstractContextManager[Write]:
@@ -106,27 +146,20 @@ def _write_overlay(path: Path, job: Job) -> AbstractContextManager[Write]:
             picture = overlay(picture, one.mask, colour)
         return np.concatenate([picture, strip])
 
-    return _pictures(path, job, draw, {".mp4": OVERLAY})
+    return _pictures(path, job, draw, VIDEOS["-o"])
 
 
 def _matte(masked: MaskedFrame) -> np.ndarray:
     return np.asarray(masked.masks.any(0), np.uint8) * 255
 
 
-def _write_cutout(path: Path, job: Job) -> AbstractContextManager[Write]:
-    """Write RGBA that is black where it is transparent.
+def _cutout(masked: MaskedFrame) -> np.ndarray:
+    """Return RGBA that is black where it is transparent.
 
-    It is then right as straight and as premultiplied alpha, and hides what was cut away. VP9
-    shares colours between neighbours, so there a margin keeps black out of the object's edge.
+    It is then right as straight and as premultiplied alpha, and hides what was cut away.
     """
-    margin = np.ones((7, 7), np.uint8) if path.suffix.lower() == ".webm" else None
-
-    def draw(masked: MaskedFrame) -> np.ndarray:
-        alpha = _matte(masked)
-        kept = alpha if margin is None else cv2.dilate(alpha, margin)
-        return np.dstack([masked.frame.image & kept[..., None], alpha])
-
-    return _pictures(path, job, draw, CUTOUTS)
+    alpha = _matte(masked)
+    return np.dstack([masked.frame.image & alpha[..., None], alpha])
 
 
 @contextmanager
@@ -165,7 +198,7 @@ WRITERS: dict[str, Writer] = {
     "-o": _write_overlay,
     "--masks": _write_pngs,
     "--matte": partial(_pictures, draw=_matte, videos=MATTES),
-    "--cutout": _write_cutout,
+    "--cutout": partial(_pictures, draw=_cutout, videos=CUTOUTS),
     "--coco": write_coco,
     "--yolo": write_yolo,
     "--dataset": write_runs,

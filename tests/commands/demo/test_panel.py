@@ -1,9 +1,16 @@
 """The panel for corrections on a page of the user's own, which handles each click itself."""
 
+import json
+from fractions import Fraction
+
 import numpy as np
 import pytest
 from fixtures.two_halves import TwoHalves
+from predict.made_clips import source
 
+import losh
+from losh.commands.demo.masking import export, mask_clip
+from losh.commands.demo.search import Result, Search
 from losh.networks.pretrained.prompts import Prompt
 from losh.predict.clips import open_clip
 
@@ -11,7 +18,7 @@ gr = pytest.importorskip("gradio", reason="Gradio is not installed: pip install 
 
 
 def test_show_fills_the_panel_and_on_click_gives_each_choice(clip, monkeypatch):
-    from losh.commands.demo.correction import CorrectionPanel, Search
+    from losh.commands.demo.correction import CorrectionPanel
 
     video = open_clip(clip)
     (ranking,) = TwoHalves(monkeypatch).propose(video, [("the square", "square")])
@@ -32,3 +39,20 @@ def test_show_fills_the_panel_and_on_click_gives_each_choice(clip, monkeypatch):
         click = gr.SelectData(component, {"index": index, "value": None})
         *texts, _, choice = calls[component._id](search, 4, click)
         assert texts == [str(clip), "the square", "square"] and choice.target == target
+
+
+def test_masks_of_the_stored_size_are_drawn_on_the_stretched_frame(tmp_path, monkeypatch):
+    from losh.commands.demo.correction import CorrectionPanel
+
+    tracker = TwoHalves(monkeypatch)
+    path = source(str(tmp_path / "wide.mp4"), sample_aspect_ratio=Fraction(3, 2))
+    video, said = open_clip(path), ("the square", "square")
+    notes = mask_clip(losh.load("losh_sam2"), path, *said, tmp_path, 9)
+    results = (Result((), tmp_path, *notes),)
+    with gr.Blocks(analytics_enabled=False):
+        panel = CorrectionPanel(lambda path: video)
+    shown = panel.show(Search(str(path), *said, *tracker.propose(video, [said]), results), video)
+    drawn = (shown[panel.frame] != next(video.frames()).image).any(2)
+    assert drawn.shape == (48, 96) and drawn[:, :48].all() and not drawn[:, 50:].any()
+    coco = json.loads(export(video, tmp_path, "COCO instances", False, "ours")[0].read_text())
+    assert coco["annotations"][0]["bbox"] == [0, 0, 32, 48]

@@ -12,6 +12,7 @@ from losh.commands.demo.masking import stored_masks
 from losh.commands.demo.search import Search
 from losh.core.media.drawing import overlay
 from losh.core.media.masks import decode
+from losh.core.media.resizing import resize_mask
 from losh.core.media.videos import frames_from
 from losh.errors import UserError
 from losh.networks.pretrained.prompts import Prompt
@@ -204,7 +205,7 @@ class CorrectionPanel:
         image = next(frames_from(clip, t)).image
         if search.results:
             mask = decode(stored_masks(search.results[-1].folder)[t])
-            image = overlay(image, mask, COLOURS[0], 0.3)
+            image = overlay(image, resize_mask(mask, clip.size), COLOURS[0], 0.3)
         for part in (*parts, corner):
             if isinstance(part, Prompt) and part.frame == t:
                 _mark(image, part, WHITE if part is corner else RED if part.exclude else GREEN)

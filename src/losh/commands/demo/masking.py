@@ -26,7 +26,7 @@ from losh.predict.model import Model
 from losh.predict.outputs import OutputPaths
 from losh.predict.predict import warnings_about, write_stream
 from losh.predict.settings import Expression
-from losh.predict.video import COLOURS, legend, video_writer
+from losh.predict.video import COLOURS, OVERLAY, legend, video_writer
 
 STREAMS = {"long": COLOURS[1], "short": COLOURS[2], "joint": COLOURS[0]}
 PANEL = 480
@@ -55,6 +55,7 @@ def open_upload(path: Path, max_seconds: float, max_side: int | None) -> VideoFi
             f"{clip.name} is {clip.size[1]} x {clip.size[0]}, and this page takes {max_side} px",
             "Shrink it, or start the demo with a larger --max-side",
         )
+    OVERLAY.check("the overlay", *clip.size)
     return clip
 
 

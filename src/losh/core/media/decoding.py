@@ -11,13 +11,14 @@ from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import av
 import cv2
 import numpy as np
 from av.sidedata.sidedata import Type as SideDataType
 from av.stream import Disposition
+from av.video.reformatter import ColorRange
 from PIL import Image
 
 from losh.core.media.masks import encode_mask as encode_mask
@@ -30,7 +31,13 @@ DEEP = (".png", ".tif", ".tiff")
 """Images that may have 16 bits a pixel."""
 HDR = (16, 18)
 """Transfer functions PQ and HLG (ITU-T H.273): phones record them."""
-HDR_NOTE = "is HDR, read without tone mapping: colours come out pale. Convert it to SDR first"
+HDR_NOTE = (
+    "is HDR, read without tone mapping: models and labels' pictures get pale colours, so convert "
+    "it to SDR for those. A cut-out stays HDR"
+)
+BT709, BT601, BT2020 = 1, 6, 9
+UNTAGGED = (0, 2, 3)
+"""Colour tags that are reserved or unspecified; as a matrix, 0 is RGB."""
 INTERLACED_NOTE = (
     "is interlaced and read as it is: moving edges look combed. Deinterlace it first: "
     "ffmpeg -i IN -vf yadif OUT.mp4"
@@ -38,6 +45,8 @@ INTERLACED_NOTE = (
 TRANSPARENT_NOTE = (
     "has transparency, which is ignored: hidden colours are read. Put it on a background first"
 )
+PLANES = "yuv444p16le"
+"""Holds the values of any video without loss."""
 DEFAULT_RATE = Fraction(25)
 """For a video that has no frame rate (a bare H.264 stream)."""
 SIDE_DATA_TYPES = 64
@@ -54,6 +63,37 @@ VOID = 255
 """DAVIS's index of pixels that are not scored; never an object."""
 NOTHING = "none"
 """The instance of a sentence without objects (MeViS): an empty mask in every frame."""
+
+
+class Colours(NamedTuple):
+    """What a video's values mean, by the numbers of ITU-T H.273."""
+
+    matrix: int = BT709
+    primaries: int = BT709
+    transfer: int = BT709
+
+    @classmethod
+    def of(cls, frame: av.VideoFrame) -> "Colours":
+        """Return a frame's tags, with a matrix that all codecs hold, and guess as players do.
+
+        Without a tag they take BT.709 from 1280 pixels wide or above 576 high, and else BT.601.
+        """
+        matrix = int(frame.colorspace)
+        if matrix in UNTAGGED and not frame.format.is_rgb and not frame.format.has_palette:
+            matrix = BT709 if frame.width >= 1280 or frame.height > 576 else BT601
+        matrix = {5: BT601, BT601: BT601, BT2020: BT2020}.get(matrix, BT709)
+        primaries, transfer = int(frame.color_primaries), int(frame.color_trc)
+        if primaries in UNTAGGED:
+            primaries = BT2020 if matrix == BT2020 else BT709
+        return cls(matrix, primaries, BT709 if transfer in UNTAGGED else transfer)
+
+    def convert(self, frame: av.VideoFrame, form: str) -> av.VideoFrame:
+        """Return a frame in a YUV format of limited range, with this matrix and these tags."""
+        frame = frame.reformat(
+            format=form, dst_colorspace=self.matrix, dst_color_range=ColorRange.MPEG
+        )
+        frame.color_primaries, frame.color_trc = self.primaries, self.transfer
+        return frame
 
 
 def damaged(what: str) -> UserError:
@@ -145,10 +185,11 @@ class VideoDecoder:
     """Decode a file's video, for datasets and for prediction. Methods raise PyAV's errors.
 
     Attributes:
-        rate: frames per second, the mean where there is no fixed rate.
+        rate: frames per second by the header, the mean where there is no fixed rate.
         time_base: seconds of one unit of a frame's `pts`.
         start: seconds of the file's clock at which it begins to play; `start_pts` in `time_base`.
         promised: the frames that the header counts, with those that an edit list hides; or 0.
+        timecode: of the first frame, as the file has it; or empty.
     """
 
     def __init__(self, path: Path, advice: str = FETCH_AGAIN) -> None:
@@ -169,6 +210,10 @@ class VideoDecoder:
             self.start_pts = round(self.start / self.time_base)
             self.promised = promised_frames(self.path, stream)
             self.aspect = stream.sample_aspect_ratio
+            tags = (one.metadata for one in (stream, stream.container, *stream.container.streams))
+            self.timecode = next(
+                (text for one in tags for key, text in one.items() if key.lower() == "timecode"), ""
+            )
         self.matrix: np.ndarray | None = None
         self._has_matrix = False
 
@@ -202,8 +247,19 @@ class VideoDecoder:
         """Return a frame as players show it: uint8 [H, W, 3] RGB, upright, with `square` pixels."""
         is_stretched = square and self.aspect and self.aspect > 0
         width = max(1, round(frame.width * self.aspect)) if is_stretched else frame.width
-        image = frame.to_ndarray(format="rgb24", width=width)
+        image = _tagged(frame).to_ndarray(format="rgb24", width=width)
         return np.ascontiguousarray(upright(image, self.matrix))
+
+    def as_stored(self, frame: av.VideoFrame, colours: Colours) -> np.ndarray:
+        """Return a frame's own values, upright: uint16 [H, W, 3] of Y, Cb and Cr."""
+        return upright(colours.convert(_tagged(frame), PLANES).to_ndarray(), self.matrix)
+
+
+def _tagged(frame: av.VideoFrame) -> av.VideoFrame:
+    """Give a frame without a matrix the one that players take; FFmpeg would take BT.601."""
+    if frame.colorspace in UNTAGGED[1:] and not frame.format.is_rgb:
+        frame.colorspace = Colours.of(frame).matrix
+    return frame
 
 
 def decode_video(path: Path, as_shown: bool = False, square: bool = True) -> Iterator[np.ndarray]:
