@@ -66,6 +66,11 @@ Chunk = Annotated[int | None, Network(help="frames at once")]
 @friendly
 def main(arguments: list[str] | None = None) -> None:
     """Run the command line; Ctrl-C and a closed pipe end it quietly."""
+    is_ascii = sys.getfilesystemencoding() == "ascii" and os.environ.get("PYTHONUTF8") != "1"
+    if arguments is None and is_ascii:
+        # Only a new Python can read file names as UTF-8, as tables and labels have them.
+        changed = {"PYTHONIOENCODING": "ascii", **os.environ, "PYTHONUTF8": "1"}
+        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], changed)
     previous = signal.signal(signal.SIGTERM, _terminated)
     if isinstance(sys.stdout, io.TextIOWrapper):  # the locale may lack a letter of a name
         sys.stdout.reconfigure(errors="backslashreplace")

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 
+from predict.made_clips import picture, write_clip
 from typer.main import get_command
 
 from losh.cli import app, main
@@ -26,3 +27,21 @@ def test_an_ascii_locale_escapes_a_letter(tmp_path):
     command = [sys.executable, "-m", "losh.cli", "check-data", str(tmp_path)]
     done = subprocess.run(command, env=os.environ | plain, capture_output=True, text=True)
     assert "caf\\xe9" in done.stdout and done.returncode == 1 and "Traceback" not in done.stderr
+
+
+def test_an_accented_file_name_works_in_an_ascii_locale(tmp_path):
+    (tmp_path / "clips").mkdir()
+    write_clip(tmp_path / "clips/café.mp4", [picture(48, 64, 0)])
+    (tmp_path / "t.csv").write_text("video,expression\ncafé,the ring\n", "utf-8")
+    program = (
+        "import pytest, losh.cli, fixtures.scripted_model as scripted\n"
+        "scripted.ScriptedModel(pytest.MonkeyPatch()); losh.cli.main()"
+    )
+    words = "predict clips --table t.csv --dataset données --rle {video}.json"
+    plain = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    env = os.environ | plain | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    subprocess.run(
+        [sys.executable, "-c", program, *words.split()], env=env, cwd=tmp_path, check=True
+    )
+    assert "café,the ring" in (tmp_path / "données/expressions.csv").read_text("utf-8")
+    assert '"clips/café.mp4"' in (tmp_path / "café.json").read_text("utf-8")
