@@ -161,8 +161,9 @@ class VideoWriter:
         """
         is_vp9 = self.encoding.codec == "libvpx-vp9"
         kept = cv2.dilate(alpha, np.ones((7, 7), np.uint8)) if is_vp9 else alpha
-        planes = np.where(kept[..., None], next(self.planes), BLACK)
-        values = np.dstack([planes, alpha * np.uint16(257)])
+        planes = next(self.planes).transpose(2, 0, 1)
+        blacked = [np.where(kept, *pair) for pair in zip(planes, BLACK, strict=True)]
+        values = cv2.merge([*blacked, alpha * np.uint16(257)])
         image = av.VideoFrame.from_ndarray(values, format="yuva444p16le")
         image.colorspace, image.color_range = self.colours.matrix, ColorRange.MPEG
         self._encode(image, frame)
