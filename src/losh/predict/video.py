@@ -163,7 +163,7 @@ class VideoWriter:
         kept = cv2.dilate(alpha, np.ones((7, 7), np.uint8)) if is_vp9 else alpha
         planes = next(self.planes).transpose(2, 0, 1)
         blacked = [np.where(kept, *pair) for pair in zip(planes, BLACK, strict=True)]
-        values = cv2.merge([*blacked, alpha * np.uint16(257)])
+        values = np.asarray(cv2.merge([*blacked, alpha * np.uint16(257)]), np.uint16)
         image = av.VideoFrame.from_ndarray(values, format="yuva444p16le")
         image.colorspace, image.color_range = self.colours.matrix, ColorRange.MPEG
         self._encode(image, frame)
