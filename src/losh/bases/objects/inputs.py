@@ -119,6 +119,10 @@ class Texts(Tensors):
     flags: Tensor
     """[B, len(FLAGS)]."""
 
+    def flag(self, *names: str) -> Tensor:
+        """Return the flags of these names, [B, len(names)]."""
+        return torch.stack([self.flags[:, FLAGS.index(name)] for name in names], 1)
+
 
 @dataclass(frozen=True)
 class Batch(Tensors):

@@ -15,12 +15,13 @@ from torch import Tensor, nn
 
 from losh.bases.objects import geometry
 from losh.bases.objects.appearance import CUES, MATCHES, PROBES
-from losh.bases.objects.inputs import FLAGS, Batch, Texts
+from losh.bases.objects.inputs import FLAGS, Batch, Motion, Texts
 from losh.bases.objects.words import MOST_WORDS
 from losh.core.params import ModelParams, PipelineParams
 from losh.networks.losh.layers import MLP, EncoderLayer
 from losh.networks.losh.streams import TwoStreams
 from losh.networks.losh.structures import Tensors, Tokens
+from losh.short_text.wording import PLACES
 
 MENTIONED = 0.7
 """Cosine from which a word names a label."""
@@ -128,19 +129,21 @@ class Base(nn.Module):
         )
         said, asked = labels @ words.mT, labels @ things.mT  # [B, N, S], [B, N, 3]
         best = asked.amax(2)
-        heading, still, negated, ordinal = texts.flags[:, :4, None].unbind(1)
-        stated = texts.flags[:, None, 4 : 4 + places.shape[2]]
+        heading, still, negated, ordinal = map(
+            texts.flag, ("heading", "still", "negated", "ordinal")
+        )
+        stated = texts.flag(*PLACES)[:, None]
         placed = 1.5 * (stated * places).sum(2)
-        _, liveliness, direction, across, *_ = batch.motion.unbind(2)
+        motion = dict(zip(Motion._fields, batch.motion.unbind(2), strict=True))
         of_objects = [
             2 * texts.named,
             4 * best - 1,
             4 * asked[..., 0] - 1,
             4 * (best - best.amax(1, keepdim=True)),
             4 * said.amax(2) - 1,
-            2 * heading * direction,
-            2 * heading * (5 * across).tanh(),
-            still * liveliness,
+            2 * heading * motion["direction"],
+            2 * heading * (5 * motion["across"]).tanh(),
+            still * motion["liveliness"],
             negated.expand_as(best),
             placed * (1 - negated),
             placed * negated,
