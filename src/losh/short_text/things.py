@@ -11,7 +11,7 @@ from losh.short_text import words as lists
 from losh.short_text.negation import EXCEPT, denials
 from losh.short_text.openings import opening
 from losh.short_text.tags import END, corrected
-from losh.short_text.words import READ, Word, any_of, is_being, listed, word_set
+from losh.short_text.words import PERSONS, READ, Word, any_of, is_being, listed, word_set
 
 CLOTHES = lists.GARMENTS - word_set("glass short tight pant jean trunk cloth") | word_set(
     "pants jeans shorts trousers tights trunks goggles pajamas overalls leggings tee sweatshirt "
@@ -29,8 +29,6 @@ WORN_OR_CARRIED = CLOTHES | BODY_PARTS | CARRIED
 SOMEONE = word_set(
     "everyone everybody anyone anybody someone somebody he she him her who whoever people"
 )
-# They end a noun phrase: "woman polka dots". "baby" does not: "baby elephant".
-PERSONS = word_set("man men woman women person boy girl guy lady ladies dude child children kid")
 NUMBERS = word_set("one two three four five six seven eight nine ten eleven twelve twenty")
 QUANTITIES = NUMBERS | word_set("all any ones several many few either other others only number")
 ADJECTIVES = word_set(

@@ -23,8 +23,6 @@ PEOPLE = re.compile(
     r"(person|human|adult|boy|girl|guy|kid|toddler|teenager|mother|father|player|athlete)s?"
 )
 """Nouns for the class that detectors call person. Others go to the open-vocabulary detector."""
-HEADS = {"man", "woman", "person", "boy", "girl", "guy"}
-"""They end a subject whatever verb follows; "baby" and "human" may stand before another noun."""
 PLACES = {
     "left": r"left(most)?",
     "right": r"right(most)?",
@@ -69,7 +67,7 @@ def subject_of(expression: str) -> str:
             break
         if word not in skipped | ends:
             subject.append(word)
-        if word in HEADS:
+        if word in lists.HEADS:
             break
     return " ".join(subject or words) or expression
 

@@ -68,10 +68,14 @@ GARMENTS = _words(
     "glass glasses sunglass sunglasses goggle shoe boot sock glove scarf tie mask apron bikini "
     "trunk leotard tight armor gear blouse tuxedo pajama onesie headband belt diaper bottoms"
 )
+# They end a subject whatever follows; "baby" and "human" may stand before another noun.
+HEADS = _words("man woman person boy girl guy")
+_PERSONS = HEADS | _words("men women lady child children kid")
+PERSONS = _PERSONS | _words("ladies dude")
 # Beings: "with a dog" is company, so a relation; "with black hair" is appearance.
-BEINGS = _words(
-    "man men woman women boy girl guy person people someone somebody lady child children kid baby "
-    "player friend owner mother father dog puppy cat kitten bird horse other"
+BEINGS = _PERSONS | _words(
+    "people someone somebody baby player friend owner mother father dog puppy cat kitten bird "
+    "horse other"
 )
 # Words in -ing that look like participles.
 ING_NOUNS = _words(
