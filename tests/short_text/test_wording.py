@@ -2,7 +2,17 @@
 
 import pytest
 
-from losh.short_text.wording import class_of, heading_of, is_still, places_of, subject_of
+from losh.short_text.things import ALL
+from losh.short_text.wording import (
+    class_of,
+    count_of,
+    denies_place,
+    heading_of,
+    is_still,
+    places_of,
+    rest_of,
+    subject_of,
+)
 
 
 @pytest.mark.parametrize(
@@ -39,6 +49,18 @@ def test_the_subject_and_its_class(text, subject, kind):
         ("the man walking left towards the door", [], -1),
         ("Not walking left", [], 1),
         ("The man right beside the bench", [], 0),
+        ("the man on the right behind the car", ["right"], 0),
+        ("the bag left on the floor", [], 0),
+        ("the fox facing towards the left", [], 0),
+        ("a man riding a bike to the right", [], 1),
+        ("a bird flies to the left of the screen", [], -1),
+        ("the third plane from left to right", ["left"], 0),
+        ("second person left to right", ["left"], 0),
+        ("the second car drives from left to right", [], 1),
+        ("the man who is not the referee walks left", [], -1),
+        ("the man walking not left but right", [], 1),
+        ("the left dog plays with the right one", ["left"], 0),
+        ("the left dog and the right dog", ["left", "right"], 0),
         ("a middle-aged man in a red top lifts his left arm in front of a wall", [], 0),
         ("the smallest bird at the top right", ["right", "top", "far"], 0),
     ],
@@ -55,3 +77,32 @@ def test_rest_is_the_subjects_own():
 def test_denied_motion_is_rest():
     assert all(map(is_still, ("the car that isn't moving", "a dog that doesn’t move")))
     assert is_still("the one that does not move") and not is_still("an elephant moving left")
+
+
+@pytest.mark.parametrize(
+    ("text", "places", "denied"),
+    [
+        ("the dog that isn't on the left", ["left"], True),
+        ("everyone except man standing in the middle", ["middle"], True),
+        ("not the biggest one", ["near"], True),
+        ("the man on the left without a hat", ["left"], False),
+        ("the man not in black on the left", ["left"], False),
+        ("the man on the left, not the one on the right", ["left"], False),
+    ],
+)
+def test_a_negation_denies_only_its_own_place(text, places, denied):
+    assert (places_of(text), denies_place(text)) == (places, denied)
+
+
+def test_denied_rest_is_motion():
+    assert [rest_of(f"the car that is not {how}") for how in ("parked", "driving")] == [-1, 1]
+    for text in ("the man not sitting", "the man not moving left", "a man still walking"):
+        assert rest_of(text) == 0
+
+
+def test_a_count_is_the_subjects_own():
+    counts = {"find both dogs": 2, "the 3 black and white cows": 3, "the two on the left": 2}
+    counts |= {"all four of them": 4, "the whole herd": ALL, "all of them": ALL}
+    others = ["two from the left", "one of the two dogs", "two tone car", "two dogs and a cat"]
+    counts |= dict.fromkeys([*others, "all black dog", "the dog between two men", ""], 0)
+    assert {text: count_of(text) for text in counts} == counts

@@ -35,9 +35,13 @@ _STEMS = word_set(
     "go mov walk run driv rid fly swim roll jump head turn slid crawl travel sail skat ski climb "
     "com pass cross speed rush rac dash dart sprint jog stroll wander march pac trot gallop hop "
     "leap glid drift float cruis cycl pedal paddl surf soar step bounc swerv veer retreat revers "
-    "advanc proceed exit leav flee hurry creep slither waddl chas shift swing danc taxi"
+    "advanc proceed exit leav flee hurry creep slither waddl chas shift swing danc taxi sneak "
+    "stagger strid limp shuffl skip hik roam prowl trudg scamper flutter swoop div zoom steer push "
+    "stumbl pull drag wheel tow"
 )
-_FORMS = word_set("went ran drove rode flew flies swam slid came sped fled crept hurries hurried")
+_FORMS = word_set(
+    "went ran drove rode flew flies swam slid came sped fled crept hurries hurried thrown kicked"
+)
 _AFTER_SUBJECT = r"(?:not|never|to|that|who|which|and|then|they|people|men|women|children)"
 GOING = (
     rf"(?:{any_of(_STEMS)}(?:e?s|[bdglmnpt]?(?:ing|ed))|{any_of(_FORMS)}"
@@ -59,12 +63,16 @@ _OF_THING = rf"{_PART}of (?!(?:the |this )?{any_of(lists.PICTURE)} )"
 _NOUN = rf"(?:{any_of(lists.BEINGS | lists.ANIMALS | lists.ROLES | lists.MOVERS)}s?|one) "
 _TO = r"(?:to|towards?) "
 _MOVING = rf"{GOING} (?:{MANNER} )*"
-_ROUTE = rf"(?:(?:along|across|on|through|down|up|over|under|in|from) {_WORD}{{1,3}}|the road )"
+_ROUTE = (  # "walking [along the wall] to the left", "riding [a bike] to the left"
+    rf"(?:(?:along|across|on|through|down|up|over|under|in|from) {_WORD}{{1,3}}"
+    rf"|(?:an?|the|his|her) (?!head ){_WORD}{{1,2}})"
+)
 _ARRIVING = rf"(?:{GOING}|(?:enter|appear|emerg|arriv|approach)\w*) "
 _LOOKING = rf"(?:facing|faces|(?:look|point|lean)(?:s|ing|ed)|turn\w* \w+ head) (?:{MANNER} )*"
 _COUNT = rf"(?:{any_of(lists.ORDINALS)}|count(?:ing|ed)|number) "
-_COUNTING = rf"(?:^(?:(?!{_ARRIVING})\S+ )*?{_COUNT}(?:(?!{_ARRIVING})\S+ )*|{_COUNT})from {_THE}"
+_COUNTING = rf"(?:^(?:(?!{_ARRIVING})\S+ )*?{_COUNT}(?:(?!{_ARRIVING})\S+ )*|{_COUNT})"
 _ONWARDS = rf"{_PART}(?:of {_WORD}{{1,2}})?{_TO}"
+_OR_SIDE = r"(?:@ (?:, )?(?:(?:but|and|or|nor|not|then) )+)"
 _GOES_ON = rf"(?:$|\W|\w+(?:ing|ly|s) |{any_of(lists.FUNCTION_WORDS | lists.ADVERBS)} )"
 _LEADS = lists.DETERMINERS | lists.PLACES - {"behind"} | lists.PLACE_DEGREES | lists.ORDINALS
 _WHERE = (
@@ -81,22 +89,24 @@ _TABLE = (
     (Role.NO_SIDE, rf"(?:{_MOVING}|{_LOOKING})", r"(?:at|towards?) (?:us|me|you|the camera) "),
     (Role.OTHER_SIDE, rf"{_LOOKING}(?:{_TO}|at )?{_THE}", f"(?!{_NOUN})"),
     # "the second from left to right" counts, and does not move.
-    (Role.PLACE, _COUNTING, ""),
+    (Role.PLACE, rf"{_COUNTING}from {_THE}", ""),
+    (Role.PLACE, _COUNTING, "to @ "),
     (Role.PLACE, rf"{_COUNT}(?!{_ARRIVING}){_WORD}from {_THE}", f"(?!{_ONWARDS})"),
-    (Role.OTHER_SIDE, rf"{_COUNTING}@ {_TO}(?:the )?", f"(?!{_OF_THING})"),
+    (Role.OTHER_SIDE, rf"{_COUNTING}(?:from {_THE})?@ {_TO}(?:the )?", f"(?!{_OF_THING})"),
     (Role.ORIGIN, rf"from {_THE}", rf"{_ONWARDS}(?!{_THE}@ {_OF_THING})"),
     (Role.ORIGIN, rf"{_ARRIVING}{_WORD}{{0,6}}from {_THE}", ""),
     # "walking left to the right", but not "walking left to the right door".
     (Role.ORIGIN, _MOVING, rf"{_TO}{_THE}@ (?!{_OF_THING}){_PART}{_GOES_ON}"),
-    (Role.ORIGIN, r"(?<!the )(?<!on )(?<!to )(?<!at )", r"to @ (?!of )"),
+    (Role.ORIGIN, "", r"to @ (?!of )"),
     (Role.GOAL, "", r"(?:wards?|-moving|-going|-bound) "),
-    (Role.GOAL, r"(?<!the )@ to ", "(?!of )"),
+    (Role.GOAL, "@ to ", "(?!of )"),
     (Role.GOAL, rf"from {_THE}@ {_ONWARDS}{_THE}", f"(?!{_OF_THING})"),
-    (Role.GOAL, rf"{_MOVING}(?:@ (?:, )?(?:but|and|or|nor|not) )?", f"(?!{_NOUN}|{_OF_THING})"),
+    (Role.GOAL, rf"{_MOVING}{_OR_SIDE}?", f"(?!{_NOUN}|{_OF_THING})"),
     (Role.GOAL, rf"{_MOVING}(?:(?:@ |{_ROUTE})?{_TO}|for ){_THE}", f"(?!{_OF_THING})"),
     (Role.PLACE, rf"(?:{_NOUN}|is |standing |sitting )towards? {_THE}", ""),
     (Role.GOAL, rf"towards? {_THE}", f"(?!{_OF_THING})"),
-    (Role.PLACE, rf"(?:{any_of(_LEADS)}|on|to|at|in|from|of|towards?|way|and|or) ", ""),
+    (Role.NO_SIDE, rf"middle |cent(?:er|re) |\w+ground |{any_of(lists.COLOURS)} top ", _WHERE),
+    (Role.PLACE, rf"(?:{any_of(_LEADS)}|on|to|at|in|from|of|towards?|way) ", ""),
     (Role.NO_SIDE, "", _WHERE),
     # The verb: "who has left", "the man left the room".
     (Role.NO_SIDE, r"(?:who|has|have|had|he|she|they) (?:just |already )?", f"(?!{_NOUN})"),

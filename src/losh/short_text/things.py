@@ -4,6 +4,7 @@ Parts of speech are guessed from word lists and endings, then corrected like the
 """
 
 import re
+import sys
 from functools import lru_cache
 from itertools import takewhile
 
@@ -29,7 +30,11 @@ WORN_OR_CARRIED = CLOTHES | BODY_PARTS | CARRIED
 SOMEONE = word_set(
     "everyone everybody anyone anybody someone somebody he she him her who whoever people"
 )
-NUMBERS = word_set("one two three four five six seven eight nine ten eleven twelve twenty")
+_COUNTING = "one two three four five six seven eight nine ten eleven twelve"
+COUNTS = {word: count for count, word in enumerate(_COUNTING.split(), 1)} | {"twenty": 20}
+NUMBERS = frozenset(COUNTS)
+ALL = sys.maxsize
+"""The count of "all of them"."""
 QUANTITIES = NUMBERS | word_set("all any ones several many few either other others only number")
 ADJECTIVES = word_set(
     "big large huge giant small little tiny tall short long wide narrow thin fat skinny old young "
@@ -91,6 +96,13 @@ BACKGROUND = re.compile(
     rf"(?:all (?:of )?)?(?:the )?(?:whole |entire )?(?:background|backdrop){_SCENE}(?: only)?",
     re.IGNORECASE,
 )
+COUNTED = re.compile(
+    rf"(?:all (?:of )?)?(?P<article>(?:the|these|those) )?(?P<count>both|[2-9]|{any_of(NUMBERS)}) "
+)
+GROUP = re.compile(
+    r"all (?:of (?:them|these|those) |$)"
+    r"|(?:(?:the|a|this|that) )?(?:(?:whole|entire) group|(?:whole |entire )?(?:herd|flock)) "
+)
 
 
 def things_of(sentence: str) -> list[str]:
@@ -109,6 +121,35 @@ def things_of(sentence: str) -> list[str]:
         if is_first and sum(word.lower not in lists.DETERMINERS for word in rest) > 1:
             things = _things(rest)[:1]
     return list(dict.fromkeys(things))
+
+
+def count_of(sentence: str) -> int:
+    """Return how many objects are asked for, if that is said outright and more than one; else 0.
+
+    "both dogs" and "the two on the left" give 2, "the whole herd" `ALL`. "Two from the left", "one
+    of the two dogs" and "two dogs and a cat" give 0.
+    """
+    words, things = _tagged(sentence), things_of(sentence)
+    if not words or len(things) > 1:
+        return 0
+    rest = [word.lower for word in words[opening(words) :]]
+    text = "".join(f"{word} " for word in rest)
+    if GROUP.match(text):
+        return ALL
+    said = COUNTED.match(text)
+    if (
+        not said
+        or said["count"] == "one"
+        or re.search(rf" and (?:an?|the|{any_of(NUMBERS)}) ", text)
+    ):
+        return 0
+    if things:  # not "two tone car"
+        counts = things[0].rpartition(" ")[2] not in rest
+    else:
+        after = text[said.end() :]
+        counts = bool(re.match(r"$|of (?:them|these|those) ", after) or said["article"])
+        counts &= not after.startswith("from ")
+    return counts * (COUNTS | {"both": 2} | {str(n): n for n in range(2, 10)})[said["count"]]
 
 
 def inverse_of(sentence: str) -> str | None:

@@ -15,8 +15,10 @@ from losh.short_text.negation import is_negated as is_negated
 from losh.short_text.negation import negations, written_out
 from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.things import WORN_OR_CARRIED as WORN_OR_CARRIED
+from losh.short_text.things import count_of as count_of
 from losh.short_text.things import inverse_of as inverse_of
 from losh.short_text.things import things_of as things_of
+from losh.short_text.words import any_of
 
 PEOPLE = re.compile(
     r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
@@ -32,19 +34,30 @@ PLACES = {
     "near": r"front(?! of)|foreground|closest|nearest|(bigg|larg)(er|est)",
     "far": r"the back(?! of)|background|distance|f[au]rthest|small(er|est)",
 }
-_HELPS = rf"(?:{MANNER}|be|been|seems?|appears?|to|towards?|from|the)"
-DENIED = re.compile(
-    rf"(?:{_HELPS} )*(?:\w+ )?(?:{_HELPS} )*"
-    rf"|(?:{_HELPS} )*{GOING} (?!.*\b(?:but|and|{GOING})\b)[\w ]*"
-    r"|(?:the|an?|any|those|that) (?!.*\bbut\b)[^,;:.]*"
-)
-"""What may stand between a negation and the direction that it denies: "not [walking to the] left",
-"not [running along the road to the] left", "except [the man in black who walks] left"."""
 PASSIVE = re.compile(r"\w{3,}ed|tied|used|held|worn|ridden|driven|thrown")
 STILL = re.compile(
-    r"\b(parked|stationary|motionless|still|seated|lying|sleeping|waiting|watching|"
-    r"(not|\w+n[' ]t) mov(e|ing)|(stand(s|ing)|sit(s|ting))(?! up| down))\b"
+    rf"\b(parked|stationary|motionless|still(?! {GOING}\b)|seated|lying|sleeping|waiting|watching|"
+    r"(stand(s|ing)|sit(s|ting))(?! up| down)|"
+    rf"(not|never|no longer) (the (one )?)?{GOING}(?! {any_of(lists.DETERMINERS)} ))\b"
 )
+UNMOVING = re.compile(r"parked|stationary|motionless|(standing )?still|not |never |no longer ")
+"""What is not so moves; whoever is not sitting may stand."""
+# What may stand between a negation and what it denies. In "not smiling on the left" and "not in
+# black walking left" it denies something else.
+_HELPS = rf"(?:(?:{MANNER}|be|been|seems?|appears?|to|towards?|from|the|one) )*"
+_LOCATES = rf"(?:{any_of(lists.PLACES | lists.ORDINALS | lists.PLACE_DEGREES)}|on|in|at)"
+_STAYS = r"(?:stand|stood|sit|seat|lying|park|locat|plac|position|walk|run|driv)\w*"
+TO_REST = re.compile(_HELPS)
+TO_PLACE = re.compile(rf"{_HELPS}(?:{_STAYS} )?(?:{_LOCATES} |{MANNER} |to |towards? |from |the )*")
+TO_DIRECTION = re.compile(
+    rf"{_HELPS}(?:(?:\w+ )?{_HELPS}|{GOING} (?!.*\b(?:but|and|{GOING})\b)[\w ]*)"
+)
+# A whole thing is denied with all that is said of it, but not in "who is not the referee walks".
+OF_THING = re.compile(
+    r"(?:(?<!is )(?<!are )not (?=(?:the|an?|any|those|that) )|not (?=the ones? )"
+    r"|(?!not |never |no |neither |nor ))(?!.+\bbut\b)[^,;:.]*"
+)
+CONTRAST = re.compile(r"\bnot (?!only |just )(?P<denied>[\w' -]+?),? but (?!not )")
 RECOLOURED_WORDS = 16
 """Well within the text encoder's length."""
 
@@ -104,9 +117,32 @@ def as_caption(text: str) -> str:
 
 
 def places_of(expression: str) -> list[str]:
-    """Return the keys of `PLACES` that an expression names."""
-    text = " ".join(_words(only_sides(expression, Role.PLACE)))
-    return [place for place, pattern in PLACES.items() if re.search(rf"\b({pattern})\b", text)]
+    """Return the keys of `PLACES` that an expression names; see also `denies_place`.
+
+    An affirmed place outweighs denied ones. Of two sides the first is the subject's: "the left dog
+    plays with the right one".
+    """
+    return _places(expression)[0]
+
+
+def denies_place(expression: str) -> bool:
+    """Whether the subject is said not to be at `places_of`: "not on the left"."""
+    return _places(expression)[1]
+
+
+def _places(expression: str) -> tuple[list[str], bool]:
+    text = " ".join(only_sides(written_out(expression), Role.PLACE).replace("-", " ").split())
+    said = {
+        one.start(): place
+        for place, pattern in PLACES.items()
+        for one in re.finditer(rf"\b({pattern})\b", text)
+    }
+    kept = sorted(start for start in said if not _is_denied(text[:start], TO_PLACE))
+    sides = [start for start in kept if said[start] in ("left", "right")]
+    if sides and not re.search(r"\b(and|or|both|between)\b|&", text[sides[0] : sides[-1]]):
+        kept = [start for start in kept if start not in sides[1:]]
+    named = {said[start] for start in kept or said}
+    return [place for place in PLACES if place in named], bool(said) and not kept
 
 
 def heading_of(expression: str) -> int:
@@ -117,17 +153,47 @@ def heading_of(expression: str) -> int:
     text = written_out(expression)
     for side in sides_of(text):
         if side.role in (Role.GOAL, Role.ORIGIN):
-            before = text[: side.start]
-            starts = [one.end() + 1 for one in negations(before) if not one["phrase"]]
-            denials = sum(bool(DENIED.fullmatch(before, start)) for start in starts)
-            return side.sign * (1 if side.role is Role.GOAL else -1) * (-1) ** denials
+            is_turned = (side.role is Role.ORIGIN) != _is_denied(text[: side.start], TO_DIRECTION)
+            return -side.sign if is_turned else side.sign
     return 0
 
 
-def is_still(expression: str) -> bool:
-    """Whether an expression speaks of rest and of no movement before that."""
-    text = " ".join(_words(expression))
+def rest_of(expression: str) -> int:
+    """Return 1 if an expression speaks of rest before any movement, -1 if it denies it, else 0."""
+    text = written_out(expression)
     said = STILL.search(text)
-    if said is None or (said[0].endswith(("move", "moving")) and heading_of(expression)):
-        return False
-    return not re.search(rf"\b{GOING}\b", text[: said.start()])
+    if said is None or re.search(rf"\b{GOING}\b", text[: said.start()]):
+        return 0
+    if is_negated(said[0]) and heading_of(text):  # "not moving left"
+        return 0
+    if _is_denied(text[: said.start()], TO_REST):
+        return -1 if UNMOVING.match(text, said.start()) else 0
+    return 1
+
+
+def is_still(expression: str) -> bool:
+    """Whether the subject is said to be at rest."""
+    return rest_of(expression) > 0
+
+
+def without_contrast(expression: str) -> str:
+    """Return "the man on the right" of "the man not on the left but on the right".
+
+    Only a denied place or direction is dropped; other expressions stay as they are.
+    """
+    text = written_out(expression)
+    said = CONTRAST.search(text)
+    if said and (sides_of(said["denied"]) or denies_place(said[0])):
+        return text[: said.start()] + text[said.end() :]
+    return expression
+
+
+def _is_denied(before: str, between: re.Pattern[str]) -> bool:
+    """Whether an odd number of the negations in a `written_out` text deny what follows it."""
+    denying = [
+        one
+        for one in negations(before)
+        if not one["phrase"]
+        and (between.fullmatch(before, one.end() + 1) or OF_THING.fullmatch(before, one.start()))
+    ]
+    return len(denying) % 2 == 1

@@ -1,34 +1,43 @@
 """The shipped chooser, with the real frozen networks: on made-up scenes and on the example clip."""
 
 import shutil
+from dataclasses import replace
 
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.phrasings import CASES, wrong
+from fixtures.phrasings import ADDED, CASES, DIRECTED, LEFT, MISSED, RIGHT, SEEDED, SIDED, ask, row
+from fixtures.real_weights import DEFAULT, needing
 from fixtures.tiny_training import ROOT, SHARED
+from hypothesis import given, settings
 from PIL import Image
 
 import losh
+from losh.bases.objects.answers import answer
 from losh.bases.objects.files import load_chooser
+from losh.bases.objects.inputs import Question
+from losh.bases.objects.mirror import mirror
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import box_of
-from losh.errors import UserError
 from losh.masking.candidates.trained import EMBEDDED
 from losh.networks.pretrained.weights import find_weights
 from losh.predict.clips import open_clip
-from losh.predict.predict import Session
+from losh.predict.predict import Session, warnings_about
+from losh.short_text.wording import places_of
 
 DOGS = SHARED / "refer_davis17_mini/DAVIS/JPEGImages/480p/dogs-jump/00037.jpg"
 
 
-@pytest.fixture(autouse=True)
-def elsewhere(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    try:
+@pytest.fixture(scope="module", autouse=True)
+def weights():
+    with needing(*DEFAULT):
         losh.load(device="cpu").segmenter.download_size()
-    except UserError as error:
-        pytest.skip(f"the weights are not cached: {error.what}")
+
+
+@pytest.fixture(scope="module")
+def shipped():
+    model, config = load_chooser(EMBEDDED)
+    return model, WordVectors(find_weights(config["model"]["text_encoder"]))
 
 
 @pytest.fixture(scope="module")
@@ -47,10 +56,39 @@ def test_it_is_small_and_trained_on_refcoco_alone():
     }
 
 
-def test_it_reads_phrasings_that_the_generator_lacks():
-    model, config = load_chooser(EMBEDDED)
-    missed = wrong(model, WordVectors(find_weights(config["model"]["text_encoder"])))
-    assert len(missed) <= 0.2 * len(CASES), missed
+@pytest.mark.parametrize(("objects", "text", "right"), CASES, ids=[text for _, text, _ in CASES])
+def test_it_reads_phrasings_that_the_generator_lacks(request, shipped, objects, text, right):
+    if text in MISSED:
+        request.applymarker(pytest.mark.xfail(reason=MISSED[text], strict=True))
+    assert ask(*shipped, objects, text, searched=not right).chosen == right
+
+
+@settings(SEEDED, max_examples=60)
+@given(DIRECTED, ADDED.filter(lambda added: not places_of(f"a man {added}")))
+def test_it_follows_a_direction_and_its_negation(shipped, said, added):
+    for motions in ([LEFT, RIGHT], [RIGHT, LEFT]):
+        people = row("person", "person", motions=motions)
+        meant = motions.index(RIGHT if said.heading > 0 else LEFT)
+        assert ask(*shipped, people, f"{said.text()} {added}").best == meant
+        assert ask(*shipped, people, f"{said.text('not')} {added}").best == 1 - meant
+
+
+@settings(SEEDED, max_examples=40)
+@given(SIDED)
+def test_mirroring_sentence_and_scene_keeps_the_answer(shipped, text):
+    people = row("person", "person", "person", motions=[RIGHT, LEFT, LEFT])
+    mirrored = Question(text, text, [replace(one) for one in people])
+    mirror(mirrored)
+    first, second = answer(*shipped, [Question(text, text, people), mirrored])
+    np.testing.assert_allclose(first.probabilities, second.probabilities, atol=1e-4)
+
+
+def test_a_sentence_that_it_cuts_gets_a_note():
+    fits, cut = ("the man " + "walking " * count for count in (38, 39))
+    model = losh.load(device="cpu")
+    (note,) = warnings_about([fits, cut], model)
+    assert "too long" in note
+    assert model.is_cut(cut) and not model.is_cut(fits)
 
 
 def test_it_chooses_by_default_one_object_several_or_none(two_people):
@@ -78,7 +116,8 @@ def test_a_figure_too_small_to_tell_is_not_ruled_out_by_its_sex():
     assert sorted(one.label for one in joined.chosen) == ["dog", "dog", "person"]
 
 
-def test_a_users_file_or_the_rules_take_its_place(tmp_path, untrained, two_people):
+def test_a_users_file_or_the_rules_take_its_place(tmp_path, monkeypatch, untrained, two_people):
+    monkeypatch.chdir(tmp_path)
     own = shutil.copy(EMBEDDED, tmp_path / "mine.safetensors")
     assert losh.load(own, device="cpu").tracker.own_chooser.path == own
     assert losh.load(own, device="cpu").trained_on.endswith(f"chooser: {own}")

@@ -8,12 +8,15 @@ import torch
 
 from losh.bases.objects.inputs import Question, collate, size_of
 from losh.bases.objects.mirror import mirror
-from losh.bases.objects.network import ChooserNetwork
+from losh.bases.objects.network import NEVER, ChooserNetwork
 from losh.bases.objects.words import WordVectors
+from losh.short_text.wording import count_of
 
 BATCH = 128
 PRESENT = 0.4
 """Nothing fits below this probability of presence. It leaves 1 % of the val sentences empty."""
+GAP = 0.1
+"""Of "the two dogs", a third is left out if it is this much less likely than the second."""
 JOINT_RULES = {
     "product": torch.mul,
     "intersection": torch.minimum,
@@ -30,6 +33,8 @@ class Answer:
     """[N]: the probability that each is meant, given that some are."""
     present: float
     several: bool
+    count: int = 0
+    """How many the sentence asks for; 0 if it does not say."""
 
     @property
     def probabilities(self) -> np.ndarray:
@@ -46,7 +51,11 @@ class Answer:
         """The objects that are meant."""
         if self.present < PRESENT:
             return []
-        members = np.flatnonzero(self.if_present > 0.5).tolist() if self.several else []
+        least, ranked = 0.5, np.sort(self.if_present)[::-1]
+        # Without a gap the count decides nothing: one object may be two candidates.
+        if 0 < self.count < len(ranked) and ranked[self.count - 1] - ranked[self.count] > GAP:
+            least = max(least, ranked[self.count])
+        members = np.flatnonzero(self.if_present > least).tolist() if self.several else []
         return members or [self.best]
 
 
@@ -73,14 +82,18 @@ def answer(
             mirror(question)
         inputs = [x.to(device) for x in collate(asked + mirrored, vectors)]
         with torch.autocast(device.type, enabled=False):
-            long, *short = model(*inputs, joint=rule != "long")
+            streams = model(*inputs, joint=rule != "long")
+        # The network misses a plural without a plural noun: "both of them", "the herd".
+        counts = [count_of(question.long) for question in asked]
+        counted = torch.tensor(counts * 2, device=device) > 0
+        long, *short = (replace(x, several=x.several.masked_fill(counted, -NEVER)) for x in streams)
         table = long.if_present()
         if short:
             table = JOINT_RULES[rule](table, short[0].if_present())
         table, presence, number = (
             x.unflatten(0, (2, -1)).mean(0) for x in (table, long.present.sigmoid(), long.several)
         )
-        columns = table.cpu().numpy(), presence.tolist(), (number > 0).tolist()
-        for i, row, present, several in zip(part, *columns, strict=True):
-            answers[i] = Answer(row[: len(questions[i].objects)], present, several)
+        columns = table.cpu().numpy(), presence.tolist(), (number > 0).tolist(), counts
+        for i, row, present, several, count in zip(part, *columns, strict=True):
+            answers[i] = Answer(row[: len(questions[i].objects)], present, several, count)
     return [answers[i] for i in range(len(questions))]

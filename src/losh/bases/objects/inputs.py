@@ -19,13 +19,20 @@ from losh.short_text.sides import Role, only_sides
 from losh.short_text.wording import (
     PLACES,
     class_of,
+    denies_place,
     heading_of,
     is_negated,
-    is_still,
     places_of,
+    rest_of,
     things_of,
+    without_contrast,
 )
 
+VERSION = 2
+"""Of all that turns sentences and objects into inputs; a chooser's file records it.
+
+1: files that record none. 2: left and right by their role, and what a negation denies.
+"""
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
 UNLABELLED = "thing"
@@ -36,7 +43,10 @@ FLAGS = (
     *("heading", "still", "negated", "ordinal", *PLACES),
     *("plural", "several_things", "no_thing", "known_class", "searched", "video"),
 )
-"""What is known of a sentence and its scene before the network reads it."""
+"""What is known of a sentence and its scene before the network reads it.
+
+`still` and a place are -1 where the sentence denies them.
+"""
 ORDINALS = {
     word: number
     for words in ("first second third fourth fifth sixth", "1st 2nd 3rd 4th 5th 6th")
@@ -119,6 +129,13 @@ class Texts(Tensors):
     flags: Tensor
     """[B, len(FLAGS)]."""
 
+    @property
+    def embedded(self) -> Tensor:
+        """`flags` with 1 for each named place, even a denied one: the sentence's token."""
+        start = FLAGS.index(next(iter(PLACES)))
+        before, places, after = self.flags.tensor_split([start, start + len(PLACES)], 1)
+        return torch.cat([before, places.abs(), after], 1)
+
     def flag(self, *names: str) -> Tensor:
         """Return the flags of these names, [B, len(names)]."""
         return torch.stack([self.flags[:, FLAGS.index(name)] for name in names], 1)
@@ -157,18 +174,25 @@ class _Reading(NamedTuple):
         return self.flags[FLAGS.index(name)]
 
 
+def words_read(text: str) -> list[str]:
+    """Return the words of a text, of which the network reads the first `MOST_WORDS`.
+
+    It would take the "right" of "right beside" for a side, and "not ... but" for an exception.
+    """
+    return words_of(only_sides(without_contrast(text), *set(Role) - {Role.NO_SIDE}))
+
+
 @lru_cache(maxsize=2**18)
 def read(text: str) -> _Reading:
     """Return a text's words, the things that it asks for, and the `FLAGS` that the text decides."""
-    # The network would take the "right" of "right beside" for a side.
-    words = words_of(only_sides(text, *set(Role) - {Role.NO_SIDE}))[:MOST_WORDS]
-    things = tuple(things_of(text)[:MOST_THINGS])
+    words, things = words_read(text)[:MOST_WORDS], tuple(things_of(text)[:MOST_THINGS])
     # Things are singular, so one that the text lacks stood there in the plural.
-    plural = any(head not in words for thing in things for head in words_of(thing)[-1:])
-    ordinal, places = next((ORDINALS[w] for w in words if w in ORDINALS), 0), places_of(text)
+    plural = any(head not in words_of(text) for thing in things for head in words_of(thing)[-1:])
+    ordinal, text = next((ORDINALS[w] for w in words if w in ORDINALS), 0), without_contrast(text)
+    places, sign = places_of(text), -1 if denies_place(text) else 1
     flags = (
-        *(heading_of(text), is_still(text), is_negated(text), ordinal),
-        *(place in places for place in PLACES),
+        *(heading_of(text), rest_of(text), is_negated(text), ordinal),
+        *(sign * (place in places) for place in PLACES),
         *(plural, len(things) > 1, not things, any(map(_is_known, things))),
     )
     return _Reading(words, things, flags)

@@ -105,7 +105,7 @@ class Base(nn.Module):
             words = F.embedding(texts.words, as_word) + self.word_facts(of_words)
             words = words + F.embedding(F.pad(texts.words, (1, -1)), as_previous)
             words = words + self.order[: words.shape[1]]
-            sentence = self.sentence(texts.flags)[:, None]
+            sentence = self.sentence(texts.embedded)[:, None]
             x = torch.cat([sentence, objects + self.relations(of_objects), words], 1)
             pad = F.pad(torch.cat([batch.labels, texts.words], 1) == 0, (1, 0))
             missing = max(0, 1 + batch.length - pad.shape[1])
@@ -133,7 +133,6 @@ class Base(nn.Module):
             texts.flag, ("heading", "still", "negated", "ordinal")
         )
         stated = texts.flag(*PLACES)[:, None]
-        placed = 1.5 * (stated * places).sum(2)
         motion = dict(zip(Motion._fields, batch.motion.unbind(2), strict=True))
         of_objects = [
             2 * texts.named,
@@ -145,9 +144,9 @@ class Base(nn.Module):
             2 * heading * (5 * motion["across"]).tanh(),
             still * motion["liveliness"],
             negated.expand_as(best),
-            placed * (1 - negated),
-            placed * negated,
-            3 * (stated[..., :4] * (ranks + 1 == ordinal[..., None])).sum(2),
+            1.5 * (stated.relu() * places).sum(2),
+            1.5 * ((-stated).relu() * places).sum(2),
+            3 * (stated[..., :4].abs() * (ranks + 1 == ordinal[..., None])).sum(2),
         ]
         beside = geometry.neighbour(batch, said.amax(2) > MENTIONED)
         of_words = torch.stack([said.amax(1), (words @ things.mT).amax(2)], 2)

@@ -131,7 +131,12 @@ class Segmenter:
 
     def is_cut(self, sentence: str) -> bool:
         """Return True if the model silently reads only the beginning of the sentence."""
-        return False
+        # Here, so that a network that reads frames does not load the chooser.
+        from losh.bases.objects.inputs import MOST_WORDS, words_read
+        from losh.masking.candidates.trained import TrainedChooser
+
+        chooser = self.tracker.own_chooser if isinstance(self.tracker, CandidateModel) else None
+        return isinstance(chooser, TrainedChooser) and len(words_read(sentence)) > MOST_WORDS
 
     def download_size(self, search: bool = True) -> int:
         """Return the bytes of the weights that the first video will download.
