@@ -1,5 +1,6 @@
 """The chooser's model file: our safetensors format, with the frozen encoders named in it."""
 
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -7,11 +8,15 @@ from typing import Any
 from pydantic import ValidationError
 from torch import Tensor
 
+from losh.bases.objects.inputs import VERSION
 from losh.bases.objects.network import ChooserNetwork
 from losh.errors import UserError, first_line
 from losh.networks.losh.files import FROZEN, read_stored, sections_of, write_stored
 from losh.networks.losh.header import CHOOSES_FOR
 
+INPUTS = "inputs"
+"""The key of `inputs.VERSION` at the time of training."""
+PACKAGE = Path(__file__).resolve().parents[2]
 ADVICE = "Give embedded, rules, or a model file of the recipe losh_objects"
 
 
@@ -22,7 +27,7 @@ def save_chooser(path: Path, model: ChooserNetwork, config: dict[str, Any]) -> N
         config: `model` and `pipeline` (the sections of params.yaml), `frozen_encoders` (parameter
             -> version), and what it was trained on.
     """
-    write_stored(path, model, config | {CHOOSES_FOR: "losh_sam2"})
+    write_stored(path, model, config | {CHOOSES_FOR: "losh_sam2", INPUTS: VERSION})
 
 
 def read_chooser(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
@@ -38,10 +43,24 @@ def read_chooser(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict
 def load_chooser(path: Path) -> tuple[ChooserNetwork, dict[str, Any]]:
     """Rebuild a chooser on the CPU, in eval mode, with its configuration.
 
+    A file that was trained on earlier inputs gets a note. The shipped one is tested with today's.
+
     Raises:
-        UserError: the file is missing, or holds something else.
+        UserError: the file is missing, holds something else, or needs later inputs.
     """
     config, state = read_chooser(path)
+    version = config.get(INPUTS, 1)
+    if version not in range(1, VERSION + 1):
+        raise UserError(
+            f"{path} reads its inputs as a later release does (version {version}, not {VERSION})",
+            "Upgrade losh, or train the chooser again",
+        )
+    if version < VERSION and not path.resolve().is_relative_to(PACKAGE):
+        print(
+            f"note: {path} was trained on version {version} of the chooser's inputs. It now gets "
+            f"the corrected readings of version {VERSION}, so some answers may differ",
+            file=sys.stderr,
+        )
     try:
         widths = len(state["base.centre"]), state["base.probes"].shape[1]
         model = ChooserNetwork(*sections_of(config), *widths)
