@@ -10,13 +10,11 @@ from pathlib import Path
 
 import pytest
 import yaml
+from fixtures.real_weights import DEFAULT, needing
 from fixtures.tiny_training import ROOT, shipped
 from project import clone, environment
 from test_whole_pipeline import call
 
-from losh.core.params import ZeroShotParams
-from losh.errors import UserError
-from losh.masking.zero_shot import MODELS
 from losh.networks.pretrained.weights import find_weights
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
@@ -153,11 +151,9 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
 
 @pytest.mark.slow
 def test_the_readme_masks_a_video_without_training(tmp_path):
-    try:
-        for key in MODELS["losh_sam2"]:
-            find_weights(getattr(ZeroShotParams(), key))
-    except UserError as error:
-        pytest.skip(str(error))
+    with needing(*DEFAULT):
+        for name in DEFAULT:
+            find_weights(name)
     root = clone(tmp_path / "losh")
     install(root)
     typed = [c for c in commands(README) if PRETRAINED.search(c) and "losh recipe" not in c]

@@ -7,6 +7,7 @@ import sys
 import pytest
 import torch
 import yaml
+from fixtures.real_weights import needing
 from fixtures.tiny_training import SHARED
 from test_whole_pipeline import call, clone
 
@@ -16,7 +17,6 @@ from losh.core.params import load_params
 from losh.core.runtime.distributed import start
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
-from losh.errors import UserError
 from losh.masking.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import model_from, read_model_file
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -47,10 +47,9 @@ def test_the_recipe_learns_to_mask_people_it_never_saw(tmp_path, monkeypatch):
     monkeypatch.setenv("LOSH_WORKERS", "0")
     few_clips(root / "data/sources/jhmdb_sentences")
     call(root, sys.executable, "-m", "losh.cli", "recipe", "losh_jhmdb_dev")
-    try:
-        assert all(w.folder for w in frozen_weights(load_params(root / "params.yaml").model))
-    except UserError as error:
-        pytest.skip(str(error))
+    model = load_params(root / "params.yaml").model
+    with needing(str(model.backbone.checkpoint), model.text_encoder):
+        assert all(w.folder for w in frozen_weights(model))
     raw = yaml.safe_load((root / "params.yaml").read_text())
     raw["datasets"]["jhmdb_pairs"] |= {"train_pairs": 3, "same_action": 0.0, "test_pairs": 1}
     raw["flow"]["checkpoint"] = str(SHARED / "weights/raft_small_real.safetensors")
