@@ -5,6 +5,7 @@
 
 `losh ablation` runs the same rows as DVC experiments. This script starts Python once,
 scores no test split, and adds the tracks. A finished run is kept in scratch/ablate_objects.
+score_tracks.py says how to make tracks.jsonl.gz.
 """
 
 import argparse

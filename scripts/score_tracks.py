@@ -2,10 +2,11 @@
 
     python scripts/score_tracks.py tracks.jsonl.gz --split test --out scores.json
 
-VID-Sentence (Chen et al., 2019) is for non-commercial use, so nothing here trains on it. A line of
-the file is a video: `split`, `width`, `height`, `objects` (each a `category` and `boxes`: x, y,
-width and height in each frame, or null) and `sentences` (each a `text` and an `object` index).
-Only sentences whose object has a rival of its class are scored.
+VID-Sentence (Chen et al., 2019) is for non-commercial use, so nothing here trains on it. No
+command fetches or writes the file: make it from that dataset's annotations, at 16 frames a video.
+A line of JSON is a video: `id`, `split`, `width`, `height`, `objects` (each a `category` and
+`boxes`: x, y, width and height in each frame, or null) and `sentences` (each a `text` and an
+`object` index). Only sentences whose object shares its class with another are scored.
 """
 
 import argparse
@@ -93,7 +94,7 @@ def main() -> None:
     """Print the scores, and write them if asked."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("tracks", type=Path)
-    parser.add_argument("--split", default="val", choices=("val", "test"))
+    parser.add_argument("--split", default="val", choices=("train", "val", "test"))
     parser.add_argument("--chooser", type=Path, default=EMBEDDED)
     parser.add_argument("--out", type=Path)
     options = parser.parse_args()
