@@ -7,7 +7,7 @@ CODE := src stages scripts tests docs/conf.py
 INSTALL_LOCKED := $(VENV)/bin/python -m pip install --quiet --progress-bar off --require-hashes -r
 
 .DEFAULT_GOAL := help
-.PHONY: help run test test-slow test-manual test-default test-slurm benchmark lint format params docs install lock
+.PHONY: help run test test-slow test-manual test-default test-slurm benchmark lint format params deps docs install lock
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -46,6 +46,9 @@ format: install ## fix what ruff can fix by itself
 
 params: install ## write params.yaml's comments and docs/parameters.md from the schema
 	python -m losh.core.params.write
+
+deps: install ## write into dvc.yaml the code that each stage imports
+	python scripts/write_deps.py
 
 docs: install ## build the pages as a site, site/index.html; a broken link fails
 	@python -c "import furo, myst_parser" 2>/dev/null || python -m pip install --quiet -e ".[docs]"

@@ -1,5 +1,5 @@
 # The workflow: one script, one stage, one section of params.yaml, one package of src/losh
-# (docs/design.md).
+# (docs/design.md). `make deps` writes the lines of src/losh from the imports.
 
 # Names are those of metrics/train.json; epochs count from 1. dvc_plots/ opens without a network.
 plots:
@@ -21,7 +21,7 @@ plots:
 stages:
   check:
     desc: >-
-      Check all parameters and the files that they name; the digests of those files, stage by stage
+      Check all parameters, and write down for each stage the files and models that they name
     cmd: python stages/check.py
     always_changed: true
     deps:
@@ -52,15 +52,16 @@ stages:
         - datasets.${key}
       deps:
         - stages/download.py
-        - src/losh/data/datasets
-        - src/losh/data/download
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
-        - src/losh/data/moving_shapes
         - src/losh/core/params/data.py
-        - src/losh/short_text/colours.py
+        - src/losh/core/runtime/spreadsheets.py
         - src/losh/core/tables.py
-        - data/inputs/download.json # constant: it makes `check` run first
+        - src/losh/data/datasets
+        - src/losh/data/download
+        - src/losh/data/moving_shapes
+        - src/losh/short_text/colours.py
+        - data/inputs/download.json # it also makes `check` run first
       outs:
         - data/raw/${key}
 
@@ -73,14 +74,15 @@ stages:
         - frames
       deps:
         - stages/extract_frames.py
-        - src/losh/data/datasets
-        - src/losh/data/frames.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/windows.py
         - src/losh/core/params/data.py
+        - src/losh/data/datasets
+        - src/losh/data/frames.py
         - src/losh/short_text/colours.py
         - data/raw/${key}
+        - data/inputs/download.json # a reader outside the folders above
       outs:
         - data/frames/${key}
 
@@ -93,11 +95,11 @@ stages:
         - flow
       deps:
         - stages/compute_flow.py
-        - src/losh/data/flow
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
+        - src/losh/data/flow
         - data/frames/${key}
         - data/inputs/compute_flow.json
       outs:
@@ -112,17 +114,17 @@ stages:
         - short_text
       deps:
         - stages/parse_text.py
-        - src/losh/core/runtime/tagger.py
+        - src/losh/core/runtime/spreadsheets.py
+        - src/losh/core/tables.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
         - src/losh/short_text/parse.py
-        - src/losh/short_text/sides.py
         - src/losh/short_text/shorten.py
+        - src/losh/short_text/sides.py
         - src/losh/short_text/subject.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/words.py
-        - src/losh/core/tables.py
         # The whole folder: `dvc exp run` in a new clone fails at a part of an output.
         - data/raw/${key}
         - data/inputs/parse_text.json
@@ -136,34 +138,33 @@ stages:
       cmd: python stages/compute_features.py ${key}
       deps:
         - stages/compute_features.py
-        - src/losh/masking/candidates/close_ups.py
-        - src/losh/masking/candidates/key_frames.py
-        - src/losh/masking/candidates/proposals.py
-        - src/losh/masking/candidates/regions.py
         - src/losh/bases/objects/appearance.py
         - src/losh/bases/objects/inputs.py
         - src/losh/bases/objects/scenes.py
         - src/losh/bases/objects/words.py
-        - src/losh/data/clips/samples.py
-        - src/losh/train/features/compute.py
-        - src/losh/train/features/detections.py
-        - src/losh/train/features/looks.py
-        - src/losh/train/features/plan.py
-        - src/losh/train/features/scenes.py
-        - src/losh/networks/pretrained/frozen/recipe.py
-        - src/losh/networks/pretrained/frozen/store.py
-        - src/losh/networks/pretrained/frozen/text.py
-        - src/losh/networks/pretrained/frozen/vision.py
-        - src/losh/networks/pretrained/frozen/weights.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
         - src/losh/core/media/videos.py
         - src/losh/core/media/windows.py
+        - src/losh/core/params/model.py
+        - src/losh/core/params/zero_shot.py
+        - src/losh/core/runtime/precision.py
+        - src/losh/data/clips/samples.py
+        - src/losh/masking/candidates/close_ups.py
+        - src/losh/masking/candidates/key_frames.py
+        - src/losh/masking/candidates/proposals.py
+        - src/losh/masking/candidates/regions.py
+        - src/losh/masking/tracking/pictures.py
         - src/losh/networks/losh/structures.py
         - src/losh/networks/pretrained/computing.py
         - src/losh/networks/pretrained/detectors.py
+        - src/losh/networks/pretrained/frozen/recipe.py
+        - src/losh/networks/pretrained/frozen/store.py
+        - src/losh/networks/pretrained/frozen/text.py
+        - src/losh/networks/pretrained/frozen/vision.py
+        - src/losh/networks/pretrained/frozen/weights.py
         - src/losh/networks/pretrained/prompts.py
         - src/losh/networks/pretrained/sam2.py
         - src/losh/networks/pretrained/siglip.py
@@ -176,7 +177,11 @@ stages:
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
-        - src/losh/masking/tracking/pictures.py
+        - src/losh/train/features/compute.py
+        - src/losh/train/features/detections.py
+        - src/losh/train/features/looks.py
+        - src/losh/train/features/plan.py
+        - src/losh/train/features/scenes.py
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/raw/${key} # true boxes
@@ -193,7 +198,6 @@ stages:
         - zero_shot
       deps:
         - stages/find_candidates.py
-        - src/losh/masking/candidates
         - src/losh/bases/objects/answers.py
         - src/losh/bases/objects/appearance.py
         - src/losh/bases/objects/files.py
@@ -202,20 +206,25 @@ stages:
         - src/losh/bases/objects/mirror.py
         - src/losh/bases/objects/network.py
         - src/losh/bases/objects/words.py
-        - src/losh/data/clips/samples.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
         - src/losh/core/media/videos.py
         - src/losh/core/media/windows.py
+        - src/losh/core/params/model.py
+        - src/losh/core/params/zero_shot.py
+        - src/losh/core/runtime/precision.py
+        - src/losh/data/clips/samples.py
+        - src/losh/masking/candidates
+        - src/losh/masking/tracking
+        - src/losh/masking/zero_shot
         - src/losh/networks/losh/cross_attention.py
         - src/losh/networks/losh/files.py
         - src/losh/networks/losh/header.py
         - src/losh/networks/losh/layers.py
         - src/losh/networks/losh/streams.py
         - src/losh/networks/losh/structures.py
-        - src/losh/core/params/zero_shot.py
         - src/losh/networks/pretrained/computing.py
         - src/losh/networks/pretrained/detectors.py
         - src/losh/networks/pretrained/grounding_dino.py
@@ -223,7 +232,6 @@ stages:
         - src/losh/networks/pretrained/sam2.py
         - src/losh/networks/pretrained/siglip.py
         - src/losh/networks/pretrained/weights.py
-        - src/losh/core/runtime/precision.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
@@ -232,8 +240,6 @@ stages:
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
-        - src/losh/masking/tracking
-        - src/losh/masking/zero_shot
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/inputs/find_candidates.json
@@ -264,38 +270,32 @@ stages:
       - train
     deps:
       - stages/train.py
-      - src/losh/networks/backbones
       - src/losh/bases/${model.base}
-      - src/losh/bases/__init__.py
       - src/losh/bases/deformable
       - src/losh/bases/task.py
-      - src/losh/data/clips
       - src/losh/core/configuration.py
-      - src/losh/networks/pretrained/frozen
-      - src/losh/masking/inference/cached.py
-      - src/losh/masking/inference/overlap.py
-      - src/losh/masking/inference/predictor.py
-      - src/losh/masking/inference/text_cache.py
-      - src/losh/legacy/model_files.py
-      - src/losh/legacy/parameters.py
       - src/losh/core/media/decoding.py
       - src/losh/core/media/masks.py
       - src/losh/core/media/resizing.py
       - src/losh/core/media/stores.py
       - src/losh/core/media/windows.py
-      - src/losh/networks/losh
       - src/losh/core/params/model.py
       - src/losh/core/params/training.py
-      - src/losh/networks/pretrained/weights.py
       - src/losh/core/runtime/distributed.py
       - src/losh/core/runtime/precision.py
+      - src/losh/data/clips
+      - src/losh/legacy/model_files.py
+      - src/losh/legacy/parameters.py
+      - src/losh/masking/inference/cached.py
+      - src/losh/masking/inference/overlap.py
+      - src/losh/masking/inference/predictor.py
+      - src/losh/masking/inference/text_cache.py
+      - src/losh/networks/backbones
+      - src/losh/networks/losh
+      - src/losh/networks/pretrained/frozen
+      - src/losh/networks/pretrained/weights.py
       - src/losh/short_text/colours.py
-      - src/losh/short_text/negation.py
-      - src/losh/short_text/openings.py
       - src/losh/short_text/sides.py
-      - src/losh/short_text/tags.py
-      - src/losh/short_text/things.py
-      - src/losh/short_text/wording.py
       - src/losh/short_text/words.py
       - src/losh/train/clip_task.py
       - src/losh/train/consistency.py
@@ -326,24 +326,22 @@ stages:
         - zero_shot # SAM 2 of evaluate.refine
       deps:
         - stages/evaluate.py
-        - src/losh/networks/backbones
         - src/losh/bases/${model.base}
-        - src/losh/bases/__init__.py
         - src/losh/bases/deformable
-        - src/losh/bases/objects/answers.py
-        - src/losh/bases/objects/appearance.py
-        - src/losh/bases/objects/files.py
-        - src/losh/bases/objects/geometry.py
-        - src/losh/bases/objects/inputs.py
-        - src/losh/bases/objects/mirror.py
-        - src/losh/bases/objects/network.py
-        - src/losh/bases/objects/scenes.py
-        - src/losh/bases/objects/words.py
-        - src/losh/masking/candidates
+        - src/losh/core/media
+        - src/losh/core/params/evaluate.py
+        - src/losh/core/params/model.py
+        - src/losh/core/params/training.py
+        - src/losh/core/params/zero_shot.py
+        - src/losh/core/runtime/distributed.py
+        - src/losh/core/runtime/precision.py
+        - src/losh/core/runtime/spreadsheets.py
         - src/losh/data/clips/batches.py
         - src/losh/data/clips/dataset.py
         - src/losh/data/clips/samples.py
         - src/losh/data/clips/transform.py
+        - src/losh/data/moving_shapes/scene.py
+        - src/losh/data/moving_shapes/truth.py
         - src/losh/evaluate/annotated_frames.py
         - src/losh/evaluate/bootstrap.py
         - src/losh/evaluate/boxes.py
@@ -355,19 +353,14 @@ stages:
         - src/losh/evaluate/protocols.py
         - src/losh/evaluate/setup.py
         - src/losh/evaluate/videos.py
-        - src/losh/networks/pretrained/frozen
-        - src/losh/masking/inference
         - src/losh/legacy/model_files.py
-        - src/losh/core/media
-        - src/losh/networks/losh
-        - src/losh/data/moving_shapes/scene.py
-        - src/losh/data/moving_shapes/truth.py
-        - src/losh/core/params/evaluate.py
-        - src/losh/core/params/model.py
-        - src/losh/networks/pretrained
-        - src/losh/core/runtime/distributed.py
-        - src/losh/core/runtime/precision.py
+        - src/losh/legacy/parameters.py
+        - src/losh/masking/candidates
+        - src/losh/masking/inference
         - src/losh/masking/segmenters
+        - src/losh/masking/tracking
+        - src/losh/masking/zero_shot
+        - src/losh/networks
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
@@ -376,8 +369,6 @@ stages:
         - src/losh/short_text/things.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
-        - src/losh/masking/tracking
-        - src/losh/masking/zero_shot
         - data/model
         - data/features/${key}
         - data/frames/${key}

@@ -1,142 +1,118 @@
-"""dvc.yaml tells the truth: each stage's `deps` cover its imports, and its `params` exist."""
+"""dvc.yaml tells the truth: a stage's `deps` are the code that it runs, and its `params` exist."""
 
 import ast
-from functools import cache
+import json
+import runpy
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 import yaml
+from fixtures.tiny_training import shipped
 
 from losh import bases
-from losh.core.params import Params
-from losh.data.datasets import published
+from losh.core.params import Params, check_params
+from losh.core.runtime import code
+from losh.core.runtime import stage as stages
 
 ROOT = Path(__file__).parents[2]
 PIPELINE = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
-BASE = "sgmg"
-"""The default's. With MTTR bases/deformable is idle: DVC cannot name it for two of three bases."""
-# Every stage imports these; test_watched_logic.py says which of them decide a stage's result.
-UNWATCHED = (
-    *("__init__.py", "errors.py", "core/params/", "core/runtime/"),
-    *("core/configuration.py", "legacy/imports.py", "legacy/parameters.py"),
-)
-
-EMBEDDED = {
-    "train": {
-        "src/losh/networks/losh/embedded_text_encoder/tokenizer.json",
-        "src/losh/networks/losh/embedded_text_encoder/model.safetensors",
-        "src/losh/networks/backbones/embedded/model.safetensors",
-    },
-    "compute_flow": {"src/losh/data/flow/weights/raft_small/model.safetensors"},
-}
-"""Weights that lie beside the code."""
+BASE = shipped()["model"]["base"]
+IMPORTS = """
+import json, runpy, sys
+found = {}
+for script in sys.argv[1:]:
+    for name in [name for name in sys.modules if name.split(".")[0] == "losh"]:
+        del sys.modules[name]
+    runpy.run_path(script)
+    modules = (module for name, module in sys.modules.items() if name.split(".")[0] == "losh")
+    found[script] = [module.__file__ for module in modules]
+print(json.dumps(found))
+"""
 
 
 def stage(name: str) -> dict:
     return PIPELINE[name].get("do", PIPELINE[name])
 
 
-def filled(dep: str, base: str = BASE) -> str:
-    """The dependency with a base pipeline in its place."""
-    return dep.replace("${model.base}", base)
+def filled(dep: str) -> str:
+    return dep.replace("${model.base}", BASE)
 
 
-def entry_of(base: str) -> Path:
-    """The module of a base that is imported by name."""
-    module = "network.py" if bases.parameters_class(base).reads_frames else "task.py"
-    return ROOT / "src" / "losh" / "bases" / base / module
+def test_the_lists_are_up_to_date():
+    graph = (ROOT / "dvc.yaml").read_text()
+    written = runpy.run_path(str(ROOT / "scripts/write_deps.py"))["with_deps"](graph)
+    assert written == graph, "Run `make deps`"
+    params = check_params(shipped())
+    assert not [name for name in PIPELINE if name != "check" and stages.unnamed_code(name, params)]
 
 
-def module_file(name: str) -> Path | None:
-    base = ROOT / "src" / Path(*name.split("."))
-    files = base / "__init__.py", base.with_suffix(".py")
-    return next((file for file in files if file.exists()), None)
-
-
-@cache
-def imported_modules(path: Path) -> set[str]:
-    found = set()
-    tree = ast.parse(path.read_text())
-    for node in ast.walk(tree):
-        if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
-            node.body = []  # for type checkers alone
-    if path.match("networks/losh/checkpoint.py"):
-        found.add(f"losh.bases.{BASE}.network")  # by name, at run time: the default's
-    if path.match("data/datasets/reader.py"):  # by name, at run time: every kind
-        found |= {"losh.data.datasets.folder", "losh.data.datasets.jhmdb_pairs"}
-        found |= {f"losh.data.datasets.published.{kind}" for kind in published.kinds()}
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Import):
-            found |= {alias.name for alias in node.names}
-        elif isinstance(node, ast.ImportFrom) and node.module:
-            # `from losh.core.media import stores` may name a module or something in one.
-            found |= {node.module} | {f"{node.module}.{alias.name}" for alias in node.names}
-    return {name for name in found if name.split(".")[0] == "losh"}
-
-
-def closure(script: Path) -> set[str]:
-    """Files of src/losh, relative to it, that importing the script's modules can reach (imports
-    inside functions too).
-    """
-    waiting, seen = [script], set()
-    while waiting:
-        for name in imported_modules(waiting.pop()):
-            parents = [".".join(name.split(".")[: i + 1]) for i in range(1, name.count(".") + 1)]
-            for module in [*parents, name]:
-                file = module_file(module)
-                if file and file not in seen:
-                    seen.add(file)
-                    waiting.append(file)
-    return {str(file.relative_to(ROOT / "src" / "losh")) for file in seen}
-
-
-def unnamed(script: Path, name: str, base: str = BASE) -> list[str]:
-    """Files that a script's imports reach and the deps of the stage `name` do not cover.
-
-    A package's __init__ only names what lies beside it; where a single file is a dep, its package's
-    __init__ is not the point.
-    """
-    deps = [filled(dep, base).removeprefix("src/losh/") for dep in stage(name)["deps"]]
-    reached = [file for file in closure(script) if not file.startswith(UNWATCHED)]
-    return sorted(
-        file
-        for file in reached
-        if not file.endswith("__init__.py")
-        and not any(file == dep or file.startswith(dep + "/") for dep in deps)
-    )
+def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_need():
+    scripts = [str(ROOT / "stages" / f"{name}.py") for name in PIPELINE if name != "check"]
+    found = json.loads(subprocess.check_output([sys.executable, "-c", IMPORTS, *scripts]))
+    # All stages read the whole of params.yaml.
+    shared = ("core/params/", "core/runtime/precision.py", "data/datasets/published/__init__.py")
+    shared += ("legacy/imports.py", "legacy/parameters.py", *code.HARMLESS)
+    shared += ("bases/objects/",)  # with other bases, evaluate only takes a file's name from there
+    for script, files in found.items():
+        names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}
+        unwatched = names - code.stage_code(Path(script), [BASE])
+        assert not [name for name in unwatched if not name.startswith(shared)], script
 
 
 @pytest.mark.parametrize(
-    "name", [name for name in PIPELINE if not stage(name).get("always_changed")]
+    ("text", "expected"),
+    [
+        ("def f():\n    import losh.a.one", {"a/one.py", "a/table.csv"}),
+        ("from losh.a import one as other", {"a/one.py", "a/table.csv"}),
+        ("from ..a.one import TABLE", {"a/one.py", "a/table.csv"}),
+        ("from . import two", {"b/two.py"}),
+        ("from losh.core.params import Mine", {"core/params/mine.py"}),
+        ("from losh.params import Mine", {"core/params/mine.py"}),  # an earlier path
+        ("from losh.scratch import prune", set()),  # an earlier module, now part of harmless ones
+        ("from losh.media.stores import X", {"core/media/stores.py"}),
+        ("from losh.datasets.media import X", {"core/media/decoding.py"}),
+        ("if TYPE_CHECKING:\n    import losh.a.one\nelse:\n    import losh.b.two", {"b/two.py"}),
+        ("import losh.a.one,", set()),
+    ],
 )
-def test_deps_cover_the_imports(name):
-    assert unnamed(ROOT / "stages" / f"{name}.py", name) == []
+def test_every_form_of_import_is_followed(text, expected, tmp_path, monkeypatch):
+    monkeypatch.setattr(code, "PACKAGE", tmp_path)
+    files = dict.fromkeys(["a/table.csv", "a/other.csv", "b/two.py", "b/__init__.py"], "")
+    files |= dict.fromkeys(["core/params/mine.py", "core/params/other.py"], "")
+    files |= dict.fromkeys(["core/media/stores.py", "core/media/decoding.py"], "X = 1")
+    files |= {"a/one.py": 'TABLE = "table.csv"', "a/__init__.py": '"""A."""', "b/start.py": text}
+    files["core/params/__init__.py"] = "from .mine import Mine\nfrom .other import Other"
+    for name, content in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(content)
+    assert code.imported_code([tmp_path / "b/start.py"]) == {"b/start.py", *expected}
 
 
-@pytest.mark.parametrize("base", bases.names())
-@pytest.mark.parametrize("name", ["train", "evaluate"])
-def test_deps_cover_every_base_pipeline(name, base):
-    """A base pipeline imports from its own folder and from what all may share."""
-    if name == "train" or bases.parameters_class(base).reads_frames:
-        assert unnamed(entry_of(base), name, base) == []
+@pytest.mark.parametrize(
+    ("file", "readers"),
+    [
+        ("bases/objects/geometry.py", {"objects"}),
+        ("short_text/things.py", {"objects"}),
+        ("bases/deformable/heads.py", {"referformer", "sgmg"}),
+        ("core/params/zero_shot.py", set()),
+        ("networks/losh/embedded_text_encoder/tokenizer.json", set(bases.names())),
+    ],
+)
+def test_an_edit_keeps_the_trainings_of_bases_that_do_not_run_it(file, readers, monkeypatch):
+    """A finished one is reused, and a stopped one resumes."""
 
+    def digests():
+        return {
+            (name, stages.stage_digest("train", model={"base": name})) for name in bases.names()
+        }
 
-@pytest.mark.parametrize("name", list(PIPELINE))
-def test_a_stage_watches_no_file_that_it_does_not_import(name):
-    """So a harmless edit elsewhere never runs it again."""
-    reached = closure(ROOT / "stages" / f"{name}.py")
-    if name == "train":  # DVC cannot name what only another base imports
-        reached |= closure(entry_of("objects"))
-    package = ROOT / "src" / "losh"
-    for dep in stage(name)["deps"]:
-        if not dep.startswith("src/losh/"):
-            continue
-        path = ROOT / filled(dep)
-        assert path.exists(), dep
-        files = path.rglob("*.py") if path.is_dir() else [path]
-        idle = {str(file.relative_to(package)) for file in files if file.name != "__init__.py"}
-        idle -= reached
-        assert not idle, f"{name} watches {sorted(idle)} through {dep}, and imports none of it"
+    monkeypatch.setattr(stages, "content_digest", str)
+    before, edited = digests(), code.PACKAGE / file
+    assert edited.is_file()
+    monkeypatch.setattr(stages, "content_digest", lambda p: str(p) * (1 + edited.is_relative_to(p)))
+    assert {name for name, _ in digests() - before} == readers
 
 
 @pytest.mark.parametrize("name", list(PIPELINE))

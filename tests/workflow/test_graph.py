@@ -3,10 +3,14 @@
 import csv
 import sys
 import time
+from contextlib import chdir
 from pathlib import Path
 
 import pytest
+from dvc.repo import Repo
 from project import Project
+
+from losh.masking.zero_shot import MODELS
 
 ROOT = Path(__file__).parents[2]
 BEFORE_TRAINING = [
@@ -100,6 +104,30 @@ def test_other_contents_behind_a_name_run_its_readers_again(project):
     assert sorted(project.repro()) == sorted(after)
     (project.root / "tmp" / checkpoint).write_text("one")
     assert project.repro() == []  # from the cache
+
+
+def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
+    def edit(name):
+        with (project.root / "src/losh" / name).open("a") as file:
+            file.write("# edited\n")
+        with chdir(project.root), Repo() as repo:
+            return {stage.partition("@")[0] for stage in repo.status()} - {"check"}
+
+    project.run("git", "checkout", "-q", "params.yaml")
+    project.repro()
+    assert edit("bases/objects/network.py") == {"find_candidates"}
+    assert "train" not in edit("short_text/things.py") | set(project.repro())
+    assert edit("bases/deformable/heads.py") == {"train", "evaluate"}
+    (project.root / "tmp/network").mkdir(parents=True)
+    (project.root / "tmp/network/config.json").write_text("{}")
+    project.set("model.base", "objects")
+    project.set("model.text_encoder", "tmp/network")
+    for key in MODELS["losh_sam2"]:
+        project.set(f"zero_shot.{key}", "tmp/network")
+    project.repro()
+    assert "train" in edit("bases/objects/network.py") & set(project.repro())
+    assert edit("short_text/things.py") and "train" in project.repro()
+    project.run("git", "checkout", "-q", ".")
 
 
 def test_a_typo_costs_nothing(project):

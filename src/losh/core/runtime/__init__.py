@@ -1,4 +1,4 @@
 """How things run: files, machine, processes, resuming.
 
-DVC watches only the files here that can change a result; dvc.yaml names them.
+Stages watch the files here unless `code.HARMLESS` names them.
 """

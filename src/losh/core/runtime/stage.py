@@ -2,7 +2,7 @@
 
 DVC deletes a stage's outputs before it runs the stage again, but not scratch/: finished items wait
 in scratch/<stage>/, named by a fingerprint of inputs, parameters and code. A stage that was killed
-resumes. The code of a stage is what its `deps` in dvc.yaml name (`stage_digest`).
+resumes. The code of a stage is what its script imports (`stage_digest`).
 """
 
 import contextlib
@@ -26,8 +26,9 @@ import yaml
 
 from losh.core.configuration import check_params, read_yaml
 from losh.core.params import Params
+from losh.core.runtime.code import OF_A_BASE, stage_code
 from losh.core.runtime.files import content_digest, write_json
-from losh.core.runtime.layout import ROOT, code_path
+from losh.core.runtime.layout import ROOT, SOURCE, code_path
 from losh.core.runtime.machine import core_count, keep_freed_memory
 from losh.errors import UserError, friendly
 
@@ -191,7 +192,7 @@ def library_versions(*names: str) -> dict[str, str]:
 
 
 def stage_digest(stage: str, **sections: Any) -> str:
-    """Digest the code and weight files that a stage depends on: 16 hex digits.
+    """Digest the code and weight files that a stage runs: 16 hex digits.
 
     Args:
         stage: its name in dvc.yaml.
@@ -200,8 +201,45 @@ def stage_digest(stage: str, **sections: Any) -> str:
     Raises:
         UserError: there is no dvc.yaml next to src/.
     """
-    names = sorted(dep for dep in _of_stage(stage, "deps", sections) if dep.startswith(CODE))
-    existing = [name for name in names if code_path(ROOT, name).exists()]  # else DVC stops
+    base = sections.get("model", {}).get("base")
+    code, names = _code(stage, [base] if base else []), _named_code(stage, sections)
+    if stage in OF_A_BASE:  # dvc.yaml names what the default's base shares with others
+        idle = (name for name in names if not any(_holds(name, file) for file in code))
+        names -= {name for name in idle if _holds(f"{SOURCE}/bases", name)}
+    return _digest(names | _unnamed(code, names))
+
+
+def unnamed_code(stage: str, params: Params, other_bases: Iterable[str] = ()) -> str | None:
+    """Digest the code that a stage runs and dvc.yaml does not name; None if there is none.
+
+    That is what another base than the default's imports, and a reader at its earlier place.
+
+    Args:
+        other_bases: those of further model files that the stage loads.
+    """
+    code = _code(stage, [params.model.base, *other_bases])
+    unnamed = _unnamed(code, _named_code(stage, params.by_section()))
+    return _digest(unnamed) if unnamed else None
+
+
+def _code(stage: str, bases: list[str]) -> set[str]:
+    return {f"{SOURCE}/{name}" for name in stage_code(ROOT / "stages" / f"{stage}.py", bases)}
+
+
+def _named_code(stage: str, sections: dict[str, Any]) -> set[str]:
+    return {dep for dep in _of_stage(stage, "deps", sections) if dep.startswith(CODE)}
+
+
+def _unnamed(code: set[str], deps: set[str]) -> set[str]:
+    return {file for file in code if not any(_holds(dep, file) for dep in deps)}
+
+
+def _holds(folder: str, file: str) -> bool:
+    return f"{file}/".startswith(f"{folder}/")
+
+
+def _digest(names: set[str]) -> str:
+    existing = sorted(name for name in names if code_path(ROOT, name).exists())  # else DVC stops
     return fingerprint([(name, content_digest(code_path(ROOT, name))) for name in existing])
 
 
@@ -239,21 +277,6 @@ def _of_stage(stage: str, part: str, sections: dict[str, Any]) -> list[str]:
     entry = _stages()[stage]
     base = sections.get("model", {}).get("base", "")
     return [text.replace("${model.base}", base) for text in entry.get("do", entry).get(part, [])]
-
-
-def warn_if_changed(digest: str, stage: str, **sections: Any) -> None:
-    """Warn if the code was edited while the stage ran; for scripts that do not use `run_stage`.
-
-    Args:
-        digest: `stage_digest` when the stage began.
-        stage, sections: as for `stage_digest`.
-    """
-    if stage_digest(stage, **sections) != digest:
-        print(
-            "warning: the code changed while this stage ran, and DVC records the new code as if "
-            "it had been used. Run the stage again with `dvc repro -f` to be sure.",
-            file=sys.stderr,
-        )
 
 
 def prune(folder: Path, keep: set[str]) -> None:

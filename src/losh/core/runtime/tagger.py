@@ -14,7 +14,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import resolve_in_repo, sha256_of
 from losh.core.runtime.hub import explained
 from losh.errors import UserError, first_line, friendly
 
@@ -71,6 +71,12 @@ def fetch_tagger() -> Path:
     except UserError as error:
         what = f"spaCy's English model is not installed, and the hub does not give {HUB}"
         raise NoTagger(what, ADVICE) from error
+
+
+def tagger_digest() -> str:
+    """Digest what decides the tags, wherever the model came from; see `fetch_tagger`."""
+    files = (fetch_tagger() / name for name in ("tokenizer", "tok2vec/model", "tagger/model"))
+    return "-".join(sha256_of(file)[:16] for file in files if file.is_file())
 
 
 def find_tagger() -> Path | None:
