@@ -27,6 +27,8 @@ from losh.bases.objects.task import Training
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.evaluate.evaluation import evaluate
+from losh.networks.pretrained import computing
+from losh.train.features import compute
 
 ONE_EPOCH = {"train__epochs": 1, "objects__layouts": 0.2}
 
@@ -146,6 +148,49 @@ def test_another_model_or_share_of_pictures_detects_nothing_again(prepared, tmp_
     assert Networks.pictures == before
     painted.cache_scenes(objects_params(prepared[0], zero_shot__threshold=0.5), data)
     assert Networks.pictures == before + painted.PICTURES - 1
+
+
+def searched_again(prepared, data, **changes):
+    before = Networks.pictures
+    painted.cache_scenes(objects_params(prepared[0], **changes), data)
+    return Networks.pictures > before
+
+
+@pytest.mark.parametrize(
+    ("file", "counts"),
+    [
+        ("networks/pretrained/computing.py", True),
+        ("networks/pretrained/weights.py", True),
+        ("masking/candidates/regions.py", True),
+        ("core/media/masks.py", True),
+        ("short_text/words.py", False),
+        ("bases/objects/network.py", False),
+    ],
+)
+def test_an_edit_of_what_the_search_runs_detects_again(
+    prepared, tmp_path, monkeypatch, file, counts
+):
+    data = shutil.copytree(prepared[1].parent, tmp_path / "copy") / "data"
+    digest = compute.content_digest
+    monkeypatch.setattr(compute, "content_digest", lambda p: digest(p) * (1 + p.match(file)))
+    assert searched_again(prepared, data, objects__pictures=0.0) == counts
+
+
+def test_quality_detects_again_and_tracking_does_not(prepared, tmp_path):
+    data = shutil.copytree(prepared[1].parent, tmp_path / "copy") / "data"
+    assert not searched_again(prepared, data, zero_shot__sam2_step=2, zero_shot__chooser="rules")
+    assert searched_again(prepared, data, zero_shot__quality="best")
+
+
+def test_auto_takes_bfloat16_only_where_it_is_native_and_says_so(prepared, tmp_path, monkeypatch):
+    for native, taken in ((True, "bf16"), (False, "fp32")):
+        data = tmp_path / taken / "data"
+        shutil.copytree(prepared[1], data)
+        monkeypatch.setattr(computing, "cpu_has_bfloat16", lambda native=native: native)
+        assert searched_again(prepared, data, train__cache_precision="auto")
+        index = json.loads((data / "features/refcoco/index.json").read_text())
+        assert index["cache_precision"] == index["recipes"]["scenes"]["looks"]["precision"] == taken
+        assert not searched_again(prepared, data, train__cache_precision=taken)
 
 
 def test_a_model_file_of_other_encoders_is_refused(prepared, trained, tmp_path):

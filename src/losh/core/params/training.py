@@ -6,7 +6,6 @@ from typing import Annotated, Literal
 
 from pydantic import Field, model_validator
 
-from losh.core.params.evaluate import EvaluateParams as EvaluateParams
 from losh.core.params.section import (
     BatchSize,
     Epochs,
@@ -19,7 +18,6 @@ from losh.core.params.section import (
     Seed,
     Side,
 )
-from losh.core.params.zero_shot import ZeroShotParams as ZeroShotParams
 from losh.masking.zero_shot import MODELS
 
 
@@ -211,8 +209,9 @@ class TrainParams(Section):
     """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
-    cache_precision: Literal["fp32", "bf16"] = "fp32"
-    """Precision of cached features and detections; bf16 is faster where the device has it."""
+    cache_precision: Literal["fp32", "bf16", "auto"] = "fp32"
+    """Precision of cached features and detections. auto: bf16 where the GPU or CPU has it natively,
+    else fp32."""
     checkpoint_blocks: bool = False
     """Recompute the backbone's and the encoder's blocks in the backward pass: less memory, more
     time, same result."""

@@ -11,7 +11,6 @@ import os
 import shutil
 from collections.abc import Iterator, Sequence
 from functools import lru_cache, partial
-from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -19,13 +18,21 @@ import numpy as np
 
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
-from losh.core.params import BackboneParams, Params
-from losh.core.runtime.files import atomic_write, link, resolve_in_repo, sha256_of, write_json
+from losh.core.params import BackboneParams, Params, ZeroShotParams
+from losh.core.runtime.code import imported_code
+from losh.core.runtime.files import (
+    atomic_write,
+    content_digest,
+    link,
+    resolve_in_repo,
+    sha256_of,
+    write_json,
+)
 from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.machine import pick_device, pick_precision
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest
+from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest, library_versions
 from losh.data.clips.samples import fold_text, read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
@@ -41,19 +48,13 @@ if TYPE_CHECKING:
 REQUIREMENTS = WorkerRequirements(min_items=32, gpu=True, memory=3.0)
 KEPT = 3
 """Encoders and sizes whose items stay in scratch: those used last."""
-SCENE_CODE = {
-    "detections": (
-        *(
-            "train/features/detections.py",
-            "masking/candidates/proposals.py",
-            "masking/candidates/close_ups.py",
-        ),
-        *("networks/pretrained/detectors.py", "networks/pretrained/sam2.py"),
-    ),
-    "looks": ("train/features/looks.py", "networks/pretrained/siglip.py"),
-    "captions": ("train/features/looks.py", "networks/pretrained/siglip.py"),
-}
-"""The kinds of items of a scene -> the files that compute them."""
+SCENE_ITEMS = {"detections": "detections.py", "looks": "looks.py", "captions": "looks.py"}
+"""The kinds of items of a scene -> the module beside this one that computes them."""
+LIBRARIES = (
+    *("torch", "torchvision", "transformers", "tokenizers", "numpy"),
+    *("pillow", "opencv-python", "opencv-python-headless"),
+)
+"""Distributions whose versions can change an item."""
 BATCH = 16
 """Frames that are sent to the device, and fetched from it, at once."""
 Task = tuple[str, Wanted, Path]
@@ -69,37 +70,64 @@ def compute_features(
         UserError: an encoder cannot be fetched or loaded, a frame cannot be read, or the disk is
             too small.
     """
+    asked = params.train.cache_precision if params.caches_frames or params.caches_scenes else None
+    params = _settled(params) if asked else params
     out, wanted = root / "features" / name, recipes(params)
     items = resolve_in_repo(scratch / "compute_features").absolute()
     shutil.rmtree(out, ignore_errors=True)
     index: dict[str, Any] = {"recipes": wanted, "videos": {}, "sentences": []}
+    if asked == "auto":
+        index["cache_precision"] = params.train.cache_precision
+        print(f"features {name}: train.cache_precision auto is {index['cache_precision']} here")
     if "frames" in wanted:
         recipe = wanted["frames"], params.train.cache_precision
-        folder = _items_folder(items / "frames", recipe, "networks/pretrained/frozen/vision.py")
+        folder = _items_folder(items / "frames", recipe, _frozen_code("vision.py"))
         index["videos"] = _videos(FrameStore(root / "frames" / name), params, folder, out)
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
         index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
-        folder = _items_folder(items / "text", wanted["text"], "networks/pretrained/frozen/text.py")
+        folder = _items_folder(items / "text", wanted["text"], _frozen_code("text.py"))
         index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
     if "scenes" in wanted:
         from losh.train.features.scenes import compute_scenes  # imports the detectors
 
         folders = {
-            kind: _items_folder(items / kind, wanted["scenes"][kind], *code)
-            for kind, code in SCENE_CODE.items()
+            kind: _items_folder(items / kind, wanted["scenes"][kind], _scene_code(module))
+            for kind, module in SCENE_ITEMS.items()
         }
         index["scenes"] = compute_scenes(name, params, root, folders, _is_whole)
     write_json(out / "index.json", index)
     return index
 
 
-def _items_folder(parent: Path, recipe: Any, *modules: str) -> Path:
+def _settled(params: Params) -> Params:
+    """Replace `auto` by what this machine takes: items of two machines must not mix."""
+    quality = params.zero_shot.quality if params.caches_scenes else None
+    if "auto" not in (params.train.cache_precision, quality):
+        return params
+    from losh.networks.pretrained.computing import settled
+
+    asked = ZeroShotParams(precision=params.train.cache_precision, quality=quality)
+    networks = settled(asked, pick_device())
+    train = params.train.model_copy(update={"cache_precision": networks.precision})
+    zero_shot = params.zero_shot.model_copy(update={"quality": networks.quality})
+    return params.model_copy(update={"train": train, "zero_shot": zero_shot})
+
+
+def _frozen_code(module: str) -> set[str]:
+    encoder = PACKAGE / "networks" / "pretrained" / "frozen" / module
+    return {Path(__file__).relative_to(PACKAGE).as_posix(), *imported_code([encoder])}
+
+
+def _scene_code(module: str) -> set[str]:
+    # No sentence is read: pictures are searched for all classes, and a caption is its item's name.
+    return imported_code([Path(__file__).with_name(module)], without=["short_text/"])
+
+
+def _items_folder(parent: Path, recipe: Any, code: set[str]) -> Path:
     """Make the folder of a recipe's items; these files of the package compute them."""
-    code = [
-        sha256_of(PACKAGE / name) for name in (*modules, "networks/pretrained/frozen/weights.py")
-    ]
-    folder = parent / fingerprint(recipe, code, version("torch"), version("transformers"))
+    digests = {name: content_digest(PACKAGE / name) for name in code}
+    folder = parent / fingerprint(recipe, digests, library_versions(*LIBRARIES))
     folder.mkdir(parents=True, exist_ok=True)
     os.utime(folder)
     keep_newest([path for path in parent.iterdir() if path.is_dir()], KEPT)

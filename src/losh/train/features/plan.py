@@ -4,17 +4,19 @@ from typing import Any
 
 from losh.core.media.resizing import InputSize
 from losh.core.media.windows import window_around
-from losh.core.params import Params
+from losh.core.params import Params, ZeroShotParams
+from losh.core.runtime.hub import model_identity
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import text_weights
 from losh.networks.pretrained.weights import find_weights
 
 SCENE_NETWORKS = ("class_detector", "sam2", "matcher")
-SCENE_SETTINGS = {
-    *("threshold", "max_objects", "detection_side"),
-    *("least_prominence", "close_ups", "sam2_side"),
+NOT_OF_PICTURES = {
+    *("prompt", "clipseg", "detector", "sam3", "sampled_frames", "phrase_detector", "matcher"),
+    *("chooser", "key_frames", "absent_below", "track_all"),
+    *("cuts", "sam2_track_side", "sam2_memory", "sam2_step"),
 }
-"""The keys of the section zero_shot that decide which objects a picture has."""
+"""Keys of zero_shot that the search in a picture is not given. All others count in its recipe."""
 Wanted = dict[int, bool]
 """Frame -> whether it is annotated. The others serve the consistency loss alone."""
 
@@ -43,23 +45,32 @@ def recipes(params: Params) -> dict[str, Any]:
     return found
 
 
+def scene_settings(params: Params) -> tuple[ZeroShotParams, ZeroShotParams]:
+    """Return all that the search for objects is told, and all that SigLIP is told."""
+    precision = {"precision": params.train.cache_precision}
+    search = params.zero_shot.model_dump(exclude=NOT_OF_PICTURES)
+    matching = params.zero_shot.model_dump(include={"matcher"})
+    return ZeroShotParams(**search | precision), ZeroShotParams(**matching | precision)
+
+
 def _scenes_recipe(params: Params) -> dict[str, Any]:
     """Return what decides the `detections`, `looks` and `captions`, and which are wanted."""
     own: Any = params.pipeline
-    named = {f"zero_shot.{key}": getattr(params.zero_shot, key) for key in SCENE_NETWORKS}
-    versions = {key: find_weights(name, key).version for key, name in named.items()}
-    settings = params.zero_shot.model_dump(include=SCENE_SETTINGS)
-    precision = {"precision": params.train.cache_precision}
+    search, matching = (one.model_dump(exclude_defaults=True) for one in scene_settings(params))
+    for key in SCENE_NETWORKS:
+        recipe = matching if key == "matcher" else search
+        recipe[key] = model_identity(getattr(params.zero_shot, key))
     # Other detectors give boxes just as well; the chooser's weights fit only these two.
-    encoders = {"zero_shot.matcher": versions.pop("zero_shot.matcher")}
-    captions = encoders | precision
-    encoders["model.text_encoder"] = find_weights(params.model.text_encoder).version
+    encoders = {
+        "zero_shot.matcher": params.zero_shot.matcher,
+        "model.text_encoder": params.model.text_encoder,
+    }
     return {
-        "detections": settings | versions | precision,
-        "looks": captions | {"side": own.crop_side},
-        "captions": captions,
+        "detections": search,
+        "looks": matching | {"side": own.crop_side},
+        "captions": matching,
         "pictures": own.pictures,
-        "encoders": encoders,
+        "encoders": {key: find_weights(name, key).version for key, name in encoders.items()},
     }
 
 

@@ -28,6 +28,7 @@ from losh.networks.pretrained.siglip import VIEWS
 from losh.networks.pretrained.weights import find_weights
 from losh.train.features.detections import detect_pictures, read_detections
 from losh.train.features.looks import BATCH, Looker, read_looks
+from losh.train.features.plan import scene_settings
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=3.5)
 
@@ -70,11 +71,11 @@ def compute_scenes(
         print(
             f"note: {name} {split} has no picture, so only true boxes are scored. Add its pictures"
         )
-    networks = params.zero_shot.model_copy(update={"precision": params.train.cache_precision})
-    looker, pictures = Looker(networks, own.crop_side), frames.root.absolute()
+    search, matching = scene_settings(params)
+    looker, pictures = Looker(matching, own.crop_side), frames.root.absolute()
     found = {key: items["detections"] / f"{_digest(frames.frame(key, 0))}.json" for key in seen}
     missing = [task for task in found.items() if not task[1].is_file()]
-    _run(partial(detect_pictures, networks, pictures), missing, f"objects {name}")
+    _run(partial(detect_pictures, search, pictures), missing, f"objects {name}")
     stems = {key: fingerprint(path.stem, sha256_of(path)) for key, path in found.items()}
     files = {
         view: {key: items["looks"] / f"{stem}.{view}.safetensors" for key, stem in stems.items()}
