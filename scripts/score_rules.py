@@ -2,7 +2,8 @@
 
 Usage, after `dvc repro`: python scripts/score_rules.py DATASET > rules.csv
 
-The oracle takes the candidate with the highest IoU in each frame. No network runs.
+The oracle takes the candidate with the highest IoU in each frame. No network runs. A trained
+chooser has only the rule long_short.
 """
 
 import sys
@@ -14,7 +15,7 @@ import pandas as pd
 import typer
 
 from losh.core.media.stores import FrameStore
-from losh.core.runtime.files import quoted
+from losh.core.runtime.files import quoted, read_json
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.evaluate.annotated_frames import Queries, average_precision
@@ -30,6 +31,8 @@ def main(dataset: str, data: Path = Path("data")) -> None:
     store = FrameStore(data / "frames" / dataset)
     expressions = read_expressions(data / "short_text" / f"{dataset}.csv")
     samples, _ = build_samples(store, expressions, train=False)
+    index = read_json(data / "candidates" / dataset / "index.json", "dvc repro")
+    rules = [rule for rule in CUES if rule == "long_short" or "chooser" not in index]
     results = defaultdict(list)
     for sample in sorted(samples, key=lambda sample: sample.sample_id):
         file = data / "candidates" / dataset / f"{quoted(sample.video)}.json.gz"
@@ -37,7 +40,7 @@ def main(dataset: str, data: Path = Path("data")) -> None:
         truth = store.masks(sample.video, frame_of(sample))[sample.instance]
         t = store.videos[sample.video]["stored"].index(frame_of(sample))
         is_test = dataset == "jhmdb_sentences" and part_of(source_of(sample.video)) == "test"
-        chosen = {str(rule): choose(candidates, sample.long, rule) for rule in CUES}
+        chosen = {str(rule): choose(candidates, sample.long, rule) for rule in rules}
         for rule, allowed in (chosen | {"oracle": candidates}).items():
             found = [FoundObject(one.score, [m] if (m := one.masks[t]) else []) for one in allowed]
             scored = [

@@ -16,6 +16,7 @@ from losh.evaluate.evaluation import evaluate
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.stored import read_candidates
 from losh.masking.zero_shot import find
+from losh.networks.pretrained import computing
 from losh.networks.pretrained.weights import Weights, find_weights
 from losh.predict.model import load
 from losh.train.inputs import take_model
@@ -63,6 +64,28 @@ def test_a_window_of_one_searches_annotated_frames_only(copied_data, tmp_path, m
     video = index["videos"][name]
     assert None in found.masks
     assert found.masks == [t if t in video["annotated"] else None for t in video["stored"]]
+
+
+@pytest.mark.parametrize("rule", ["no_text", "long", "short"])
+def test_a_trained_choosers_candidates_refuse_a_rule_that_reads_less(rule, tmp_path):
+    index = {"model": "losh_sam2", "prompt": "long"}
+    (tmp_path / "index.json").write_text(json.dumps(index))
+    assert find.stored_candidates(tmp_path, rule)
+    (tmp_path / "index.json").write_text(json.dumps(index | {"chooser": "digest"}))
+    assert find.stored_candidates(tmp_path, "long_short")
+    with pytest.raises(UserError, match=f"evaluate.candidates: {rule} .* trained chooser"):
+        find.stored_candidates(tmp_path, rule)
+
+
+def test_machines_that_take_another_precision_share_no_video(copied_data, tmp_path, monkeypatch):
+    taken = []
+    monkeypatch.setattr(find, "find_weights", lambda name: Weights(name, None, "1"))
+    monkeypatch.setattr(find, "find_in_video", lambda _, p, *__: taken.append(p.precision) or {})
+    for native in (True, True, False):
+        monkeypatch.setattr(computing, "cpu_has_bfloat16", lambda native=native: native)
+        params = ZeroShotParams(precision="auto")
+        find.find_candidates("tiny", "losh_sam2", params, copied_data, tmp_path / "scratch")
+    assert taken == ["bf16"] * 2 + ["fp32"] * 2
 
 
 def test_the_workflow_names_the_model(tmp_path):

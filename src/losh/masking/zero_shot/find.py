@@ -64,6 +64,10 @@ def find_candidates(
     store = FrameStore(root / "frames" / name)
     table = read_expressions(root / "short_text" / f"{name}.csv")
     table = table[(table["split"] != "train") & table["video"].isin(store.videos)]
+    if "auto" in (params.precision, params.quality):  # items of two machines must not mix
+        from losh.networks.pretrained.computing import settled
+
+        params = settled(params, pick_device())
     finder = make_model(model, params)
     weights = {key: find_weights(one).version for key, one in finder.weights.items()}
     libraries = library_versions("torch", "transformers")
@@ -122,11 +126,24 @@ def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None
             f"Use {' or '.join(rules)}",
         )
 
+    if "chooser" in index:
+        refuse_part_of_text(rule)
+
     def read(video: Video, sentences: Expressions) -> Candidates:
         assert isinstance(video, StoredVideo)
         return read_candidates(folder / f"{quoted(video.name)}.json.gz")
 
     return CandidateTracker(read, index["prompt"], rule, all_tracked=index.get("all_tracked", True))
+
+
+def refuse_part_of_text(rule: str) -> None:
+    """Refuse, by a UserError, a rule that a trained chooser cannot follow."""
+    if rule in ("long", "short", "no_text"):
+        raise UserError(
+            f"evaluate.candidates: {rule} weighs the cues of hand-set rules, and a trained chooser "
+            "always reads both expressions",
+            "Use long_short, best or union, or losh_sam2 with zero_shot.chooser: rules",
+        )
 
 
 def _find_in_stored_video(
