@@ -7,14 +7,18 @@ from pathlib import Path
 
 import pytest
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.local_hub import hub as hub
 from fixtures.tiny_training import shipped
+from safetensors.numpy import save_file
 
 from losh.commands.check import STAGES, check_inputs, hub_models
 from losh.core.params import check_params
 from losh.core.runtime.files import content_digest
-from losh.core.runtime.hub import fetch_model
+from losh.core.runtime.hub import cached_model, fetch_model
 from losh.core.runtime.machine import worker_count
 from losh.errors import UserError
+from losh.masking.zero_shot import MODELS
+from losh.networks.pretrained.weights import is_at_hand
 
 NUMBERS = ["LOSH_SAVE_EVERY", "LOSH_WORKERS", "LOSH_PROCESSES", "LOSH_CLIPS_PER_DEVICE"]
 
@@ -29,7 +33,13 @@ def written(folder: Path) -> dict[str, dict]:
 
 def test_names_that_libraries_resolve_are_not_files_and_are_fetched_first(tmp_path, monkeypatch):
     fetched = []
-    monkeypatch.setattr("losh.commands.check.fetch_model", fetched.append)
+    monkeypatch.setattr("losh.commands.check.fetch_model", lambda name, _: fetched.append(name))
+    monkeypatch.setattr("losh.commands.check.model_identity", str)
+    monkeypatch.setattr(
+        "losh.networks.backbones.weights.build_backbone", lambda one: fetched.append(one.name)
+    )
+    monkeypatch.setattr("losh.data.flow.raft.load_network", lambda *names: fetched.append(names[1]))
+    monkeypatch.delenv("HF_HUB_OFFLINE", raising=False)
     params = params_with(
         flow__checkpoint="things",
         model__backbone__checkpoint="torchvision",
@@ -38,9 +48,95 @@ def test_names_that_libraries_resolve_are_not_files_and_are_fetched_first(tmp_pa
     )
     check_inputs(params, tmp_path / "out")
     assert written(tmp_path / "out") == {stage: {} for stage in STAGES}
-    assert fetched == ["FacebookAI/roberta-base"]
+    assert fetched == ["video_swin_t", "things", "FacebookAI/roberta-base"]
     params = params_with(train__start_from="grounded_sam2", zero_shot__sam2=str(tmp_path))
     assert list(hub_models(params)) == [params.zero_shot.detector]
+
+
+def test_a_library_that_cannot_download_is_a_warning(tmp_path, monkeypatch, capsys):
+    def refuse(*_):
+        raise UserError("no route")
+
+    monkeypatch.setattr("losh.data.flow.raft.load_network", refuse)
+    monkeypatch.delenv("HF_HUB_OFFLINE", raising=False)
+    check_inputs(params_with(flow__checkpoint="things"), tmp_path)
+    assert "compute_flow will need a network" in capsys.readouterr().err
+
+
+def model_file(path, text_encoder, **config):
+    config["model"] = {"base": "mttr", "text_encoder": text_encoder}
+    save_file({}, path, {"losh": json.dumps(config)})
+    return str(path)
+
+
+def inputs_of(stage, folder, **changes):
+    check_inputs(params_with(**changes), folder / "out")
+    return json.loads((folder / "out" / f"{stage}.json").read_text())
+
+
+SAM2 = {"train__start_from": "losh_sam2", "train__epochs": None}
+
+
+def test_the_shipped_choosers_word_encoder_is_among_the_models():
+    with_rules, trained = (
+        set(hub_models(params_with(**SAM2, zero_shot__chooser=name))) for name in (None, "embedded")
+    )
+    assert [name.partition("@")[0] for name in trained - with_rules] == [
+        "sentence-transformers/all-MiniLM-L6-v2"
+    ]
+
+
+def test_a_chooser_on_the_hub_is_fetched_and_counts_by_owner_and_commit(hub, tmp_path):
+    model_file(hub.folder / "model.safetensors", "some/words", chooses_for="losh_sam2")
+    changes = SAM2 | {f"zero_shot__{key}": str(hub.folder) for key in MODELS["losh_sam2"]}
+
+    def chooser(name):
+        found = inputs_of("find_candidates", tmp_path, **changes, zero_shot__chooser=name)
+        return found["models"]["zero_shot.chooser"]
+
+    assert chooser("hf://one/chooser") == f"one/chooser@{hub.commit}" and is_at_hand("some/words")
+    assert chooser("hf://two/chooser") == f"two/chooser@{hub.commit}"
+    hub.commit = "b" * 40
+    assert chooser("hf://one/chooser") == f"one/chooser@{hub.commit}"
+
+
+def test_what_a_given_model_file_names_is_fetched_and_its_base_is_watched(hub, tmp_path):
+    frozen = {"model.backbone.checkpoint": f"some/frozen@{hub.commit}"}
+    given = model_file(tmp_path / "given.safetensors", "some/words", frozen_encoders=frozen)
+    found = inputs_of("evaluate", tmp_path, train__epochs=0, train__start_from=given)
+    assert len(found["models"]) == 2 and is_at_hand(*frozen.values())
+    assert cached_model("some/words", with_network=False) and not is_at_hand("some/words")
+    assert "code" not in inputs_of("evaluate", tmp_path)
+    assert "code" in inputs_of("evaluate", tmp_path, evaluate__chooser=given)
+
+
+def test_a_chooser_that_is_scored_on_videos_needs_the_phrase_detector():
+    params = params_with(model__base="objects")
+    assert params.zero_shot.phrase_detector in hub_models(params)
+    changes = {"datasets": {"refcoco": {"kind": "refcoco"}}, "train__datasets": ["refcoco"]}
+    params = params_with(model__base="objects", **changes)
+    assert params.zero_shot.phrase_detector not in hub_models(params)
+
+
+def test_another_model_of_spacy_parses_again(tmp_path, monkeypatch):
+    (tmp_path / "tagger").mkdir()
+    (tmp_path / "config.cfg").touch()
+    monkeypatch.setenv("LOSH_SPACY_MODEL", str(tmp_path))
+    found = []
+    for weights in ("one", "two"):
+        (tmp_path / "tagger/model").write_text(weights)
+        found.append(inputs_of("parse_text", tmp_path))
+    assert found[0] != found[1]
+
+
+@pytest.mark.parametrize("rule", ["no_text", "long", "short"])
+@pytest.mark.parametrize(
+    "changes", [SAM2 | {"zero_shot__chooser": "embedded"}, {"model__base": "objects"}]
+)
+def test_a_rule_that_a_trained_chooser_cannot_follow_is_refused(rule, changes, tmp_path):
+    with one_line_error(f"evaluate.candidates: {rule}", "zero_shot.chooser: rules"):
+        check_inputs(params_with(**changes, evaluate__candidates=rule), tmp_path / "out")
+    assert not (tmp_path / "out").exists()
 
 
 @pytest.mark.parametrize(

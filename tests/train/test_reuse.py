@@ -8,6 +8,7 @@ import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import tiny_params
 
+from losh.core.runtime.files import write_json
 from losh.train.inputs import training_fingerprint
 from losh.train.trainer import Trainer
 from losh.train.training import train
@@ -67,3 +68,11 @@ def test_another_conversion_of_a_checkpoint_makes_another_training(tiny_data, tm
         (tmp_path / "released.safetensors").write_text(content)
         names.add(training_fingerprint(params, tiny_data, "code"))
     assert len(names) == 2
+
+
+def test_another_commit_of_a_model_on_the_hub_makes_another_training(copied_data):
+    names = set()
+    for name in ("one/words@a", "one/words@b", "two/words@b"):
+        write_json(copied_data / "inputs/train.json", {"models": {"model.text_encoder": name}})
+        names.add(training_fingerprint(tiny_params(), copied_data, "code"))
+    assert len(names) == 3

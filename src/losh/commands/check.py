@@ -1,4 +1,4 @@
-"""Stage check: refuse what is wrong, and write the digests of the files that parameters name.
+"""Stage check: refuse what is wrong, and write down the files and models that parameters name.
 
 It runs first, before any output is touched.
 """
@@ -8,15 +8,23 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from losh.commands.models import (
+    fetch_from_libraries,
+    is_flow_file,
+    is_path,
+    loaded_models,
+    scored_files,
+    trained_chooser,
+    zero_shot_models,
+)
 from losh.core.configuration import read_yaml
 from losh.core.params import Params
 from losh.core.runtime.files import content_digest, resolve_in_repo, write_json
-from losh.core.runtime.hub import PREFIX, fetch_model
+from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
-from losh.core.runtime.stage import missing_params
-from losh.core.runtime.tagger import fetch_tagger
+from losh.core.runtime.stage import missing_params, unnamed_code
+from losh.core.runtime.tagger import tagger_digest
 from losh.errors import UserError
-from losh.masking.zero_shot import MODELS
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.features.check import check_features
 from losh.train.features.plan import recipes
@@ -32,7 +40,7 @@ STAGES = (
 )
 """Each has its own file, so that a changed file reruns only the stages that read it.
 
-`download` reads no such file: its constant one makes DVC run `check` first.
+`download` shares its file with `extract_frames`. It also makes DVC run `check` first.
 """
 
 OUTPUTS = (
@@ -53,11 +61,12 @@ OUTPUTS = (
 def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     """Check every file that the parameters name; write `out`/<stage>.json for each stage.
 
-    A stage's file holds `{"files": {parameter: SHA-256 of the file or folder}}`; DVC depends on it
-    to notice changed contents under the same name. compute_flow's also says whether a loss reads
-    flow, find_candidates's which model runs.
+    A stage's file holds what DVC cannot see: `files` (parameter -> SHA-256 of the file or folder),
+    and, if there are any, `models` (parameter -> owner/name@commit) and `code` (`unnamed_code`).
+    compute_flow's also says whether a loss reads flow, compute_features's what decides its items,
+    and find_candidates's which model runs.
 
-    Hub models are fetched now, so that a wrong name or a missing network is found before any work.
+    Models are fetched now, so that a wrong name or a missing network is found before any work.
 
     Raises:
         UserError: a file is missing, a model cannot be fetched, an environment variable is not a
@@ -71,20 +80,28 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     if problem:
         raise UserError(f"OpenCV {problem}")
     refuse_links(out.parent)
+    if trained_chooser(params) or params.caches_scenes:
+        from losh.masking.zero_shot.find import refuse_part_of_text  # imports OpenCV
+
+        refuse_part_of_text(params.evaluate.candidates)
     named = list(named_files(params))
     for file in named:
         require(file, out.parent / "model")
     import_released(params)
     check_features(params)
-    for name in hub_models(params):
-        fetch_model(name)
-    fetch_tagger()
+    fetch_from_libraries(params)
+    models = fetch_models(params)
+    scored = [config["model"].get("base", "") for config in scored_files(params).values()]
     read = {"train.start_from": params.start_file}  # of a released checkpoint, its conversion
     digest_of = {file.key: content_digest(read.get(file.key, file.path)) for file in named}
     for stage in STAGES:
         content: dict[str, Any] = {
             "files": {file.key: digest_of[file.key] for file in named if stage in file.stages}
         }
+        if stage in models:
+            content["models"] = models[stage]
+        if code := unnamed_code(stage, params, scored if stage == "evaluate" else ()):
+            content["code"] = code
         if stage == "compute_flow":
             content["datasets"] = params.flow_datasets
         if stage == "compute_features":
@@ -92,6 +109,21 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         if stage == "find_candidates":
             content["model"] = params.zero_shot_model
         write_json(out / f"{stage}.json", content)
+
+
+def fetch_models(params: Params) -> dict[str, dict[str, str]]:
+    """Fetch spaCy's model and those of the hub; return stage -> parameter -> what they are now.
+
+    Raises:
+        UserError: one cannot be fetched.
+    """
+    found = {"parse_text": {"spacy": tagger_digest()}}
+    for model in loaded_models(params):
+        if model.is_on_hub:
+            if not model.name.startswith(PREFIX):
+                fetch_model(model.name, model.with_network)
+            found.setdefault(model.stage, {})[model.key] = model_identity(model.name)
+    return found
 
 
 def require_watched_params(path: Path = Path("params.yaml")) -> None:
@@ -184,11 +216,10 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             ("parse_text",),
             "Give a CSV with the columns long,short, or null",
         )
-    flow = Path(params.flow.checkpoint)
-    if flow.suffix or len(flow.parts) > 1:
+    if is_flow_file(params.flow.checkpoint):
         yield NamedFile(
             "flow.checkpoint",
-            resolve_in_repo(flow),
+            resolve_in_repo(Path(params.flow.checkpoint)),
             ("compute_flow",),
             "Give embedded, a ptlflow checkpoint's name or a file's path",
         )
@@ -213,16 +244,12 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             ("train", "evaluate"),  # the tokenizer is read from it each time
             "Give embedded, the folder of a Hugging Face encoder, or a name such as roberta-base",
         )
-    for key in MODELS.get(params.zero_shot_model or "", ()):
-        weights = resolve_in_repo(Path(getattr(params.zero_shot, key)))
-        if weights.is_dir():
+    for model in zero_shot_models(params):
+        if not model.is_on_hub:
             advice = "Give a hub name, or the folder of a model"
-            yield NamedFile(f"zero_shot.{key}", weights, ("find_candidates",), advice)
-    if params.evaluate.refine and (sam2 := resolve_in_repo(Path(params.zero_shot.sam2))).is_dir():
-        yield NamedFile("zero_shot.sam2", sam2, ("evaluate",), "Give a hub name, or SAM 2's folder")
-    chooser = params.zero_shot.chooser or "rules"
-    is_file = chooser not in ("rules", "embedded") and not chooser.startswith(PREFIX)
-    if is_file and params.zero_shot_model is not None:
+            yield NamedFile(model.key, resolve_in_repo(Path(model.name)), (model.stage,), advice)
+    chooser = trained_chooser(params) or "embedded"
+    if chooser != "embedded" and not chooser.startswith(PREFIX):
         advice = "Give embedded, rules, or a copy of a model file of the recipe losh_objects"
         path = resolve_in_repo(Path(chooser))
         yield NamedFile("zero_shot.chooser", path, ("find_candidates",), advice)
@@ -244,22 +271,7 @@ def named_files(params: Params) -> Iterator[NamedFile]:
 
 def hub_models(params: Params) -> Iterator[str]:
     """Return the models of the Hugging Face hub that the run will load."""
-    if params.evaluate.refine and not resolve_in_repo(Path(params.zero_shot.sam2)).is_dir():
-        yield params.zero_shot.sam2
-    if params.zero_shot_model is not None:
-        names = [getattr(params.zero_shot, key) for key in MODELS[params.zero_shot_model]]
-        yield from (name for name in names if not resolve_in_repo(Path(name)).is_dir())
-    elif params.train.epochs > 0:
-        name, backbone = params.model.text_encoder, params.model.backbone
-        if name != "embedded" and not (is_path(name) or resolve_in_repo(Path(name)).is_dir()):
-            yield name
-        if backbone.checkpoint == "timm" and "." in backbone.name:  # else only timm knows the tag
-            yield backbone.name
-
-
-def is_path(name: str) -> bool:
-    """Whether a text encoder's name can only be a path: the hub's are `name` or `owner/name`."""
-    return name.startswith((".", "/", "~")) or name.count("/") > 1
+    yield from dict.fromkeys(model.name for model in loaded_models(params) if model.is_on_hub)
 
 
 def require(named: NamedFile, replaced: Path) -> None:

@@ -195,7 +195,7 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
     """Return 16 hex digits that name a training's folder in scratch/train.
 
     They change with the parameters that the stage train depends on, the data, the contents of
-    the files that parameters name, and the versions of libraries.
+    the files and models that parameters name, and the versions of libraries.
 
     Args:
         params: all parameters.
@@ -212,7 +212,11 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
     paths = [resolve_in_repo(Path(name)) for name in named if name is not None]
     paths += [params.start_file] if params.train.start_from else []
     files = [content_digest(path) for path in paths if path.exists()]
-    return fingerprint(code, values, data, files, library_versions(*LIBRARIES))
+    # All that makes DVC run the stage again: commits of the hub, for one.
+    inputs = root / "inputs" / "train.json"
+    checked = read_json(inputs, "dvc repro check") if inputs.is_file() else {}
+    files += sorted(mark for part in ("files", "models") for mark in checked.get(part, {}).values())
+    return fingerprint(code, values, data, sorted(set(files)), library_versions(*LIBRARIES))
 
 
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")

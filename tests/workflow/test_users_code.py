@@ -1,0 +1,69 @@
+"""A base and a dataset that a user added to a clone by the manual of 0.3.0 run and are watched."""
+
+import re
+import shutil
+import sys
+import tomllib
+
+import pytest
+import yaml
+from fixtures.dataset_fixtures import make_a2d
+from fixtures.tiny_training import ROOT, tiny_raw
+from project import Project
+
+READER = """
+from losh.datasets.published import a2d_sentences
+
+
+class Reader(a2d_sentences.Reader):
+    pass
+"""
+SIZES = {"d_model": 16, "num_heads": 2, "ffn_dim": 16, "dropout": 0.0, "num_queries": 4}
+SIZES |= {"encoder_layers": 2, "decoder_layers": 2, "losses": {"score": 1, "box": 1, "dice": 2}}
+
+
+@pytest.fixture
+def project(tmp_path):
+    (root := tmp_path / "clone").mkdir()
+    project, package = Project(root), root / "src/losh"
+    project.environment["PYTHONPATH"] = str(root / "src")
+    moves = tomllib.loads((package / "legacy/packages.toml").read_text())
+    (package / "bases/toy").mkdir()
+    for file in (ROOT / "tests/bases/elsewhere/toy").glob("*.py"):
+        text = file.read_text() + "\nimport losh.tracking.cuts\n" * (file.stem == "network")
+        for old, new in moves.items():
+            text = text.replace(f"losh.{new}", f"losh.{old}")
+        (package / "bases/toy" / file.name).write_text(text)
+    assert "from losh.model.structures" in (package / "bases/toy/network.py").read_text()
+    (package / "datasets/published").mkdir(parents=True)
+    (package / "datasets/published/mine.py").write_text(READER)
+    dataset = {"kind": "mine", "source": str(make_a2d(tmp_path / "source"))}
+    changes = {"model__base": "toy", "train__epochs": 1, "train__losses__consistency": 0.0}
+    values = tiny_raw({"tiny": dataset}, **changes) | {"toy": SIZES}
+    (root / "params.yaml").write_text(yaml.safe_dump(values, sort_keys=False))
+    return project
+
+
+def test_an_edit_of_them_or_of_what_they_import_reruns_their_stages(project):
+    for script in (ROOT / "stages").glob(
+        "*.py"
+    ):  # the stand-ins get their imports, to name them only
+        imports = re.findall("^from losh.*\n", script.read_text(), re.MULTILINE)
+        with (project.root / "stages" / script.name).open("a") as opened:
+            opened.write("".join(f"if False: {line}" for line in imports))
+    project.repro()
+    for file, stages in {
+        "datasets/published/mine.py": {"download@tiny", "extract_frames@tiny"},
+        "bases/toy/network.py": {"train", "evaluate@tiny"},
+        "masking/tracking/cuts.py": {"train", "evaluate@tiny"},
+    }.items():
+        with (project.root / "src/losh" / file).open("a") as opened:
+            opened.write("# edited\n")
+        assert stages <= set(project.repro())
+
+
+@pytest.mark.slow
+def test_they_train_and_are_scored(project):
+    shutil.copytree(ROOT / "stages", project.root / "stages", dirs_exist_ok=True)
+    project.dvc("repro")
+    assert "mean_iou" in project.run(sys.executable, "-m", "losh.cli", "summary", "--brief")
