@@ -70,14 +70,19 @@ def test_a_failure_leaves_nothing(monkeypatch):
     assert contents() == before
 
 
-def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch):
+def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch, capsys):
     main(["init", "."])
     for name in ("stages/train.py", "stages/report.py"):
         Path(name).write_text("mine")
     later = project.project_files() | {"dvc.yaml": b"new", "stages/train.py": b"new"}
     for module in (project, init):
         monkeypatch.setattr(module, "project_files", lambda: later)
-    with pytest.raises(UserError, match="--update"):
+    project.write_code_digests()  # its stages still read and write the same
+    assert "--update" in capsys.readouterr().out
+    graph = project.project_graph()
+    graph["stages"]["train"]["params"].append("flow")
+    monkeypatch.setattr(project, "project_graph", lambda: graph)
+    with pytest.raises(UserError, match=r"lacks flow in the params of train.*--update"):
         project.write_code_digests()
     before = contents()
     main(["init", ".", "--update"])

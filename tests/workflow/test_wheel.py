@@ -8,7 +8,7 @@ import zipfile
 
 import pytest
 import yaml
-from fixtures.tiny_training import TINY_SHAPES, tiny_raw
+from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 from project import clone, environment
 
 from losh.commands.project import RECORD, digests, project_files
@@ -79,6 +79,37 @@ def test_an_upgrade_changes_the_inputs_of_the_stages_whose_code_changed(
     before = code()
     installed.upgrade("data/flow/raft.py", "bases/sgmg/network.py", "cli.py")
     assert {stage for stage, _ in code() - before} == {"compute_flow", "train", "evaluate"}
+
+
+def earlier_project(wheel, folder):
+    """Return the installed package, with the files that `losh init` of 0.3.0 wrote."""
+    installed = Installed(wheel, folder)
+    files = json.loads((ROOT / "tests/fixtures/releases/project_0.3.0.json").read_text())
+    for name, text in files.items():
+        (installed.root / name).write_text(text)
+    return installed
+
+
+def test_a_project_of_the_last_release_passes_its_first_stages(wheel, tmp_path):
+    said = earlier_project(wheel, tmp_path).run("dvc", "repro", "check")
+    assert "> python -m losh.project" in said and "--update" in said
+
+
+@pytest.mark.slow
+def test_a_project_of_the_last_release_runs_before_and_after_its_update(wheel, tmp_path):
+    installed = earlier_project(wheel, tmp_path)
+    root, run = installed.root, installed.run
+    tiny = tiny_raw({"moving_shapes": TINY_SHAPES}, train__datasets=["moving_shapes"])
+    values = yaml.safe_load((root / "params.yaml").read_text())
+    values |= {key: tiny[key] for key in ("datasets", "frames", "flow", "sgmg")}
+    values["train"] |= {"epochs": 1, "short_side": 48, "batch_size": 4, "milestones": []}
+    (root / "params.yaml").write_text(yaml.safe_dump(values, sort_keys=False))
+    run("dvc", "repro")
+    model = (root / "data/model/model.safetensors").read_bytes()
+    run("losh.cli", "init", ".", "--update")
+    assert "--update" not in run("dvc", "repro")
+    assert (root / "data/model/model.safetensors").read_bytes() == model
+    assert "mean_iou" in run("losh.cli", "summary", "--brief")
 
 
 @pytest.mark.slow

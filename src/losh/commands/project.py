@@ -12,6 +12,7 @@ from typing import Any
 
 import yaml
 
+from losh.core.configuration import read_yaml
 from losh.core.params import load_params
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import ROOT, SOURCE
@@ -87,18 +88,31 @@ def write_code_digests() -> None:
     """Write data/code/<stage>.json for each stage of the project in the working folder.
 
     Raises:
-        UserError: the installed version has another graph or other scripts than the project got.
+        UserError: the project's graph lacks something that the installed version's has.
     """
-    before = read_record(Path())
-    for name, digest in digests(project_files()).items():
-        if name.startswith(("dvc.yaml", "stages/")) and before.get(name) != digest:
+    before, now = read_record(Path()), digests(project_files())
+    if any(before.get(n) != now[n] for n in now if n.startswith(("dvc.yaml", "stages/"))):
+        if lacking := _links(project_graph()) - _links(read_yaml(Path("dvc.yaml"))):
             raise UserError(
-                f"{name} is of another version of losh than the installed one",
+                f"dvc.yaml is of another version of losh, and lacks {min(lacking)}",
                 "Run `losh init . --update`",
             )
+        print("note: this project is of another version of losh; see `losh init . --update`")
     sections = load_params().model_dump()
     for name in _our_graph()["stages"]:
         write_json(Path(_digest_file(name)), {"code": stage_digest(name, **sections)})
+
+
+def _links(graph: dict[str, Any]) -> set[str]:
+    """Return what each stage reads and writes. Earlier scripts run, as all earlier imports do."""
+    found = set()
+    for name, entry in graph["stages"].items():
+        for kind in ("params", "deps", "outs", "metrics", "plots"):
+            for item in entry.get("do", entry).get(kind, []):
+                path = item if isinstance(item, str) else next(iter(item))
+                found.add(f"{path} in the {kind} of {name}")
+    # The digest of that stage's installed code covers all readers.
+    return found - {"data/inputs/download.json in the deps of extract_frames"}
 
 
 def _our_graph() -> dict[str, Any]:
