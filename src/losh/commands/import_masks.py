@@ -94,12 +94,16 @@ def _write(folder: Path, videos: dict[str, Video], objects: dict[str, list[Objec
             key: {} for key, frame in video.frames.items() if frame.complete
         }
         made_by = next(iter(video.frames.values())).made_by
+        meant: dict[str, list[str]] = {}
         for one in objects[name]:
             has_letter = any(character.isalpha() for character in one.label)
             text = one.label if has_letter else f"object {one.label}"
-            rows.append((name, text, one.name, video.split, made_by))
+            rows += [] if one.sentences else [(name, text, one.name, video.split, made_by)]
+            for sentence in one.sentences:
+                meant.setdefault(sentence, []).append(one.name)
             for key, code in one.masks.items():
                 masks.setdefault(key, {})[one.name] = code
+        rows += [(name, text, "+".join(of), video.split, made_by) for text, of in meant.items()]
         write_json(folder / MASKS / f"{name}.json", masks)
         target = folder / VIDEOS / f"{name}{video.suffix}"
         if video.file:

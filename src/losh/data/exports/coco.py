@@ -7,6 +7,7 @@ from typing import Any
 
 from losh.core.media.masks import encode_mask
 from losh.data.datasets.formats import mask_of_code
+from losh.data.download.check_folder import SPLIT_NAMES
 from losh.data.exports.export import Code, Export, Frame, Shape, draw_polygons, track_of
 from losh.data.exports.files import MOVIES, NUMBERED, stem_of
 from losh.errors import UserError
@@ -41,19 +42,17 @@ def _fits(source: Path, data: Any) -> bool:
 
 
 def _read_images(export: Export, data: dict[str, Any], labels: dict[str, str], subset: str) -> None:
-    videos = {
-        str(row["id"]): str(row.get("file_name") or row.get("name") or "")
-        for row in data.get("videos") or ()
-    }
+    videos = {str(row["id"]): row for row in data.get("videos") or ()}
     rows, info = _by(data["annotations"], "image_id"), data.get("info")
     made_by = str(info.get("made_by") or "") if isinstance(info, dict) else ""
     if len({str(image["id"]) for image in data["images"]}) < len(data["images"]):
         raise UserError(f"{export.source} has two images with one id", "Give each its own id")
     for image in data["images"]:
         video_id = "" if image.get("video_id") is None else str(image["video_id"])
+        video = videos.get(video_id, {})
         frame = Frame(
-            image["file_name"],
-            video=videos.get(video_id, ""),
+            (made_by and image.get("frame_name")) or image["file_name"],
+            video=str(video.get("file_name") or video.get("name") or ""),
             video_id=video_id,
             number=next(
                 (int(image[k]) for k in NUMBER_KEYS if str(image.get(k)).isdecimal()), None
@@ -61,7 +60,8 @@ def _read_images(export: Export, data: dict[str, Any], labels: dict[str, str], s
             subset=subset,
             complete=bool(made_by),  # a model has seen every frame
             size=(image.get("height"), image.get("width")),
-            made_by=made_by,
+            made_by=made_by and str(video.get("made_by") or made_by),
+            split=SPLIT_NAMES.get(str(image.get("split") or video.get("split")).lower(), ""),
         )
         numbered = NUMBERED.fullmatch(stem_of(frame.path))
         if numbered and (made_by or frame.origin.suffix.lower() in MOVIES):
@@ -77,7 +77,8 @@ def _read_images(export: Export, data: dict[str, Any], labels: dict[str, str], s
                 tracks = (track_of(values) for values in fields if isinstance(values, dict))
                 code = _code(export, row["segmentation"], image)
                 shape = Shape(next(filter(None, tracks), ""), _label(row, labels), code)
-                export.add(frame, "segmentation", shape)
+                said = tuple(map(str, row.get("expressions", ()))) if made_by else ()
+                export.add(frame, "segmentation", shape._replace(sentences=said))
     export.left_out["annotation of an unlisted image"] += sum(map(len, rows.values()))
 
 

@@ -44,6 +44,8 @@ class Shape(NamedTuple):
     code: Code
     group: str = ""
     """Shapes of one frame, label and group are pieces of one object."""
+    sentences: tuple[str, ...] = ()
+    """Those that mean its object, where `losh predict` wrote the export."""
 
 
 @dataclass
@@ -69,6 +71,8 @@ class Frame:
     """Where the export has it even for a frame without shapes."""
     made_by: str = ""
     """The model that made its shapes, where `losh predict` wrote the export."""
+    split: str = ""
+    """Where the export names one beside the frame."""
 
     @property
     def path(self) -> PurePosixPath:

@@ -21,6 +21,8 @@ class Object:
     label: str
     masks: dict[str, Code] = field(default_factory=dict)
     """By frame, in order."""
+    sentences: dict[str, None] = field(default_factory=dict)
+    """Those that mean it, where the export has more than its label."""
 
     def add(self, frame: str, code: Code) -> None:
         """Add a piece to its mask of a frame."""
@@ -42,7 +44,9 @@ def find_objects(
         for place, shape in enumerate(_with_holes(export, frame)):
             label = tidy(shape.label) or "object"
             if track := tidy(shape.track):  # some tools count the tracks of each label anew
-                tracked.setdefault((track, label), Object(track, label)).add(key, shape.code)
+                one = tracked.setdefault((track, label), Object(track, label))
+                one.add(key, shape.code)
+                one.sentences |= dict.fromkeys(shape.sentences)
             else:
                 group = "" if join_labels else shape.group or f"shape {place}"
                 pieces[label].setdefault(group, []).append(shape.code)

@@ -61,7 +61,7 @@ def sort_into_videos(export: Export) -> dict[str, Video]:
     _refuse_shared_files(export, videos)
     named = _named(videos)
     export.notes += _may_be_joined(named, stems)
-    if len({_split_of(frame) for frame in frames}) > 1:
+    if len({_split_of(frame) for frame in frames}) > 1 or any(frame.split for frame in frames):
         for name, video in named.items():
             splits = Counter(map(_split_of, video.frames.values()))
             video.split = "train" if "train" in splits else splits.most_common(1)[0][0]
@@ -281,5 +281,5 @@ def _named(videos: list[Video]) -> dict[str, Video]:
 
 
 def _split_of(frame: Frame) -> str:
-    words = re.findall("[a-z]+", frame.subset.lower())
+    words = re.findall("[a-z]+", frame.split or frame.subset.lower())
     return next((SPLIT_NAMES[word] for word in words if word in SPLIT_NAMES), "train")
