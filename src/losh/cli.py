@@ -7,6 +7,7 @@ import io
 import os
 import signal
 import sys
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Literal, NoReturn
@@ -166,8 +167,8 @@ def predict(
     table: Annotated[
         Path | None,
         Input(
-            help="sentences for a folder of videos: a CSV with the columns video and expression. "
-            "In an output's path, {video} is each video's name"
+            help="sentences for a folder of videos: a CSV with the columns video and expression, "
+            "and optionally class and split. In an output's path, {video} is each video's name"
         ),
     ] = None,
     rate: Annotated[
@@ -212,16 +213,28 @@ def predict(
         bool,
         typer.Option("--help-all", callback=show_all, is_eager=True, help="explain all options"),
     ] = False,
+    polygons: Annotated[
+        bool, Outputs("--polygons", help="polygons in --coco, for CVAT's tracks and Label Studio")
+    ] = False,
+    classes: Annotated[
+        list[str] | None,
+        Outputs("--class", metavar="NAME", help="the labels' class, once per sentence"),
+    ] = None,
+    key_frames: Annotated[
+        int | None, Network(metavar="N", help="least number of frames that losh_sam2 searches")
+    ] = None,
 ) -> None:
     """Mask what sentences refer to in a video, a picture, or a folder of them.
 
     Example: losh predict walk.mp4 "the man in white" --cutout man.mov
     """
-    zero_shot = {"chooser": chooser} if chooser else {}
+    given = {"chooser": chooser or None, "key_frames": key_frames}
+    zero_shot = {key: value for key, value in given.items() if value is not None}
     chosen = Settings(rule, threshold, chunk, mode, refine, zero_shot, quality)
-    if chooser and model not in (None, settings.READY_MODEL):
-        raise UserError(f"--chooser is for losh_sam2, not for {model}", "Leave one of them out")
-    model = settings.READY_MODEL if chooser else model
+    if zero_shot and model not in (None, settings.READY_MODEL):
+        option = "--chooser" if chooser else "--key-frames"
+        raise UserError(f"{option} is for losh_sam2, not for {model}", "Leave one of them out")
+    model = settings.READY_MODEL if zero_shot else model
     from losh.commands.predict import run_predict
     from losh.predict.corrections import parse_corrections
     from losh.predict.outputs import OutputPaths
@@ -233,6 +246,7 @@ def predict(
         out, masks, rle, scores, overwrite, candidates, matte, cutout, coco, yolo, dataset
     )
     request = Request(clip, texts, files, shorts, rate, corrections, invert, start, end)
+    request = replace(request, classes=[*map(str.strip, _as_typed(classes))], polygons=polygons)
     if not run_predict(request, table, model, chosen):
         raise typer.Exit(1)
 

@@ -153,6 +153,12 @@ def test_a_model_that_knows_no_foreground_names_the_option(command, scripted):
         ("--masks m --chooser rules --model sam3", "losh_sam2"),
         ("--yolo .", "overwrite the clip"),
         ("--dataset d --invert", "everything except"),
+        ("--masks m --polygons", "--coco"),
+        ("--yolo y --class a --class b", "once for each"),
+        ("--coco {sentence}.json", "--matte"),
+        ("--matte {sentence}.mp4 --invert", "one mask"),
+        ("--matte {sentence}.mov --cutout ring.mov", "conflicts"),
+        ("--masks m --key-frames 0", "key_frames"),
     ],
 )
 def test_a_wrong_output_is_one_line_before_any_work(command, scripted, clip, options, named):

@@ -3,14 +3,17 @@
 import json
 from pathlib import Path
 
+import av
 import numpy as np
 import pytest
 from fixtures.two_halves import TwoHalves
 from PIL import Image
+from pycocotools.coco import COCO
 
 import losh
 from losh.cli import main
 from losh.core.media.masks import encode
+from losh.data.download.check_folder import read_table
 from losh.masking.candidates.candidate import Candidate, Ranking
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.masking.zero_shot.model import CandidateModel
@@ -91,3 +94,43 @@ def test_the_file_of_run_lengths_keeps_the_objects():
     row = json.loads(Path("r.json").read_text())["frames"][1]
     woman, dog = losh.MaskedFrame.of_codes(None, row, [1, 1]).instances
     assert (woman.track, dog.track) == (1, 3) and (dog.mask == mask_of("right", 1)).all()
+
+
+def test_labels_have_one_annotation_box_and_track_for_each_object():
+    classes = "--class dog --class person --class dog"  # the left dog is meant twice
+    predict([*MEANS], f"{classes} --coco c.json --yolo y")
+    coco, tracks = COCO("c.json"), {"left": 1, "right": 2, "woman": 3}
+    assert [one["name"] for one in coco.cats.values()] == ["dog", "person"]
+    for t in range(COUNT):
+        shown = [name for name in tracks if t in SHOWN[name]]
+        polygons, boxes = (
+            [[*map(float, line.split())] for line in Path(file).read_text().splitlines()]
+            for file in (f"y/labels/train/{t}.txt", f"y/tracks/train/{t}.txt")
+        )
+        rows = coco.imgToAnns[t + 1]
+        for name, row, polygon, box in zip(shown, rows, polygons, boxes, strict=True):
+            x, number = 30 * [*SHOWN].index(name) + t, int(name == "woman")
+            assert (coco.annToMask(row) == mask_of(name, t)).all()
+            assert (row["bbox"], row["track_id"]) == ([x, 10, 20, 20], tracks[name])
+            assert box == pytest.approx(
+                [number, (x + 10) / 90, 0.5, 2 / 9, 0.5, tracks[name]], 1e-4
+            )
+            assert polygon[0] == number and np.ptp(polygon[1::2]) * 90 == pytest.approx(19, 1e-3)
+
+
+def test_an_imported_plural_means_all_its_objects():
+    predict([*MEANS], "--class dog --class person --class dog --coco c.json")
+    main(["import-masks", "coco", "c.json", "mine"])
+    rows = {row.expression: row.object for row in read_table(Path("mine"))[0]}
+    assert rows == {"both dogs": "1+2", "the left dog": "1", "the woman": "3"}
+
+
+def test_each_sentence_can_have_its_own_matte_and_cut_out():
+    predict(["both dogs", "the woman"], "--matte m/{sentence} --cutout {sentence}.mov")
+    for file, names in (("both_dogs", ["left", "right"]), ("the_woman", ["woman"])):
+        with av.open(f"{file}.mov") as video:
+            frames = [frame.to_ndarray(format="rgba") for frame in video.decode(video=0)]
+        for t, frame in zip(range(COUNT), frames, strict=True):
+            wanted = np.any([mask_of(name, t) for name in names], 0)
+            assert ((frame[..., 3] > 127) == wanted).all()
+            assert (np.asarray(Image.open(f"m/{file}/{t}.png")) == 255 * wanted).all()

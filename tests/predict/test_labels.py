@@ -15,7 +15,7 @@ from pycocotools.coco import COCO
 from losh.cli import main
 from losh.data.datasets.folder import Reader
 from losh.data.download.check_folder import check_folder
-from losh.predict.labels import polygon_of
+from losh.predict.polygons import coco_polygon, polygon_of
 
 SIZE = (48, 64)
 SENTENCES = ["the ring", "../=two: pieces, née", "the shy box"]
@@ -120,3 +120,32 @@ def test_import_masks_names_the_option_for_the_file_of_run_lengths(command, caps
     with pytest.raises(SystemExit):
         main(["import-masks", "coco", "r.json", "mine"])
     assert "--coco" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("seed", range(9))
+def test_a_coco_polygon_is_faithful_to_its_mask(seed):
+    noise = cv2.GaussianBlur(np.random.default_rng(seed).normal(size=(90, 120)), (0, 0), 5)
+    mask = noise > np.quantile(noise, (0.25, 0.7, 0.99995)[seed % 3])
+    drawn = coco_mask.decode(coco_mask.frPyObjects([coco_polygon(mask)], *mask.shape))[..., 0] > 0
+    assert (drawn & mask).sum() / (drawn | mask).sum() >= 0.98
+
+
+def test_only_polygons_are_tracks_for_cvat(command):
+    """CVAT makes a track of one shape per frame with `keyframe`, and cannot show one of masks."""
+    command(f"in.mp4 {WORDS} --coco masks.json")
+    assert all("keyframe" not in row["attributes"] for row in COCO("masks.json").anns.values())
+    command(f"in.mp4 {WORDS} --coco c.json --polygons")
+    coco = COCO("c.json")
+    for row in coco.anns.values():
+        assert row["attributes"] == {"track_id": row["category_id"], "keyframe": True}
+        wanted = shown(row["image_id"] - 1)[SENTENCES[row["category_id"] - 1]]
+        assert len(row["segmentation"]) == 1 and (coco.annToMask(row) == wanted).all()
+
+
+def test_long_sentences_give_distinct_labels_that_cvat_takes_and_come_back_whole(command):
+    sentences = [f"the {'very ' * 14}{end}" for end in ("ring", "box")]
+    assert "--class" in command(f"in.mp4 '{sentences[0]}' '{sentences[1]}' --coco c.json").err
+    assert len({one["name"][:64] for one in COCO("c.json").cats.values()}) == 2
+    assert all(len(one["name"]) <= 64 for one in COCO("c.json").cats.values())
+    main(["import-masks", "coco", "c.json", "mine"])
+    assert [one.text for one in check_folder(Path("mine")).expressions] == sentences

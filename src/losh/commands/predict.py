@@ -9,7 +9,9 @@ from losh.core.runtime.machine import keep_freed_memory
 from losh.errors import UserError
 from losh.predict.batch import NAME, for_video, predict_folder, videos_in
 from losh.predict.dataset import name_of
-from losh.predict.predict import Request, Session, Summary
+from losh.predict.outputs import SENTENCE
+from losh.predict.predict import Request, Session, Summary, as_entry
+from losh.predict.receipts import amend_receipts
 from losh.predict.settings import Settings, check_sentences
 
 
@@ -25,13 +27,25 @@ def run_predict(
         check_sentences(request.sentences, request.shorts)
     if request.invert and files.dataset:
         raise UserError("a dataset has no --invert", 'Write the sentence "everything except ..."')
+    if request.invert and any(SENTENCE in str(path) for path in files.requested().values()):
+        raise UserError(f"--invert gives one mask, not one for each {SENTENCE}", "Leave one out")
+    if request.polygons and not files.coco:
+        raise UserError("--polygons is for --coco", "Add --coco FILE.json")
+    if len(request.classes) not in (0, len(request.sentences)):
+        raise UserError(
+            f"the numbers of sentences ({len(request.sentences)}) and of --class differ",
+            "Give it once for each sentence; a table has the column `class`",
+        )
     keep_freed_memory()
     session = Session(model, settings, partial(print, flush=True), request.is_corrected)
     if table is None and not videos_in(request.path):
+        request = as_entry(request)
         if any(NAME in str(path) for path in files.requested().values()):
-            files = for_video(files, name_of(request.path))
-        _report(session.predict(replace(request, files=files)))
-        print(f"wrote {', '.join(map(str, files.requested().values()))}")
+            request = replace(request, files=for_video(request.files, name_of(request.path)))
+        _report(session.predict(request))
+        amend_receipts(request)
+        written = (str(path) for _, path, _ in request.files.each(request.sentences))
+        print(f"wrote {', '.join(written)}")
         return True
     outcome = predict_folder(session, request, table, _report)
     print(f"videos: {len(outcome.masked)} masked, {len(outcome.skipped)} done before", end="")

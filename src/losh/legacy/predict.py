@@ -11,7 +11,8 @@ from losh.predict.clips import Clip
 from losh.predict.job import Job
 from losh.predict.model import Model
 from losh.predict.outputs import OutputPaths, json_lists
-from losh.predict.predict import Summary, Watch, write_stream
+from losh.predict.predict import Request, Session, Summary, Watch, write_stream
+from losh.predict.receipts import Receipts, outputs_of
 from losh.predict.settings import Expression
 
 PROTOCOL = Options.protocol
@@ -49,3 +50,20 @@ def write_frames(path: Path, head: dict[str, Any], rows: Sequence[dict[str, Any]
     with atomic_write(path) as part, json_lists(part, head, "frames") as add:
         for row in rows:
             add("frames", row)
+
+
+class Receipt:
+    """The receipts of one video's outputs."""
+
+    def __init__(self, session: Session, request: Request) -> None:
+        self.receipts, self.request = Receipts(session), request
+        self.outputs = [output.path for output in outputs_of(request)]
+        self.path = outputs_of(request)[0].receipt
+
+    def is_valid(self) -> bool:
+        """Whether no output is to be made."""
+        return not self.receipts.missing(self.request).requested()
+
+    def write(self) -> None:
+        """Record that the outputs are complete."""
+        self.receipts.write(self.request)

@@ -1,29 +1,30 @@
 """`losh predict` for many videos: one model, no work done twice, no stop at a broken video."""
 
 import difflib
-import hashlib
-import os
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from losh.core.runtime.files import atomic_write
 from losh.core.tables import read_typed_table, tidy
 from losh.data.download.check_folder import SPLIT_NAMES, SPLITS
 from losh.data.download.folder_media import visible
 from losh.data.exports.files import MOVIES
 from losh.errors import UserError
 from losh.predict.clips import IMAGES
-from losh.predict.dataset import masks_of, name_of
+from losh.predict.dataset import name_of
+from losh.predict.gathering import ENTRIES, gathered
 from losh.predict.outputs import KINDS, OutputPaths
 from losh.predict.ownership import is_own
 from losh.predict.predict import Request, Session, Summary
 from losh.predict.ranges import Range
+from losh.predict.receipts import Receipts
 from losh.predict.settings import check_model_file, check_sentences
 from losh.predict.writers import Unwritable
 
 NAME = "{video}"
 """In an output's path: the video's name."""
+PER_SENTENCE = ("short", "class")
+"""Optional columns of a table."""
 VIDEO_ENDINGS = (*MOVIES, ".gif", ".flv", ".3gp", ".ogv", ".m2ts", ".mxf", ".y4m")
 
 
@@ -70,7 +71,14 @@ def predict_folder(
     """
     if request.is_corrected:
         raise UserError("candidates and corrections are for one clip", "Name one video")
+    paths = request.files.requested()
+    shared = tuple(
+        option for option in ENTRIES if option in paths and NAME not in str(paths[option])
+    )
+    request = replace(request, files=replace(request.files, shared=shared))
     for_video(request.files, NAME).check_names()
+    if shared:
+        request.files.only(shared).check(request.path)
     check_model_file(session.model)
     Range.parse(request.start, request.end)
     wanted: list[tuple[str, Request | UserError]]
@@ -79,7 +87,7 @@ def predict_folder(
         wanted = [(path.name, replace(request, path=path)) for path in videos_in(request.path)]
     else:
         wanted = list(_requests_of(table, request))
-    outcome, names = Outcome(), dict[str, str]()
+    outcome, names, receipts = Outcome(), dict[str, str](), Receipts(session)
     for number, (label, one) in enumerate(wanted, 1):
         try:
             if isinstance(one, UserError):
@@ -89,13 +97,13 @@ def predict_folder(
                 raise UserError(f"its outputs would have the names of {other}'s", "Rename it")
             rate = one.rate if one.path.is_dir() else None
             one = replace(one, files=for_video(one.files, name), rate=rate)
-            receipt = Receipt(session, one)
-            if receipt.is_valid():
+            one = replace(one, files=receipts.missing(one))
+            if not one.files.requested():
                 outcome.skipped.append(label)
                 continue
             session.say(f"video {number} of {len(wanted)}: {label}")
             summary = session.predict(one)
-            receipt.write()
+            receipts.write(one)
         except Unwritable:
             raise
         except (UserError, OSError) as error:
@@ -104,6 +112,11 @@ def predict_folder(
         else:
             outcome.masked.append(label)
             report(summary)
+    done = {name for name, label in names.items() if label not in outcome.failed}
+    for option in shared:
+        if old := [name for name in gathered(paths[option]).entries if name.casefold() not in done]:
+            what = f"{paths[option]} also has an earlier run's labels of {', '.join(old)}"
+            report(Summary(0, [], [f"{what}; delete it to begin anew"]))
     return outcome
 
 
@@ -111,7 +124,7 @@ def for_video(files: OutputPaths, name: str) -> OutputPaths:
     """Return one video's outputs: its name replaces NAME, or is a folder within a folder."""
     paths = {}
     for option, path in files.requested().items():
-        if option == "--dataset":
+        if option in ("--dataset", *files.shared):
             continue
         if NAME not in str(path) and not KINDS[option].is_folder(path):
             example = path.with_suffix("") / f"{NAME}{path.suffix}"
@@ -155,14 +168,15 @@ def _requests_of(path: Path, request: Request) -> Iterator[tuple[str, Request | 
             both = " and ".join(sorted(splits))
             yield video.name, UserError(f"it is in {both}", f"Give it one split in {path}")
         else:
-            shorts = {row["expression"]: row.get("short", "") for row in own}
-            given = {"sentences": [*shorts], "shorts": [*shorts.values()], "split": "".join(splits)}
-            yield video.name, replace(request, path=video, **given)  # type: ignore[arg-type]
+            said = {row["expression"]: row for row in own}
+            shorts, classes = ([row.get(key, "") for row in said.values()] for key in PER_SENTENCE)
+            one = replace(request, path=video, sentences=[*said], split="".join(splits))
+            yield video.name, replace(one, shorts=shorts, classes=classes)
 
 
 def _read_table(path: Path) -> list[dict[str, str]]:
     """Return the rows of a table of sentences, which may be a dataset's expressions.csv."""
-    optional = ("short", "split")
+    optional = (*PER_SENTENCE, "split")
     table = read_typed_table(path, ("video", "expression"), optional)
     if (
         not table.header
@@ -185,33 +199,3 @@ def _read_table(path: Path) -> list[dict[str, str]]:
         (line, what), more = min(faults), len(faults) - 1
         raise UserError(f"{path}{f':{line}' * bool(line)}: {what}{f' ({more} more)' * bool(more)}")
     return rows
-
-
-class Receipt:
-    """A hidden file beside a video's first output: the digest of all that decided its masks."""
-
-    def __init__(self, session: Session, request: Request) -> None:
-        self.outputs = [
-            masks_of(path, request.path) if option == "--dataset" else path
-            for option, path in request.files.requested().items()
-        ]
-        self.path = self.outputs[0].with_name(f".{self.outputs[0].name}.done")
-        # Where the files lie, and --overwrite, change no mask; a table's split may be left empty.
-        asked = replace(request, path=Path(), files=OutputPaths(), split=request.split or "train")
-        settings = session.settings
-        params = settings.zero_shot_params() if session.is_zero_shot or settings.refine else None
-        chooser = Path(params.chooser or "") if params else Path()
-        inputs = [session.model, chooser, request.path, *visible(request.path)]
-        stamps = [(p.name, p.stat().st_size, p.stat().st_mtime_ns) for p in inputs if p.is_file()]
-        facts = asked, session.model.name, settings, params, stamps, [p.name for p in self.outputs]
-        self.digest = hashlib.sha256(ascii(facts).encode()).hexdigest().encode()
-
-    def is_valid(self) -> bool:
-        """Whether all outputs exist, and were made of the same video, sentences and model."""
-        is_there = all(os.path.exists(path) for path in (self.path, *self.outputs))
-        return is_there and self.path.read_bytes() == self.digest
-
-    def write(self) -> None:
-        """Record that the outputs are complete."""
-        with atomic_write(self.path) as part:
-            part.write_bytes(self.digest)

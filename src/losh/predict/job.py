@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,15 @@ class Job:
     """The places, from 0, of the sentences that have had a mask so far."""
     notes: list[str] = field(default_factory=list)
     """The writers add their warnings, each one line."""
+    classes: Sequence[str] = ()
+    """What labels call each sentence's objects; none, or an empty one: the sentence itself."""
+    polygons: bool = False
+    """Whether COCO has polygons in place of run lengths."""
+
+    @property
+    def class_names(self) -> list[str]:
+        """The class of each sentence."""
+        return [name or text for text, name in zip_longest(self.sentences, self.classes)]
 
     @property
     def sentences(self) -> list[str]:

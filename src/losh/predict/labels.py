@@ -1,25 +1,34 @@
-"""Masks as labels for other tools: COCO instances, and YOLO's segmentation format."""
+"""One clip's objects as labels for other tools: COCO instances, and YOLO's segmentation format."""
 
 import os
-from collections.abc import Callable, Iterator
+import zlib
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 import cv2
 import numpy as np
 import yaml
 
-from losh.core.media.masks import encode_mask
+from losh.core.media.masks import areas_of, encode_mask, iou
 from losh.core.runtime.files import content_digest
 from losh.predict.clips import IMAGES, Frame
 from losh.predict.job import Job, Write
-from losh.predict.masked import MaskedFrame
+from losh.predict.masked import Instance, MaskedFrame
 from losh.predict.outputs import json_lists
 from losh.predict.ownership import MARK, marked_jpeg, seal_of
+from losh.predict.polygons import coco_polygon, polygon_of
 
-MAX_OUTLINES = 100
-"""Pieces and holes of one polygon, the longest ones (our choice): joining takes quadratic time."""
+LONGEST_LABEL = 64
+"""Characters of a label's name in CVAT."""
+SAME = 0.9
+"""The IoU from which two masks of one class are one object (our choice)."""
+SUBSETS = {"train": "train", "valid": "val", "test": "test"}
+"""A split -> its name in YOLO."""
+YOLO_FILES = {"images": ".jpg", "labels": ".txt", "tracks": ".txt"}
+"""The folders of a YOLO dataset -> the ending of a frame's file there."""
 
 
 def image_names(job: Job) -> Callable[[int, Frame], str]:
@@ -32,44 +41,82 @@ def image_names(job: Job) -> Callable[[int, Frame], str]:
     return lambda t, frame: files.get(frame.name) or f"{frame.name or f'frame_{t:06d}'}.jpg"
 
 
+def place_of(source: Path, folder: Path) -> str:
+    """Return a clip's path from an output's folder, by which `import-masks` finds it."""
+    source = Path(os.path.abspath(source))
+    return os.path.relpath(source.parent.resolve() / source.name, folder.resolve())
+
+
+def category_of(name: str) -> str:
+    """Return a class's name as CVAT takes it: a long one is cut, and ends in a checksum."""
+    name = " ".join(name.split())
+    if len(name) <= LONGEST_LABEL:
+        return name
+    return f"{name[: LONGEST_LABEL - 7]}~{zlib.crc32(ascii(name).encode()) % 16**6:06x}"
+
+
+def categories(names: Sequence[str]) -> list[dict[str, Any]]:
+    """Return COCO's list of categories."""
+    return [{"id": n, "name": name, "supercategory": ""} for n, name in enumerate(names, 1)]
+
+
+def _objects(masked: MaskedFrame, job: Job) -> list[tuple[Instance, list[str]]]:
+    """Return a frame's objects with their sentences. Within a class, each is listed once."""
+    found: list[tuple[Instance, list[str]]] = []
+    classes = job.class_names
+    for one in masked.instances:
+        same = (
+            sentences
+            for other, sentences in found
+            if classes[other.sentence] == classes[one.sentence]
+            and iou(*areas_of(one.mask, other.mask)) >= SAME
+        )
+        if (sentences := next(same, None)) is None:
+            found.append((one, sentences := []))
+        sentences += {job.sentences[one.sentence]} - {*sentences}
+    return found
+
+
 @contextmanager
 def write_coco(path: Path, job: Job) -> Iterator[Write]:
-    """Write COCO instances: a sentence is a category and a track, a mask is exact run lengths.
+    """Write COCO instances: an object is a track, and its mask exact run lengths or a polygon.
 
     `videos`, `video_id` and `frame_id` are the fields that COCO has for video in MMTracking.
     """
-    classes, names, numbers = list(dict.fromkeys(job.sentences)), image_names(job), count(1)
-    place = job.clip.name
-    if job.source:  # so that `import-masks` finds it
-        place = os.path.relpath(
-            job.source.parent.resolve() / job.source.name, path.resolve().parent
+    labels, names, numbers = [*map(category_of, job.class_names)], image_names(job), count(1)
+    classes, split = [*dict.fromkeys(labels)], {"split": job.split} if job.split else {}
+    if cut := [category_of(name) for name in job.class_names if len(name) > LONGEST_LABEL]:
+        job.notes.append(
+            f'CVAT takes labels of {LONGEST_LABEL} characters, so --coco has "{cut[0]}"; '
+            "--class, or a table's column `class`, gives a shorter name"
         )
+    place = place_of(job.source, path.resolve().parent) if job.source else job.clip.name
     head = job.head() | {
         "info": {"description": MARK, "made_by": job.made_by},
         "licenses": [],
-        "categories": [
-            {"id": n, "name": name, "supercategory": ""} for n, name in enumerate(classes, 1)
-        ],
-        "videos": [{"id": 1, "file_name": place}],
+        "categories": categories(classes),
+        "videos": [{"id": 1, "file_name": place} | split],
     }
+    # CVAT makes a track of what has `keyframe`. It has no tracks of masks: their job does not open.
+    tracked = {"keyframe": True} if job.polygons else {}
 
     def write(t: int, masked: MaskedFrame) -> None:
         height, width = masked.masks.shape[1:]
         image = {"id": t + 1, "file_name": names(t, masked.frame), "height": height, "width": width}
-        add("images", image | {"video_id": 1, "frame_id": t})
-        for i in np.flatnonzero(masked.masks.any((1, 2))).tolist():
-            mask = masked.masks[i]
+        add("images", image | {"video_id": 1, "frame_id": t} | split)
+        for one, sentences in _objects(masked, job):
             row = {
                 "id": next(numbers),
                 "image_id": t + 1,
-                "category_id": classes.index(job.sentences[i]) + 1,
-                "track_id": i + 1,
-                "attributes": {"track_id": i + 1},  # where CVAT and Datumaro read it
-                "bbox": cv2.boundingRect(mask.astype(np.uint8)),
-                "area": int(mask.sum()),
+                "category_id": classes.index(labels[one.sentence]) + 1,
+                "track_id": one.track,
+                "attributes": {"track_id": one.track} | tracked,  # where CVAT and Datumaro read it
+                "expressions": sentences,
+                "bbox": cv2.boundingRect(one.mask.astype(np.uint8)),
+                "area": int(one.mask.sum()),
                 "iscrowd": 0,
-                "score": round(float(masked.scores[i]), 4),
-                "segmentation": encode_mask(mask),
+                "score": round(one.score, 4),
+                "segmentation": [coco_polygon(one.mask)] if job.polygons else encode_mask(one.mask),
             }
             add("annotations", row)
 
@@ -79,73 +126,55 @@ def write_coco(path: Path, job: Job) -> Iterator[Write]:
 
 @contextmanager
 def write_yolo(folder: Path, job: Job) -> Iterator[Write]:
-    """Write data.yaml, images/train and labels/train: a sentence is a class, a mask one polygon."""
-    classes, names = list(dict.fromkeys(job.sentences)), image_names(job)
-    images, labels = folder / "images" / "train", folder / "labels" / "train"
-    images.mkdir(parents=True)
-    labels.mkdir(parents=True)
+    """Write data.yaml and the folders of YOLO_FILES: an object is one polygon.
+
+    A label has no room for a track id, so tracks/ repeats each line as a box with its id.
+    """
+    classes, names = [*dict.fromkeys(job.class_names)], image_names(job)
+    split = job.split or "train"
+    images, labels, tracks = (folder / name / SUBSETS[split] for name in YOLO_FILES)
+    for place in (images, labels, tracks):
+        place.mkdir(parents=True)
     inexact, lowest = 0, 1.0
 
     def write(t: int, masked: MaskedFrame) -> None:
         nonlocal inexact, lowest
         stem = Path(names(t, masked.frame)).stem
         (images / f"{stem}.jpg").write_bytes(marked_jpeg(masked.frame.image))
-        lines = []
-        for sentence, mask in zip(job.sentences, masked.masks, strict=True):
-            if not mask.any():
-                continue
-            points = polygon_of(mask)
+        polygons, boxes = [], []
+        for one, _ in _objects(masked, job):
+            mask, number = one.mask, classes.index(job.class_names[one.sentence])
+            points, size = polygon_of(mask), mask.shape[::-1]
             drawn = cv2.fillPoly(np.zeros(mask.shape, np.uint8), [points], [1]) > 0
-            if (iou := float((drawn & mask).sum() / (drawn | mask).sum())) < 1:
-                inexact, lowest = inexact + 1, min(lowest, iou)
+            if (overlap := float(iou(*areas_of(drawn, mask)))) < 1:
+                inexact, lowest = inexact + 1, min(lowest, overlap)
             # A quarter pixel in: readers that round and readers that truncate get the same pixel.
-            parts = ((points + 0.25) / mask.shape[::-1]).ravel()
-            lines.append(f"{classes.index(sentence)} {' '.join(f'{x:.6f}' for x in parts)}\n")
-        (labels / f"{stem}.txt").write_text("".join(lines))
+            polygons.append(f"{number} {_shares(points + 0.25, size)}\n")
+            x, y, width, height = cv2.boundingRect(mask.astype(np.uint8))
+            box = np.array([(x + width / 2, y + height / 2), (width, height)])
+            boxes.append(f"{number} {_shares(box, size)} {one.track}\n")
+        (labels / f"{stem}.txt").write_text("".join(polygons))
+        (tracks / f"{stem}.txt").write_text("".join(boxes))
 
     yield write
-    about = {
-        "train": "images/train",
-        "val": "images/train",
-        "names": dict(enumerate(classes)),
-        "made_by": job.made_by,
-    }
-    text = yaml.safe_dump(about, allow_unicode=True, sort_keys=False)
-    (folder / "data.yaml").write_text(text, encoding="utf-8")
+    describe_yolo(folder / "data.yaml", {split}, classes, {"made_by": job.made_by})
     seal_of(folder).write_text(content_digest(folder))
     if inexact:
         job.notes.append(
             f"YOLO has one polygon per object, so thin lines join the pieces of {inexact} mask(s) "
-            f"(lowest IoU with the mask: {np.floor(1000 * lowest) / 1000}); --coco is exact"
+            f"(lowest IoU with the mask: {np.floor(1000 * lowest) / 1000}); run lengths are exact"
         )
 
 
-def polygon_of(mask: np.ndarray) -> np.ndarray:
-    """Return one outline around a mask that is not empty: int32 [n, 2] of x, y, n >= 3.
+def _shares(points: np.ndarray, size: tuple[int, ...]) -> str:
+    return " ".join(f"{x:.6f}" for x in (points / size).ravel())
 
-    Holes and pieces are joined to it by the shortest bridges, each walked there and back. A bridge
-    to a hole lies within the mask, so the hole survives; one between pieces adds a line of pixels.
-    """
-    from scipy.spatial import KDTree  # slow to import
 
-    found, _ = cv2.findContours(mask.astype(np.uint8), cv2.RETR_LIST, cv2.CHAIN_APPROX_NONE)
-    lines = sorted((line[:, 0] for line in found), key=len, reverse=True)[:MAX_OUTLINES]
-    points = np.concatenate(lines)
-    owner = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
-    outline, last = lines[0], 0
-    # Prim's algorithm: for each point still apart, the nearest point of the outline.
-    apart, gap, nearest = owner != 0, np.full(len(points), np.inf), np.zeros_like(points)
-    while apart.any():
-        rest = np.flatnonzero(apart)
-        distances, places = KDTree(lines[last]).query(points[rest])
-        closer = distances < gap[rest]
-        gap[rest[closer]], nearest[rest[closer]] = distances[closer], lines[last][places[closer]]
-        best = rest[gap[rest].argmin()]
-        last = owner[best]
-        apart &= owner != last
-        loop = np.roll(lines[last], (owner == last).argmax() - best, axis=0)
-        at = (outline == nearest[best]).all(1).argmax()
-        outline = np.concatenate([outline[: at + 1], loop, loop[:1], outline[at:]])
-    steps = outline - np.roll(outline, 1, axis=0)
-    corners = outline[(steps != np.roll(steps, -1, axis=0)).any(1)]
-    return np.resize(corners if len(corners) else outline, (max(3, len(corners)), 2))
+def describe_yolo(
+    path: Path, splits: Collection[str], classes: Sequence[str], more: dict[str, Any]
+) -> None:
+    """Write a data.yaml. Ultralytics requires `val`: without that split, it is another one."""
+    places = {name: f"images/{name}" for split, name in SUBSETS.items() if split in splits}
+    about = {"train": "images/train", "val": next(iter(places.values()))} | places
+    about |= {"names": dict(enumerate(classes))} | more
+    path.write_text(yaml.safe_dump(about, allow_unicode=True, sort_keys=False), encoding="utf-8")

@@ -4,9 +4,9 @@ import json
 import re
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -15,15 +15,20 @@ import numpy as np
 from PIL import Image
 
 from losh.errors import UserError, reason
-from losh.predict.ownership import is_own, marked_png, seal_of
+from losh.predict.ownership import is_gathered, is_own, marked_png, seal_of
 from losh.predict.video import CUTOUTS, MATTES
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
 """A mask's path in its folder: a frame, of several sentences below the sentence's number."""
-YOLO = re.compile(r"\.losh-predict|data\.yaml|images/train/[^/]+\.jpg|labels/.+\.(txt|cache)")
+YOLO = re.compile(
+    r"\.losh-predict|data\.yaml|images/\w+/[^/]+\.jpg|(labels|tracks)/.+\.(txt|cache)"
+)
 """The paths in a folder of --yolo; Ultralytics adds the cache."""
+YOLO_NAMES = ("data.yaml", "images", "labels", "tracks")
 STILLS = (".png", ".jpg", ".jpeg")
 ELSEWHERE = "Name another place"
+SENTENCE = "{sentence}"
+"""In the path of a matte or a cut-out: one for each sentence, named after it."""
 
 
 class Kind(NamedTuple):
@@ -81,19 +86,37 @@ class OutputPaths:
     """A folder in YOLO's segmentation format, with the frames."""
     dataset: Path | None = None
     """A folder of own data, to which the clip is added."""
+    shared: tuple[str, ...] = ()
+    """Of --coco and --yolo, those that gather several videos: the clip is added to them."""
 
     def requested(self) -> dict[str, Path]:
         """Return the requested outputs by their options."""
         return {option: path for option, kind in KINDS.items() if (path := vars(self)[kind.field])}
 
-    def check(self, clip: Path) -> None:
+    def only(self, options: Collection[str]) -> "OutputPaths":
+        """Return the outputs of some options."""
+        others = {kind.field: None for option, kind in KINDS.items() if option not in options}
+        shared = tuple(option for option in self.shared if option in options)
+        return replace(self, shared=shared, **others)  # type: ignore[arg-type]
+
+    def each(self, sentences: Sequence[str]) -> list[tuple[str, Path, int | None]]:
+        """Return each file or folder with its option, and its sentence's place if it has one."""
+        found: list[tuple[str, Path, int | None]] = []
+        for option, path in self.requested().items():
+            names = _file_names(sentences) if SENTENCE in str(path) else []
+            own = [(Path(str(path).replace(SENTENCE, name)), i) for i, name in enumerate(names)]
+            found += [(option, *one) for one in own] or [(option, path, None)]
+        return found
+
+    def check(self, clip: Path, sentences: Sequence[str] = ()) -> None:
         """Refuse outputs that overwrite others' files, the clip or each other, or are unwritable.
 
         Raises:
             UserError: names the path, the option and the reason; or there is no output.
         """
         self.check_names()
-        for option, path in self.requested().items():
+        self._check_apart([(option, path) for option, path, _ in self.each(sentences)])
+        for option, path, _ in self.each(sentences):
             try:
                 self._check_output(option, path, clip)
             except OSError as error:
@@ -110,8 +133,16 @@ class OutputPaths:
             kind = KINDS[option]
             if not kind.is_folder(path) and path.suffix.lower() not in kind.endings:
                 raise _wrong_ending(option, path)
-        for (option, path), (other, outer) in permutations(self.requested().items(), 2):
-            if outer.resolve() in (path.resolve(), *path.resolve().parents):
+            if SENTENCE in str(path) and option not in ("--matte", "--cutout"):
+                raise UserError(f"{option} takes no {SENTENCE}", "Only --matte and --cutout do")
+        self._check_apart([*self.requested().items()])
+
+    def _check_apart(self, outputs: list[tuple[str, Path]]) -> None:
+        for (option, path), (other, outer) in permutations(outputs, 2):
+            within = [*path.resolve().parents]
+            if other in self.shared:  # which leaves alone what else is in its folder
+                within = [folder.parent for folder in within if folder.name in YOLO_NAMES]
+            if outer.resolve() in (path.resolve(), *within):
                 raise UserError(f"{option} {path} conflicts with {other} {outer}", ELSEWHERE)
 
     def check_count(self, frames: int) -> None:
@@ -131,7 +162,9 @@ class OutputPaths:
             kind = "directory" if path.is_dir() else "file"
             raise UserError(f"{option} {path} is a {kind}", ELSEWHERE)
         target = path.resolve()
-        if option != "--dataset":  # which is added to, and may hold the clip
+        is_free = is_folder and not any((path / name).exists() for name in YOLO_NAMES)
+        is_added = option in self.shared and (is_free or is_gathered(path))
+        if option != "--dataset" and not is_added:  # what is added to may hold the clip
             for file in (clip, *(clip.iterdir() if clip.is_dir() else ())):
                 if target in (file.resolve(), *file.resolve().parents):
                     raise UserError(f"{option} {path} would overwrite the clip {clip}", ELSEWHERE)
@@ -150,6 +183,13 @@ class OutputPaths:
                 f"{option} {path} exists, and {'was edited' if seal_of(path).exists() else why}",
                 "Name another place, or add --overwrite",
             )
+
+
+def _file_names(sentences: Sequence[str]) -> list[str]:
+    """Return each sentence's words as a file's name; numbers come first if two would be equal."""
+    names = ["_".join(re.findall(r"\w+", sentence))[:50] for sentence in sentences]
+    is_clear = len({name.casefold() for name in names}) == len(names)
+    return names if is_clear else [f"{number}_{name}" for number, name in enumerate(names, 1)]
 
 
 def _wrong_ending(option: str, path: Path) -> UserError:

@@ -1,6 +1,7 @@
 """Mark the outputs of `losh predict`, and recognise them: only these are replaced unasked."""
 
 import io
+import os
 import re
 import struct
 import zlib
@@ -23,6 +24,10 @@ PNG_HEADER = 33
 JPEG_MARK = b"\xff\xfe" + struct.pack(">H", len(MARK) + 2) + MARK.encode()
 """A comment segment."""
 JSON_HEAD = re.compile(rb'\{\s*"clip": ".*",\s*"frames_per_second": \S+,\s*"(expressions|said)":')
+GATHERED = f"{MARK}, several videos"
+"""The description of a COCO file to which videos are added."""
+VIDEO_LIST = ".losh-videos.json"
+"""In a YOLO folder to which videos are added."""
 CONTAINERS = {".mp4": "mp4", ".mov": "mov", ".webm": "webm"}
 
 
@@ -45,6 +50,15 @@ def seal_of(path: Path) -> Path:
     A mark would survive their edits; a digest does not.
     """
     return path / ".losh-predict" if path.is_dir() else path.with_name(f".{path.name}.sha256")
+
+
+def is_gathered(path: Path) -> bool:
+    """Return whether a COCO file or a YOLO folder is one to which videos are added."""
+    if not os.path.isfile(path):
+        return os.path.isfile(path / VIDEO_LIST)
+    with path.open("rb") as file:
+        head = re.sub(rb"\s*([{:])\s*", rb"\1", file.read(200))
+    return head.startswith(f'{{"info":{{"description":"{GATHERED}"'.encode())
 
 
 def is_own(path: Path) -> bool:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, repeat
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -24,12 +24,13 @@ from losh.networks.pretrained.prompts import Prompt
 from losh.predict.candidate_picture import draw_candidates
 from losh.predict.clips import Clip, open_clip, spans
 from losh.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
-from losh.predict.dataset import check_entry
+from losh.predict.dataset import check_entry, name_of
+from losh.predict.gathering import ENTRIES, check_gathering, gathered
 from losh.predict.inverse import Subjects, rank
 from losh.predict.job import Job
 from losh.predict.masked import MaskedFrame
 from losh.predict.outputs import OutputPaths
-from losh.predict.ownership import marked_png
+from losh.predict.ownership import is_gathered, marked_png
 from losh.predict.ranges import Bound
 from losh.predict.settings import (
     READY_MODEL,
@@ -84,6 +85,10 @@ class Request:
     """The first frame that is left out."""
     split: str = ""
     """Of the clip in a dataset; see Job."""
+    classes: Sequence[str] = ()
+    """What labels call each sentence's objects; see Job."""
+    polygons: bool = False
+    """Give COCO polygons in place of run lengths."""
 
     @property
     def is_corrected(self) -> bool:
@@ -115,6 +120,7 @@ class Session:
         Raises:
             UserError: an input cannot be used, or an output cannot be written; nothing is left.
         """
+        request = as_entry(request)
         clip, files = self._open(request), request.files
         subjects = Subjects.of(request.sentences, request.invert, self.is_zero_shot)
         corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
@@ -138,21 +144,24 @@ class Session:
                 if len(files.requested()) == 1:
                     return Summary(clip.count, [], [*clip.notes])
             targets = [choice.target_in(clip) for choice in choices]
-        named, is_part = subjects.named(expressions), clip.first > 0 or request.end is not None
+        named, is_part = subjects.named(expressions), _is_part(request, clip)
         job = Job(clip, named, self.model.name, request.path, request.split, is_part)
+        classes = () if request.invert else request.classes  # all but the dog is no dog
+        job = replace(job, classes=classes, polygons=request.polygons)
         stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
         return write_stream(job, subjects.apply(stream), files)
 
     def _open(self, request: Request) -> Clip:
         """Check all that needs no network, and open the clip."""
         check_sentences(request.sentences)
-        request.files.check(request.path)
+        request.files.check(request.path, request.sentences)
         check_model_file(self.model)
         clip = open_clip(request.path, request.rate, request.start, request.end)
         request.files.check_count(clip.count)
         check_sizes(clip, request.sentences, request.files)
         if request.files.dataset:
             check_entry(request.files, request.path)
+        check_gathering(request.files, request.path, clip, _is_part(request, clip))
         held = min(clip.count, self.settings.chunk or clip.count)
         check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
         return clip
@@ -196,6 +205,31 @@ class Session:
         elif any(given):
             self.say("this model has no short stream: --short changes nothing")
         return expressions
+
+
+def _is_part(request: Request, clip: Clip) -> bool:
+    return clip.first > 0 or request.end is not None
+
+
+def as_entry(request: Request) -> Request:
+    """Have one clip added to labels that hold several videos, so that the others stay.
+
+    It keeps the split, the classes and the polygons that it has there.
+    """
+    paths = request.files.requested()
+    shared = tuple(option for option in ENTRIES if option in paths and is_gathered(paths[option]))
+    if request.files.shared or not shared:
+        return request
+    for option in shared:
+        if entry := gathered(paths[option]).entries.get(name_of(request.path)):
+            classes = [dict(entry["classes"]).get(text, "") for text in request.sentences]
+            request = replace(
+                request,
+                split=request.split or entry["split"],
+                classes=request.classes or classes,
+                polygons=request.polygons or entry["polygons"],
+            )
+    return replace(request, files=replace(request.files, shared=shared))
 
 
 def predict(

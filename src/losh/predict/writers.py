@@ -16,6 +16,7 @@ from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.predict.clips import Clip
 from losh.predict.dataset import dataset_entry, write_runs
+from losh.predict.gathering import ENTRIES
 from losh.predict.job import Job, Write
 from losh.predict.labels import write_coco, write_yolo
 from losh.predict.masked import MaskedFrame
@@ -69,29 +70,39 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
     Raises:
         Unwritable: nothing is left then.
     """
-    wanted = {option: path for option, path in files.requested().items() if option in WRITERS}
+    wanted = [one for one in files.each(job.sentences) if one[0] in WRITERS]
+    # An entry writes as it appears, so it comes last, to end first.
+    wanted.sort(key=lambda one: (one[0] in files.shared, one[0] == "--dataset"))
     try:
         with ExitStack() as places, ExitStack() as writers:
-            writes, stored = {}, writers.enter_context(closing(job.clip.stored()))
-            # A dataset's entry writes as it appears, so it comes last, to end first.
-            for option, path in sorted(wanted.items(), key=lambda item: item[0] == "--dataset"):
+            writes, stored = [], writers.enter_context(closing(job.clip.stored()))
+            for option, path, place in wanted:
                 if option == "--dataset":
                     part = places.enter_context(dataset_entry(path, job))
+                elif option in files.shared:
+                    part = places.enter_context(ENTRIES[option](path, job))
                 elif KINDS[option].is_folder(path):
                     part = places.enter_context(mask_folder(path, option))
                 else:
                     part = places.enter_context(atomic_write(path))
-                writes[option] = writers.enter_context(WRITERS[option](part, job))
+                writes.append((option, place, writers.enter_context(WRITERS[option](part, job))))
             for t, masked in frames:
                 job.seen.update(np.flatnonzero(masked.masks.any((1, 2))).tolist())
                 own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
-                for option, write in writes.items():
-                    write(t, masked if option in SQUARE else own)
+                for option, place, write in writes:
+                    write(t, masked if option in SQUARE else _alone(own, place))
     except MemoryError:  # PyAV's is an FFmpegError too
         raise
     except (OSError, av.error.FFmpegError) as error:
-        names = ", ".join(map(str, wanted.values()))
+        names = ", ".join(str(path) for _, path, _ in wanted)
         raise Unwritable(f"{names} cannot be written ({reason(error)})") from None
+
+
+def _alone(masked: MaskedFrame, place: int | None) -> MaskedFrame:
+    """Return a frame with the mask of one sentence; of None, with all."""
+    if place is None:
+        return masked
+    return MaskedFrame(masked.frame, masked.masks[[place]], masked.scores[[place]])
 
 
 @contextmanager
