@@ -1,6 +1,8 @@
 """A batch gives one YOLO dataset and one COCO file; a video replaces only its own labels."""
 
 import json
+import os
+import shutil
 from pathlib import Path
 
 import pytest
@@ -146,3 +148,11 @@ def test_a_path_with_the_videos_name_still_gives_a_dataset_for_each(command):
     assert yaml.safe_load(Path("y/ride/data.yaml").read_text())["val"] == "images/val"
     command(RUN)  # beside them
     assert labels() == WANTED and Path("y/ride/images/val/7.jpg").is_file()
+
+
+def test_any_name_of_a_video_is_kept(command):
+    for name in ("née v1.2", os.fsdecode(b"\xe9t\xe9")):
+        shutil.copy("clips/walk.mp4", f"clips/{name}.mp4")
+    for said in ("4 masked", "4 done before"):
+        assert said in command("clips ring --yolo y --coco c.json").out
+    assert len(labels()) == 11 and "train/née v1.2_frame_000002" in labels()

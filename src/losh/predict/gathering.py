@@ -20,7 +20,7 @@ from typing import Any
 
 import yaml
 
-from losh.core.runtime.files import atomic_write, write_json
+from losh.core.runtime.files import atomic_write
 from losh.data.exports.export import MALFORMED
 from losh.errors import UserError, first_line
 from losh.predict.clips import IMAGES, Clip
@@ -265,7 +265,7 @@ def _add_yolo(part: Path, folder: Path, job: Job) -> None:
     more = {key: value for key, value in _described(folder).items() if key not in ours}
     splits = {one["split"] for one in entries.values()}
     describe_yolo(part / "data.yaml", splits, classes, {"made_by": _models_of(entries)} | more)
-    write_json(part / VIDEO_LIST, {"classes": classes, "videos": [*entries.values()]})
+    (part / VIDEO_LIST).write_text(json.dumps({"classes": classes, "videos": [*entries.values()]}))
     moves |= {part / name: folder / name for name in ("data.yaml", VIDEO_LIST)}
     if folder.is_dir() and not old.entries and seal_of(folder).exists():  # the labels of one clip
         gone.add(seal_of(folder))
