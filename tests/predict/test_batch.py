@@ -203,3 +203,8 @@ def test_a_part_leaves_edited_masks_protected_and_joins_a_group(command):
     wanted["both"][2] = known_mask("box", SIZE, 2)
     np.testing.assert_equal(dataset_masks(), wanted)
     assert "was edited" in command("clips/walk.mp4 ring --dataset d", 1).err
+
+
+def test_a_name_that_the_table_cannot_hold_is_refused_before_any_work(command, scripted):
+    video = Path("clips/walk.mp4").rename("caf\udce9.mp4")
+    assert "UTF-8" in command(f"{video} ring --dataset d", 1).err and not scripted.loads

@@ -53,6 +53,8 @@ def check_entry(files: OutputPaths, video: Path) -> None:
     assert folder is not None
     if name.startswith("."):
         raise UserError(f"{video} is hidden, and a dataset ignores such files", "Rename it")
+    if name != name.encode(errors="replace").decode():
+        raise UserError(f"the name {name!a} is not UTF-8, as a dataset's table is", "Rename it")
     _read_table(folder)
     masks = masks_of(folder, video)
     if (folder / MASKS / name).is_dir():
