@@ -65,5 +65,6 @@ def test_an_edit_of_them_or_of_what_they_import_reruns_their_stages(project):
 @pytest.mark.slow
 def test_they_train_and_are_scored(project):
     shutil.copytree(ROOT / "stages", project.root / "stages", dirs_exist_ok=True)
+    project.run("git", "commit", "-qm", "start", "--allow-empty")
     project.dvc("repro")
     assert "mean_iou" in project.run(sys.executable, "-m", "losh.cli", "summary", "--brief")

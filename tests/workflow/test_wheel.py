@@ -78,7 +78,8 @@ def test_an_upgrade_changes_the_inputs_of_the_stages_whose_code_changed(
 
     before = code()
     installed.upgrade("data/flow/raft.py", "bases/sgmg/network.py", "cli.py")
-    assert {stage for stage, _ in code() - before} == {"compute_flow", "train", "evaluate"}
+    changed = {stage for stage, _ in code() - before} - {"check"}  # which always runs
+    assert changed == {"compute_flow", "train", "evaluate"}
 
 
 def earlier_project(wheel, folder):
