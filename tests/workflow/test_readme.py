@@ -37,6 +37,11 @@ SAYS = {
 SHORTENED = {
     # The suite need not run inside itself, and the clone has neither tests nor pages.
     r"^make (test|lint|docs)": rf"make --dry-run -C '{ROOT}' \1",
+    # Or check would download from torchvision and ptlflow.
+    r"(losh recipe losh_a2d_sentences) &&": (
+        r"\1 && sed -i 's/: torchvision/: null/; s/consistency: [0-9.]\\+/consistency: 0/' "
+        "params.yaml &&"
+    ),
     # Other recipes fetch gigabytes and train for hours.
     r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
     # It serves until it is stopped; tests/commands/demo does that.
