@@ -4,6 +4,7 @@ It runs first, before any output is touched.
 """
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from losh.commands.models import (
     loaded_models,
     scored_files,
     trained_chooser,
+    warned,
     zero_shot_models,
 )
 from losh.core.configuration import read_yaml
@@ -119,10 +121,14 @@ def fetch_models(params: Params) -> dict[str, dict[str, str]]:
     """
     found = {"parse_text": {"spacy": tagger_digest()}}
     for model in loaded_models(params):
-        if model.is_on_hub:
+        if not model.is_on_hub:
+            continue
+        # A converted checkpoint may name a tokenizer that its user has yet to supply.
+        with nullcontext() if model.with_network else warned(model.stage):
             if not model.name.startswith(PREFIX):
                 fetch_model(model.name, model.with_network)
-            found.setdefault(model.stage, {})[model.key] = model_identity(model.name)
+            identity = model_identity(model.name)
+            found.setdefault(model.stage, {})[model.key] = identity
     return found
 
 

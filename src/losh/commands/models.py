@@ -2,8 +2,8 @@
 
 import os
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -133,11 +133,13 @@ def fetch_from_libraries(params: Params) -> None:
     if params.pipeline.reads_frames and backbone.checkpoint in ("torchvision", "timm"):
         from losh.networks.backbones.weights import build_backbone
 
-        _try("train", lambda: build_backbone(backbone))
+        with warned("train"):
+            build_backbone(backbone)
     if params.flow_datasets and flow.checkpoint != "embedded" and not is_flow_file(flow.checkpoint):
         from losh.data.flow.raft import load_network
 
-        _try("compute_flow", lambda: load_network(flow.model, flow.checkpoint, flow.iterations))
+        with warned("compute_flow"):
+            load_network(flow.model, flow.checkpoint, flow.iterations)
 
 
 def is_flow_file(checkpoint: str) -> bool:
@@ -145,8 +147,10 @@ def is_flow_file(checkpoint: str) -> bool:
     return bool(Path(checkpoint).suffix) or len(Path(checkpoint).parts) > 1
 
 
-def _try(stage: str, fetch: Callable[[], object]) -> None:
+@contextmanager
+def warned(stage: str) -> Iterator[None]:
+    """Turn a UserError of the block into a warning that a stage lacks a model."""
     try:
-        fetch()
+        yield
     except UserError as error:
         print(f"warning: {stage} will need a network or another name. {error}", file=sys.stderr)
