@@ -58,10 +58,14 @@ def pairwise_j_and_f(
     """
     if void is not None:
         predictions, truths = predictions & ~void, truths & ~void
+    radius = tolerance_of(*truths.shape[1:])
+    # No boundary lies more than a pixel outside the box around all masks, and most masks are small.
+    x, y, w, h = cv2.boundingRect((predictions.any(0) | truths.any(0)).astype(np.uint8))
+    around = np.s_[:, max(y - 1, 0) : y + h + 1, max(x - 1, 0) : x + w + 1]
+    predictions, truths = predictions[around], truths[around]
     both = _counts_of_pairs(predictions, truths)
     j = iou(both, _sizes(predictions)[:, None] + _sizes(truths) - both)
 
-    radius = tolerance_of(*truths.shape[1:])
     offsets = np.arange(-radius, radius + 1) ** 2
     disk = (offsets[:, None] + offsets <= radius**2).astype(np.uint8)
     predicted, true = ([boundary_map(mask) for mask in masks] for masks in (predictions, truths))
