@@ -13,6 +13,7 @@ from losh.core.params import Params, load_params, parse_yaml
 from losh.core.params.write import as_dvc_writes
 from losh.errors import UserError
 from losh.evaluate.report.scores import flat
+from losh.predict.settings import READY_MODEL, Settings
 
 ROOT = Path(__file__).parents[1]
 RECIPES = ROOT / "recipes"
@@ -99,6 +100,16 @@ def test_a_recipe_inherits_nothing_of_the_default_by_accident(name: str):
 def test_a_recipe_is_a_params_file_with_comments_and_keeps_the_one_before(name: str):
     params = resolved(name)
     assert set(params.train.datasets) <= set(params.datasets)
+
+
+def test_the_recipe_for_videos_has_the_defaults_of_predict(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # where no params.yaml has a say
+    params, predict = resolved("losh_sam2_videos"), Settings()
+    assert params.zero_shot_model == str(READY_MODEL)
+    assert params.zero_shot.model_dump() == predict.zero_shot_params().model_dump()
+    short, scoring = params.short_text, params.evaluate
+    assert (short.mode, short.prefer_published, short.overrides) == (predict.mode, False, None)
+    assert (scoring.candidates, scoring.chooser, scoring.refine) == ("long_short", None, None)
 
 
 def test_recipes_are_listed(capsys: pytest.CaptureFixture[str]):

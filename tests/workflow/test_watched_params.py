@@ -74,6 +74,7 @@ def losh_objects(networks):
 def losh_sam2(networks):
     values = tiny_raw({})
     merge(values, read_recipe("losh_sam2_refer_davis17", ROOT / "recipes", parse_yaml))
+    values["zero_shot"]["precision"] = "fp32"  # auto is one of the other two
     values["datasets"] = {"shapes": TINY_SHAPES | {"test_videos": 1}}
     values["train"] |= {"datasets": ["shapes"], "epochs": None}
     values["zero_shot"] |= networks | {"key_frames": 1, "max_objects": 1}
