@@ -350,6 +350,7 @@ stages:
         - src/losh/evaluate/diagnostics.py
         - src/losh/evaluate/evaluation.py
         - src/losh/evaluate/oracles.py
+        - src/losh/evaluate/outcomes.py
         - src/losh/evaluate/protocols.py
         - src/losh/evaluate/setup.py
         - src/losh/evaluate/videos.py

@@ -7,7 +7,7 @@ from typing import Any
 
 from losh.commands.ablation.results import MAIN_SCORES, params_digest
 from losh.core.params import load_params
-from losh.evaluate.report.scores import KINDS, flat, numbers
+from losh.evaluate.report.scores import KINDS, flat, kind_score, numbers
 
 SHOWN = (
     "mean_iou",
@@ -124,8 +124,8 @@ def _print_row(name: str, cells: list[str]) -> None:
 
 
 def _print_kinds(kinds: dict[str, Any], model: str) -> None:
-    trivial = _last(next(iter(kinds.values()))["trivial"])
-    print("\nmean_iou where ...")
+    trivial, score = _last(next(iter(kinds.values())).get("trivial", {})), kind_score(kinds)
+    print(f"\n{score} where ...")
     heads = [_label(name) for name in trivial]
     widths = [max(8, len(head) + 2) for head in heads]
     print(
@@ -137,7 +137,7 @@ def _print_kinds(kinds: dict[str, Any], model: str) -> None:
             row = kinds[key]
             cells = (f"{row['trivial'][name]:.3f}" for name in trivial)
             print(
-                f"{name:34}{row['samples']:8d}{_with_interval(row):>22}"
+                f"{name:34}{row['samples']:8d}{_with_interval(row, score):>22}"
                 + "".join(f"{cell:>{width}}" for cell, width in zip(cells, widths, strict=True))
             )
 
@@ -151,8 +151,8 @@ def _label(name: str) -> str:
     return "upper bound for one frame (oracle)" if name == ORACLE else name.replace("_", " ")
 
 
-def _with_interval(row: dict[str, Any]) -> str:
-    """Write a mean IoU with its interval, where there is one: `0.577 (0.541, 0.612)`."""
-    text = f"{row['mean_iou']:.3f}"
-    interval = row.get("mean_iou_interval")
+def _with_interval(row: dict[str, Any], score: str = "mean_iou") -> str:
+    """Write a score with its interval, where there is one: `0.577 (0.541, 0.612)`."""
+    text = f"{row[score]:.3f}" if score in row else "-"
+    interval = row.get(f"{score}_interval")
     return f"{text} ({interval['low']:.3f}, {interval['high']:.3f})" if interval else text

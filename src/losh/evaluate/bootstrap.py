@@ -13,7 +13,7 @@ import numpy as np
 import pandas as pd
 
 from losh.core.runtime.spreadsheets import unescaped
-from losh.evaluate.oracles import GROUPS
+from losh.evaluate.oracles import GROUPS, OUTCOMES
 from losh.masking.inference.overlap import iou
 
 DRAWS = 10_000
@@ -162,10 +162,14 @@ def _ratio(table: pd.DataFrame, name: str) -> tuple[pd.Series, pd.Series] | None
 def _parts(table: pd.DataFrame, sections: list[str]) -> list[pd.Series]:
     """Return the samples of each part of a score, by the sections above it in the JSON."""
     match sections:
-        case []:
+        case [] | ["per_sentence"]:
             return [pd.Series(True, table.index)]
         case ["kinds", group] if group in GROUPS:
             return [table["kind"].isin(GROUPS[group])]
+        case ["kinds", kind] if kind in OUTCOMES:
+            return [table["kind"] == kind]
+        case ["per_sentence", part] if "objects" in table:
+            return [(table["objects"] == "1") == (part == "one_object")]
         case ["per_expression", "mean"]:  # of the sets' means
             return [table["expression_set"] == name for name in table["expression_set"].unique()]
         case ["per_expression" | "sets", name]:

@@ -1,7 +1,8 @@
 """The best, median and worst cases as pictures.
 
 Each case is one overlay in pictures/, and up to nine are also a strip of small pictures in cases/,
-which the page of the stage `report` shows: frames, truth, and what each stream masked.
+which the page of the stage `report` shows: frames, truth, and what each stream masked. Where
+sentences have outcomes, the worst of each kind get a strip too.
 """
 
 import shutil
@@ -20,6 +21,7 @@ from losh.core.media.resizing import resize_frame, resize_mask
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import atomic_write, write_json
+from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
 from losh.masking.inference.overlap import areas_of, iou
 from losh.masking.segmenters.network import JOINT as JOINT
@@ -44,7 +46,7 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
     """Write as many cases as `pictures` says: a third best, a third median, a third worst.
 
     pictures/ holds an overlay of each; file names begin with the quality. cases/ holds the strips
-    of up to nine of them, and cases.json, which names their files.
+    of up to nine of them and of the worst of each outcome, and cases.json, which names their files.
     """
     # Rows without a mask to show are without a score: their true masks are not public.
     ranked = sorted((row for row in rows if row.shown), key=lambda row: (row.quality, row.key))
@@ -58,10 +60,15 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
         picture = draw_overlay(setup.store, row, row.shown)
         _write_picture(setup.out / "pictures" / name, picture, quality=92)
     cases = []
-    for number, (group, row) in enumerate(choose(ranked, min(count, STRIPS))):
-        assert row.shown is not None
+    strips = [(group, row, row.shown) for group, row in choose(ranked, min(count, STRIPS))]
+    for kind in OUTCOMES:
+        of_kind = [row for row in ranked if row.kind == kind]
+        worst = _of_many_videos(of_kind, (min(count, STRIPS) + 2) // 3)
+        strips += [(kind, row, row.telling) for row in worst]
+    for number, (group, row, shown) in enumerate(strips):
+        assert shown is not None
         tiles = []
-        for tile, picture in draw_strip(setup, row, row.shown):
+        for tile, picture in draw_strip(setup, row, shown):
             file = f"{number}-{tile['name']}.jpg"
             _write_picture(folder / file, picture, quality=85)  # some 10 KB
             tiles.append(tile | {"file": file})
@@ -70,7 +77,7 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
                 "group": group,
                 "quality": round(row.quality, DIGITS),
                 "measure": "IoU" if row.j_and_f is None else "J&F",
-                "frame": row.shown.frame,
+                "frame": shown.frame,
                 "score": round(row.score, DIGITS),
                 "tiles": tiles,
                 "video": row.video,

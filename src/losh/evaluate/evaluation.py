@@ -119,8 +119,9 @@ def write_rows(path: Path, rows: Iterable[ExpressionRow]) -> None:
     """Write the table as CSV, ordered by key: the same rows in any order give the same bytes."""
     names = [column.name for column in fields(ExpressionRow)]
     rows = list(rows)
-    has_boxes = any(row.box_iou is not None for row in rows)
-    columns = names[: names.index("found" if has_boxes else "box_iou")]
+    columns = names[: names.index("box_iou")]
+    optional = names[len(columns) : names.index("found")]
+    columns += [name for name in optional if any(getattr(row, name) is not None for row in rows)]
     table = [
         [_cell(getattr(row, name)) for name in columns]
         for row in sorted(rows, key=lambda row: row.key)

@@ -32,6 +32,8 @@ GROUPS: dict[str, tuple[str, ...]] = {
     "motion": ("motion",),
 }
 """Group that is scored -> the kinds of sample in it (`kind_of_sample`)."""
+OUTCOMES = ("good", "no_candidate", "wrong_choice", "poor_outline", "lost")
+"""The kinds of a sentence on a whole video, by what became of it (`losh.evaluate.outcomes`)."""
 SINGLE_FRAME = "best_single_frame_guess"
 SEED = 0
 

@@ -74,7 +74,7 @@ class ExpressionRow:
     f: float | None = None
     j_and_f: float | None = None
     kind: str = ""
-    """Of a sample of MovingShapes (`losh.evaluate.oracles.kind_of_sample`)."""
+    """Of a sample of MovingShapes (`oracles.kind_of_sample`), or one of `oracles.OUTCOMES`."""
     split: str = ""
     """Of pictures and whole videos, whose scores are by split."""
     right_object: bool | None = field(default=None, kw_only=True)
@@ -83,6 +83,11 @@ class ExpressionRow:
     """Of the expression's IoU over its scored frames; None where it has only one."""
     box_iou: float | None = field(default=None, kw_only=True)
     """Of the predicted and the true box; only pictures have it, and only their table."""
+    objects: int | None = field(default=None, kw_only=True)
+    """How many objects of a whole video have sentences."""
+    first_iou: float | None = field(default=None, kw_only=True)
+    best_iou: float | None = field(default=None, kw_only=True)
+    """Both of `outcomes.FirstOutlines`, where candidates are stored."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""
@@ -92,6 +97,8 @@ class ExpressionRow:
     """The sum of J in the former, over the number of the latter."""
     shown: ShownMask | None = None
     """For pictures."""
+    telling: ShownMask | None = None
+    """For the pictures of its outcome: the first outline if that failed, else the worst frame."""
 
     @property
     def overlap(self) -> float | None:

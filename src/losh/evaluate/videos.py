@@ -5,9 +5,9 @@ own videos the IoUs of all frames are computed too.
 """
 
 import zipfile
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import fmean
 from typing import Any
@@ -23,6 +23,8 @@ from losh.core.runtime.files import add_to_zip, atomic_write
 from losh.core.runtime.progress import Progress
 from losh.errors import UserError
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
+from losh.evaluate.oracles import OUTCOMES
+from losh.evaluate.outcomes import FirstOutlines
 from losh.evaluate.setup import (
     EvaluationSetup,
     ExpressionRow,
@@ -30,6 +32,7 @@ from losh.evaluate.setup import (
     ShownMask,
     encode,
 )
+from losh.masking.candidates.stored import CandidateTracker
 from losh.masking.inference.interface import TrackedObject
 from losh.masking.inference.overlap import Overlap
 from losh.networks.losh.structures import size_of
@@ -126,18 +129,36 @@ def evaluate_davis(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
     `davis_unsupervised` is as papers print it: the mean over the objects of all videos under the
     best assignment. `per_expression` scores each expression against its own object. Both have each
     set's `j`, `f`, `j_and_f`, and under `mean` their mean over the sets (the published number is
-    `davis_unsupervised.mean.j_and_f`).
+    `davis_unsupervised.mean.j_and_f`). `per_sentence` is the plain mean over the expressions of all
+    sets, and apart over those of videos with one and with several objects.
     """
     objects: list[tuple[str, JF]] = []
-    result = VideoScorer(setup, objects=objects).score(expressions)
+    result = VideoScorer(setup, objects=objects, explains=True).score(expressions)
     objects = [one for part in setup.processes.gather(objects) for one in part]
     if objects:
         plain = _scores(result.rows)
         result.metrics = {
             "davis_unsupervised": scores_by_set(objects),
             "per_expression": scores_by_set(plain),
-        }
+            "per_sentence": _counted(result.rows)
+            | {
+                "one_object": _counted([row for row in result.rows if row.objects == 1]),
+                "several_objects": _counted([row for row in result.rows if row.objects != 1]),
+            },
+        } | _by_kind(result.rows)
     return result
+
+
+def _counted(rows: list[ExpressionRow]) -> dict[str, Any]:
+    """Return the number of scored rows, and their mean scores if there are any."""
+    scores = [jf for _, jf in _scores(rows)]
+    return {"samples": len(scores)} | (mean_scores(scores) if scores else {})
+
+
+def _by_kind(rows: list[ExpressionRow]) -> dict[str, Any]:
+    """Return the section `kinds`, if the rows have outcomes."""
+    kinds = {kind: _counted([row for row in rows if row.kind == kind]) for kind in OUTCOMES}
+    return {"kinds": kinds} if any(row.kind for row in rows) else {}
 
 
 def evaluate_own_videos(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
@@ -147,11 +168,11 @@ def evaluate_own_videos(setup: EvaluationSetup, expressions: pd.DataFrame) -> Re
     frames that show the object, of the same masks.
     """
     overlap, pooled = Overlap(), Overlap()
-    result = VideoScorer(setup, overlap=overlap).score(expressions)
+    result = VideoScorer(setup, overlap=overlap, explains=True).score(expressions)
     for part in setup.processes.gather(overlap):
         pooled.merge(part)
     if scored := _scores(result.rows):
-        result.metrics = mean_scores(jf for _, jf in scored)
+        result.metrics = mean_scores(jf for _, jf in scored) | _by_kind(result.rows)
     if pooled.areas:
         result.metrics |= pooled.scores()
     return result
@@ -198,6 +219,10 @@ class _Track:
     moments: list[tuple[bool, bool]] = field(default_factory=list)
     """Of these: (the object is visible, a mask is predicted)."""
     shown: ShownMask | None = None
+    outlines: FirstOutlines | None = None
+    first: ShownMask | None = None
+    worst: ShownMask | None = None
+    """With `outlines`: the masks where the track starts, and where J&F is lowest."""
 
 
 @dataclass
@@ -211,6 +236,8 @@ class VideoScorer:
     """Gets each frame that shows the object."""
     objects: list[tuple[str, JF]] | None = None
     """Gets the scores of DAVIS's objects, each with its expression set."""
+    explains: bool = False
+    """Whether rows get their video's number of objects and, from stored candidates, their kind."""
 
     def score(self, expressions: pd.DataFrame) -> Result:
         """Score videos, shared out over the processes; without metrics yet.
@@ -222,6 +249,7 @@ class VideoScorer:
         skips = self.setup.params.on_error == "skip"
         groups = list(expressions.groupby(["expression_set", "video"]))
         mine = groups[processes.rank :: processes.world]
+        objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
         title, hidden = f"evaluate {store.index['name']}", not processes.is_main
         for (_, video), table in Progress(mine, desc=title, unit="video", disable=hidden):
             rows = list(table.itertuples())
@@ -229,7 +257,8 @@ class VideoScorer:
                 if skips:  # find damage before anything of the video is scored
                     for t in store.videos[video]["annotated"]:
                         store.masks(video, t)
-                result.rows += self._score_video(video, rows)
+                scored = self._score_video(video, rows)
+                result.rows += [replace(row, objects=objects.get(video)) for row in scored]
             except UserError as error:
                 if not skips:
                     raise
@@ -246,8 +275,7 @@ class VideoScorer:
         if self.objects is not None:
             first = store.masks(video, annotated[0])
             davis = UnsupervisedVideo(len(rows), [name for name, m in first.items() if m.any()])
-        sentences = [(row.text, row.short_text) for row in rows]
-        with closing(self.setup.tracker.start(StoredVideo(store, video), sentences)) as tracked:
+        with closing(self._start(StoredVideo(store, video), tracks)) as tracked:
             for t, (_, found) in enumerate(tracked):
                 truth = _Annotation(store, video, t) if t in annotated else None
                 for track, tracked_object in zip(tracks, found, strict=True):
@@ -263,6 +291,17 @@ class VideoScorer:
         if self.objects is not None and davis is not None:
             self.objects += [(rows[0].expression_set, jf) for jf in davis.scores()]
         return [_row_of(video, track) for track in tracks]
+
+    def _start(self, video: StoredVideo, tracks: list[_Track]) -> Generator:
+        """Start the tracker; one of stored candidates also tells the tracks what it chose among."""
+        tracker = self.setup.tracker
+        sentences = [(track.row.text, track.row.short_text) for track in tracks]
+        if not (self.explains and isinstance(tracker, CandidateTracker)):
+            return tracker.start(video, sentences)
+        choices = tracker.choices(video, sentences)
+        for track, choice in zip(tracks, choices, strict=True):
+            track.outlines = FirstOutlines(choice)
+        return tracker.replay(video, choices)
 
     def _score_frame(
         self, video: str, t: int, track: _Track, found: TrackedObject, truth: _Annotation | None
@@ -281,6 +320,12 @@ class VideoScorer:
             if t == annotated[len(annotated) // 2]:
                 streams = self.setup.encoded_streams(found.stream_masks(size_of(void.shape)))
                 track.shown = ShownMask(t, encode(predicted[None])[0], streams)
+            if track.outlines is not None:
+                track.outlines.add(t, true, void)
+                if t == track.outlines.start:
+                    track.first = ShownMask(t, encode(predicted[None])[0], {})
+                if min(track.jfs, key=sum) is track.jfs[-1]:
+                    track.worst = ShownMask(t, encode(predicted[None])[0], {})
         elif submission is not None:
             predicted = found.mask((index["height"], index["width"]))
         if submission is not None:
@@ -292,6 +337,8 @@ class VideoScorer:
 def _row_of(video: str, track: _Track) -> ExpressionRow:
     row, means = track.row, mean_scores(track.jfs) if track.jfs else {}
     either, overlaps = sum(map(any, track.moments)), zip(track.jfs, track.moments, strict=True)
+    outlines = track.outlines if means else None
+    kind = outlines.kind(means["j_and_f"]) if outlines else ""
     return ExpressionRow(
         video,
         row.expression_set,
@@ -305,9 +352,13 @@ def _row_of(video: str, track: _Track) -> ExpressionRow:
         j=means.get("j"),
         f=means.get("f"),
         j_and_f=means.get("j_and_f"),
+        kind=kind,
         split=row.split,
+        first_iou=outlines.first_iou if outlines else None,
+        best_iou=outlines.best_iou if outlines else None,
         found=any(seen for _, seen in track.moments),
         t_iou=sum(map(all, track.moments)) / either if either else 1.0,
         v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,
         shown=track.shown,
+        telling=track.worst if kind in ("good", "lost") else track.first or track.worst,
     )

@@ -86,7 +86,8 @@ def interval_chart(
         earlier_label: heading of the earlier run.
     """
     with matplotlib.rc_context(STYLE):
-        figure, axis = _axis((WIDTH_OF_KINDS, 1.4 + 0.3 * len(rows)), title, "mean IoU")
+        measure = "J&F" if rows[0].key.endswith("j_and_f") else "mean IoU"
+        figure, axis = _axis((WIDTH_OF_KINDS, 1.4 + 0.3 * len(rows)), title, measure)
         for i, name in enumerate(predictors):
             marker = MARKERS[i % len(MARKERS)]
             points = [

@@ -13,12 +13,14 @@ from losh.core.runtime.files import read_json
 from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
 from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
 from losh.evaluate.report.scores import (
+    KINDS,
     Intervals,
     ScoreRow,
     changed_params,
     intervals_of,
     kind_predictors,
     kind_rows,
+    kind_score,
     score_rows,
 )
 
@@ -82,7 +84,7 @@ class DatasetSection:
     charts: list[Markup]
     kinds_chart: Markup
     cases: dict[str, list[Case]]
-    """best, median, worst -> their strips."""
+    """best, median, worst, and the worst of each outcome -> their strips."""
     steps: list[StepExamples]
     earlier: Earlier | None
     changed: list[tuple[str, str, str]]
@@ -124,7 +126,8 @@ def dataset_section(
         bounds = read_json(evaluated / "intervals.json", command)
         intervals |= {key: (pair["low"], pair["high"]) for key, pair in bounds.items()}
     kinds = kind_rows(scores, before, intervals, paired or {})
-    predictors, title = kind_predictors(scores), "Mean IoU, 95 % intervals"
+    measure = "J&F" if kind_score(scores.get("kinds", {})) == "j_and_f" else "Mean IoU"
+    predictors, title = kind_predictors(scores), f"{measure}, 95 % intervals"
     return DatasetSection(
         name=name,
         samples=scores["samples"],
@@ -151,7 +154,10 @@ def read_cases(folder: Path) -> dict[str, list[Case]]:
         for about in read_json(folder / "cases.json", f"dvc repro evaluate@{folder.parent.name}")
     ]
     by_group = groupby(cases, key=lambda case: case.about["group"])
-    return {group: list(members) for group, members in by_group}
+    return {
+        f"worst of the kind: {KINDS[group]}" if group in KINDS else group: list(members)
+        for group, members in by_group
+    }
 
 
 def read_examples(path: Path) -> list[StepExamples]:

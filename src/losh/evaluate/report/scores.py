@@ -33,8 +33,13 @@ KINDS = {
     "ambiguous": "motion, place or relation decides",
     "place_or_relation": "  one frame shows which",
     "motion": "  only motion shows which",
+    "good": "good",
+    "no_candidate": "no candidate fits",
+    "wrong_choice": "another object or none is chosen",
+    "poor_outline": "poor first outline",
+    "lost": "lost or merged while followed",
 }
-"""Group of samples (losh.evaluate.oracles.GROUPS) -> its heading; indented within another."""
+"""Samples of GROUPS and OUTCOMES (losh.evaluate.oracles) -> heading; indented within another."""
 INTERVAL = "_interval"
 """Suffix of the key next to a score that holds its 95 % interval."""
 NO_SCORES = ("samples", "skipped", "trivial", "kinds")
@@ -123,25 +128,32 @@ def score_rows(
 def kind_rows(
     scores: dict[str, Any], earlier: dict[str, Any], intervals: Intervals, paired: Intervals
 ) -> list[ScoreRow]:
-    """Return the mean IoU of each kind of sample that has samples."""
+    """Return the `kind_score` of each kind of sample that has samples."""
     kinds, before = scores.get("kinds", {}), earlier.get("kinds", {})
-    names = kind_predictors(scores)
+    names, score = kind_predictors(scores), kind_score(kinds)
     rows = []
     for kind in sorted(kinds, key=lambda kind: (*KINDS, kind).index(kind)):
-        key, trivial = f"kinds.{kind}.mean_iou", kinds[kind].get("trivial", {})
+        if score not in kinds[kind]:
+            continue
+        key, trivial = f"kinds.{kind}.{score}", kinds[kind].get("trivial", {})
         rows.append(
             ScoreRow(
                 key,
                 KINDS.get(kind, kind.replace("_", " ")),
-                kinds[kind]["mean_iou"],
+                kinds[kind][score],
                 intervals.get(key),
-                before.get(kind, {}).get("mean_iou"),
+                before.get(kind, {}).get(score),
                 [trivial.get(name) for name in names],
                 kinds[kind]["samples"],
                 paired.get(key),
             )
         )
     return rows
+
+
+def kind_score(kinds: dict[str, Any]) -> str:
+    """Return the key of the score that the section `kinds` is shown by."""
+    return "j_and_f" if any("j_and_f" in kind for kind in kinds.values()) else "mean_iou"
 
 
 def kind_predictors(scores: dict[str, Any]) -> list[str]:

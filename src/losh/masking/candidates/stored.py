@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import gzip
 import json
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from losh.core.media.masks import encode, mask_iou
 from losh.core.media.videos import F, Video
@@ -21,6 +21,15 @@ if TYPE_CHECKING:
 
 STORED = "score", "masks", "fits", "cues"
 """The fields of a candidate that a file holds."""
+START = "start"
+"""The cue in which a stored candidate keeps its `frame`, counted among the video's frames."""
+
+
+class Choice(NamedTuple):
+    """A sentence's candidates, and those of them that form its mask."""
+
+    options: list[Candidate]
+    chosen: list[Candidate]
 
 
 @dataclass(frozen=True)
@@ -41,6 +50,14 @@ class CandidateTracker:
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker."""
+        yield from self.replay(video, self.choices(video, sentences))
+
+    def choices(self, video: Video, sentences: Expressions) -> list[Choice]:
+        """Choose for each sentence.
+
+        Raises:
+            UserError: the rule needs masks of candidates that were not followed.
+        """
         if not self.all_tracked and (self.rule == "union" or self.chooser is not None):
             raise UserError(
                 "evaluate.chooser and evaluate.candidates: union need every candidate's masks",
@@ -49,12 +66,16 @@ class CandidateTracker:
         candidates = self.find(video, sentences)
         if self.chooser is not None and self.rule == "long_short":
             self._compare(self.chooser, video, sentences, candidates)
-        chosen = [
-            choose(candidates[prompt_of(pair, self.prompt)], pair[0], self.rule)
-            for pair in sentences
-        ]
+        options = [(pair[0], candidates[prompt_of(pair, self.prompt)]) for pair in sentences]
+        return [Choice(found, choose(found, long, self.rule)) for long, found in options]
+
+    @staticmethod
+    def replay(
+        video: Video[F], choices: Sequence[Choice]
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """Yield the masks of the chosen candidates, as `start` does."""
         for t, frame in enumerate(video.frames()):
-            yield frame, [FoundObject.in_frame(objects, t) for objects in chosen]
+            yield frame, [FoundObject.in_frame(choice.chosen, t) for choice in choices]
 
     def _compare(
         self, chooser: Tracker, video: Video, sentences: Expressions, candidates: Candidates
@@ -73,6 +94,15 @@ class CandidateTracker:
 def prompt_of(expressions: tuple[str, str], prompt: str) -> str:
     """Return the expression of a (long, short) pair by which objects are looked for."""
     return expressions[prompt == "short"]
+
+
+def start_of(candidate: Candidate) -> int:
+    """Return the frame in which a stored candidate's track starts.
+
+    Where its file does not say so, or that frame has no mask, it is that of its largest mask.
+    """
+    start = candidate.cues.get(START)
+    return int(start) if start is not None and candidate.masks[int(start)] else candidate.frame
 
 
 def write_candidates(path: Path, candidates: Candidates) -> None:

@@ -12,6 +12,7 @@ from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.proposals import Proposer
 from losh.masking.candidates.rules import CHOSEN, CUES, ChoiceRule, Rules, choose
 from losh.masking.candidates.scene import propose_scene
+from losh.masking.candidates.stored import START
 from losh.masking.candidates.trained import TrainedChooser, chooser_file
 from losh.masking.zero_shot.model import CandidateModel, missing_weights
 from losh.networks.pretrained.weights import find_weights, is_at_hand
@@ -108,11 +109,14 @@ class LoshSam2(CandidateModel):
 
 
 def _storable(ranking: Ranking) -> list[Candidate]:
-    """Return copies of the options, marked where the rule long_short would choose others."""
+    """Return copies of the options with START, marked where long_short would choose others."""
     is_marked = choose(ranking.options, ranking.sentence, "long_short") != ranking.chosen
     return [
         replace(
-            one, cues=one.cues | ({CHOSEN: float(i < len(ranking.chosen))} if is_marked else {})
+            one,
+            cues=one.cues
+            | {START: one.frame}
+            | ({CHOSEN: float(i < len(ranking.chosen))} if is_marked else {}),
         )
         for i, one in enumerate(ranking.options)
     ]
