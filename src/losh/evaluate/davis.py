@@ -60,7 +60,7 @@ def pairwise_j_and_f(
         predictions, truths = predictions & ~void, truths & ~void
     radius = tolerance_of(*truths.shape[1:])
     # No boundary lies more than a pixel outside the box around all masks, and most masks are small.
-    x, y, w, h = cv2.boundingRect((predictions.any(0) | truths.any(0)).astype(np.uint8))
+    x, y, w, h = cv2.boundingRect(np.asarray(predictions.any(0) | truths.any(0), np.uint8))
     around = np.s_[:, max(y - 1, 0) : y + h + 1, max(x - 1, 0) : x + w + 1]
     predictions, truths = predictions[around], truths[around]
     both = _counts_of_pairs(predictions, truths)
