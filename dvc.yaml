@@ -154,8 +154,11 @@ stages:
         - src/losh/data/clips/samples.py
         - src/losh/masking/candidates/close_ups.py
         - src/losh/masking/candidates/key_frames.py
+        - src/losh/masking/candidates/linking.py
+        - src/losh/masking/candidates/neighbours.py
         - src/losh/masking/candidates/proposals.py
         - src/losh/masking/candidates/regions.py
+        - src/losh/masking/tracking/cuts.py
         - src/losh/masking/tracking/pictures.py
         - src/losh/networks/losh/structures.py
         - src/losh/networks/pretrained/computing.py

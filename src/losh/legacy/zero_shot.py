@@ -2,11 +2,13 @@
 
 from collections.abc import Generator, Mapping, Sequence
 from functools import lru_cache
+from itertools import groupby
 from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 import torch
 
+from losh.core.media.masks import Rle
 from losh.core.media.videos import F, Video
 from losh.core.params import ZeroShotParams
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking, Target
@@ -14,6 +16,10 @@ from losh.masking.candidates.regions import Region, region_of
 from losh.masking.candidates.rules import ChoiceRule
 from losh.masking.inference.interface import TrackedObject
 from losh.masking.segmenters.segmenter import Segmenter
+from losh.masking.tracking.correcting import Masks
+from losh.masking.tracking.pictures import colours_under
+from losh.masking.tracking.track import images_of
+from losh.masking.tracking.trail import STRANGER
 from losh.masking.zero_shot.find import make_model
 from losh.masking.zero_shot.finders import judge
 from losh.networks.pretrained import grounding_dino
@@ -64,3 +70,23 @@ class ZeroShotSegmenter(Segmenter):
         model = make_model(name, params, device)
         super().__init__(model, model.description, model.reads_short)
         self.name, self.params = name, params
+
+
+def without_strangers(video: Video, masks: Masks, prompts: Sequence[Prompt]) -> list[Rle | None]:
+    """Empty the stretches of a track that hold no prompt and lack the object's colours."""
+    kept, prompted = list(masks), {prompt.frame for prompt in prompts}
+    stretches = [[*ts] for seen, ts in groupby(range(len(kept)), lambda t: bool(kept[t])) if seen]
+    unproven = [frames for frames in stretches if prompted.isdisjoint(frames)]
+    if len(unproven) in (0, len(stretches)):
+        return kept
+
+    def looks(frames: list[int]) -> np.ndarray:
+        sampled = {frames[0], frames[len(frames) // 2], frames[-1]}
+        images = {t: next(images_of(video, range(t, t + 1))) for t in sampled}
+        return np.array([colours_under(images[t], m) for t in sampled if (m := masks[t])])
+
+    known = np.vstack([looks(frames) for frames in stretches if frames not in unproven])
+    for frames in unproven:
+        if (looks(frames) @ known.T).max() < STRANGER:
+            kept[frames[0] : frames[-1] + 1] = [None] * len(frames)
+    return kept

@@ -47,7 +47,8 @@ def under(x):
         ("c", "C", "-", "-"),
     ],
 )
-def test_a_point_changes_only_the_part_around_it(before, clicks, proposed, after):
+def test_a_point_changes_only_the_part_around_it(before, clicks, proposed, after, monkeypatch):
+    monkeypatch.setattr(f"{apply_clicks.__module__}.outline", lambda *a: (under(a[2].box[0]), 1.0))
     sam = SimpleNamespace(
         encode=lambda image: SimpleNamespace(size=(8, 40)),
         segment=lambda frame, where, several: [(under(where[0]), 1.0)],

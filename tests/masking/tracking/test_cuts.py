@@ -79,6 +79,8 @@ def test_an_object_crosses_a_cut_only_by_its_looks(monkeypatch, script, prompted
     frame = SimpleNamespace(levels=[], window=(0, 0, 128, 72))
     sam = SimpleNamespace(encode=lambda *_: frame, is_reduced=False, batch=1)
     monkeypatch.setattr(follower.Follower, "sam", sam)
+    monkeypatch.setattr(follower, "load_sam2", lambda *_: sam)
+    monkeypatch.setattr(follower, "outline", lambda sam, image, prompt: (prompt.mask, 0.7))
     for module in follower, sweep:
         monkeypatch.setattr(module, "Track", StaysPut)
     params = ZeroShotParams(cuts=cuts, sam2_step=1)
@@ -88,8 +90,16 @@ def test_an_object_crosses_a_cut_only_by_its_looks(monkeypatch, script, prompted
     assert following.confidences(masks) == {t: 0.7 for t, mask in enumerate(masks) if mask}
 
 
+def test_key_frames_lie_where_things_change_and_meet_a_short_visit():
+    frames = film("r" * 200, speed=0)
+    frames[120:124, 10:60, 5:40] = 255
+    assert any(120 <= t < 124 for t in read_key_frames(ArrayClip(frames), 5))
+    still, panning = (read_key_frames(ArrayClip(film("r" * 130, speed)), 5) for speed in (0, 2))
+    assert len(still) == 5 and len(panning) > 7
+
+
 @pytest.mark.parametrize(("prompted", "expected"), [([0], "xx-----xx"), ([0, 4], "xx--xx-xx")])
-def test_after_an_absence_a_track_does_not_pass_to_a_stranger(prompted, expected):
+def test_an_earlier_program_empties_the_stretches_of_strangers(prompted, expected):
     masks = [encode(SQUARE) if seen == "x" else None for seen in "xx--xx-xx"]
     prompts = [Prompt(t, mask=masks[t]) for t in prompted]
     kept = follower.without_strangers(ArrayClip(film("rrrrbbrrr")), masks, prompts)

@@ -10,6 +10,7 @@ from fixtures.pretend_gpu import pretend_gpu
 
 from losh.core.media.masks import encode, mask_iou
 from losh.core.params import ZeroShotParams
+from losh.masking.candidates.proposals import Proposer
 from losh.masking.tracking.follower import Follower
 from losh.masking.zero_shot.find import make_model
 from losh.networks.pretrained import computing
@@ -90,7 +91,10 @@ def ours(gpu):
 
 
 def test_a_gpu_tracks_in_batches_and_finds_the_same(params):
-    params, objects = changed(params, quality="best"), [[Prompt(0, box)] for box in BOXES[:2]]
+    params, objects = (
+        changed(params, quality="best"),
+        [[Prompt(0, point=box[:2])] for box in BOXES[:2]],
+    )
     expected, batches = Follower(CLIP, params, CPU).track(objects), []
     with pretend_gpu("cuda") as gpu:
         follower = Follower(CLIP, params, gpu.device)
@@ -98,6 +102,19 @@ def test_a_gpu_tracks_in_batches_and_finds_the_same(params):
         with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
             found = follower.track(objects, mends=False)
     assert batches == [BATCH, BATCH] and ours(gpu) == 4, gpu.waits
+    assert any(found[0]) and np.mean([*map(mask_iou, chain(*found), chain(*expected))]) > 0.98
+
+
+def test_a_gpu_outlines_and_guards_as_a_cpu_does_and_still_encodes_in_batches(params):
+    params = changed(params, quality="best", cuts=True)
+    objects = [[Prompt(0, box)] for box in BOXES[:2]]
+    expected, batches = Follower(CLIP, params, CPU).track(objects), []
+    with pretend_gpu("cuda") as gpu:
+        follower = Follower(CLIP, params, gpu.device)
+        encoder = follower.sam.model.vision_encoder
+        with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
+            found = follower.track(objects, mends=False)
+    assert batches[-2:] == [BATCH, BATCH]
     assert any(found[0]) and np.mean([*map(mask_iou, chain(*found), chain(*expected))]) > 0.98
 
 
@@ -112,7 +129,8 @@ def test_a_gpu_outlines_boxes_together_and_finds_the_same(params):
         assert mask_iou(mask, other) > 0.98 and quality == pytest.approx(same, abs=1e-4)
 
 
-def test_a_gpu_encodes_the_key_frames_together(params, tmp_path):
+def test_a_gpu_encodes_the_key_frames_together(params, tmp_path, monkeypatch):
+    monkeypatch.setattr(Proposer, "_followed", lambda *_: None)  # its waits depend on the weights
     params, batches = changed(params, cuts=True, **save_losh_sam2_models(tmp_path)), []
     with pretend_gpu("cuda") as gpu:
         encoder = load_sam2(params, gpu.device).model.vision_encoder

@@ -13,6 +13,7 @@ from losh.masking.candidates.stored import CandidateTracker
 from losh.masking.segmenters.refined import RefiningTracker, confident_prompts
 from losh.masking.tracking import sweep
 from losh.masking.tracking import track as tracking
+from losh.masking.tracking.follower import Follower
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import LOOK_BACK, Encoded, Track, load_sam2
 from losh.predict.clips import ArrayClip
@@ -137,6 +138,6 @@ def test_refinement_tracks_the_confident_mask_and_leaves_the_unseen_empty(params
     rough = {"none": [], "one": [Candidate(0.8, [None, None, square(5), None, None, None])]}
     refining = RefiningTracker(CandidateTracker(lambda *_: rough, "long", "best"), params, CPU)
     frames = [objects for _, objects in refining.start(CLIP, [("none",) * 2, ("one",) * 2])]
-    (expected,) = tracking.track(load_sam2(params, CPU), CLIP, [[Prompt(2, mask=square(5))]])
+    (expected,) = Follower(CLIP, params, CPU).track([[Prompt(2, mask=square(5))]])
     assert [one.rles for _, one in frames] == [[mask] if mask else [] for mask in expected]
     assert frames[2][1].score == pytest.approx(0.8) and not any(none.rles for none, _ in frames)

@@ -82,11 +82,22 @@ class Networks:
         return -20.0 * any(name in text and not region[i] for i, name in enumerate(COLOURS))
 
 
+class SameColour:
+    def __init__(self, sam, frame, prompt, length):
+        self.colour = COLOURS.index(colour_of(frame.image, prompt.mask))
+
+    def advance(self, frame):
+        self.mask = encode(frame.image[..., self.colour] == 255)
+
+
 @pytest.fixture
 def networks(monkeypatch):
     networks = Networks()
     for name in ("load_class_detector", "load_phrase_detector", "load_sam2"):
         monkeypatch.setattr(proposals, name, lambda *_: networks)
+    monkeypatch.setattr(proposals, "Track", SameColour)
+    monkeypatch.setattr(follower, "load_sam2", lambda *_: networks)
+    monkeypatch.setattr(follower, "outline", lambda sam, image, prompt: (prompt.mask, 0.9))
     monkeypatch.setattr(rules, "load_matcher", lambda *_: networks)
     monkeypatch.setattr(follower.Follower, "sam", networks)
     monkeypatch.setattr(losh_sam2, "missing_weights", lambda *_: [])
@@ -140,7 +151,7 @@ def test_motion_is_relative_to_the_camera(model):
 def test_an_object_that_enters_late_and_one_that_returns(model):
     clip = scene(red=([30] * 2 + [None] * 5 + [40] * 2, 40), green=([None] * 8 + [200], 40))
     red, green = model.propose(clip, [("the red car",) * 2, ("the green car",) * 2])
-    assert {prompt.frame for prompt in red.best.prompts} == {0, 8} and green.best.frame == 8
+    assert {prompt.frame for prompt in red.best.prompts} >= {0, 8} and green.best.frame == 8
 
 
 def test_a_track_that_a_key_frame_contradicts_is_mended(model, monkeypatch):

@@ -1,33 +1,36 @@
 """losh_sam2 with its published weights (1.7 GB) on real frames."""
 
-from pathlib import Path
+from zipfile import ZipFile
 
 import numpy as np
 import pytest
 import torch
+from fixtures.real_weights import DEFAULT, needing
+from fixtures.tiny_training import ROOT, SHARED
+from PIL import Image
 
-from losh.core.media.masks import box_of
+import losh
+from losh.core.media.masks import box_of, encode
 from losh.core.params import ZeroShotParams
-from losh.errors import UserError
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.masking.zero_shot.model import download_size
+from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.siglip import load_matcher
 from losh.predict.clips import ArrayClip, open_clip
 
 PARAMS, CPU = ZeroShotParams(key_frames=1), torch.device("cpu")
+PEOPLE = ROOT / "examples" / "people.mp4"
 
 
 @pytest.fixture(scope="module", autouse=True)
 def weights():
-    try:
+    with needing(*DEFAULT):
         download_size("losh_sam2", PARAMS)
-    except UserError as error:
-        pytest.skip(f"the weights are not cached: {error.what}")
 
 
 def test_each_sentence_gets_its_own_object():
     """Two moments of the example lie side by side. The boxes are model-labelled."""
-    clip = open_clip(Path(__file__).parents[3] / "examples" / "people.mp4")
+    clip = open_clip(PEOPLE)
     images = [frame.image[:, 300:600] for frame in clip.frames()]
     pair = ArrayClip(np.stack([np.hstack([images[t], images[18 + t]]) for t in (0, 1)]))
     boxes = {
@@ -40,6 +43,40 @@ def test_each_sentence_gets_its_own_object():
     for (text, box), found in zip(boxes.items(), objects, strict=True):
         assert box_of(found.rles[0]) == pytest.approx(box, abs=25), text
         assert 0.4 < found.mask(pair.size).sum() / ((box[2] - box[0]) * (box[3] - box[1])) < 0.9
+
+
+def frames_of(path):
+    return np.stack([frame.image for frame in open_clip(path).frames()])
+
+
+def test_a_fast_object_stays_whole():
+    """She leaves to the right, head first. The edges of her masks are model-labelled."""
+    box = Prompt(0, (385, 15, 530, 395))
+    found = losh.load("losh_sam2", device="cpu").track(frames_of(PEOPLE)[:5], [box])
+    *_, leaning, leaving = (box_of(encode(frame.masks[0])) for frame in found)
+    assert leaning[1] < 55 and leaning[2] > 640
+    assert leaving[1] < 45 and leaving[2] > 760
+
+
+def test_someone_who_passes_between_even_key_frames_is_found(capfd):
+    frames = frames_of(PEOPLE)[:, ::2, ::2]
+    clip = frames[[10] * 21 + [17, 18] + [10] * 17]
+    masks = losh.load("losh_sam2", device="cpu").segment(clip, "the man")
+    assert np.flatnonzero(masks.any((1, 2))).tolist() == [21, 22]
+    assert "of 40 frames" in capfd.readouterr().err
+
+
+def test_a_fighter_who_is_asked_for_alone_leaves_out_the_other():
+    folder = SHARED / "several_objects"
+    if not folder.is_dir():
+        pytest.skip(f"{folder} is missing")
+    with ZipFile(folder / "judo.masks.zip") as archive:
+        truth = np.stack([Image.open(archive.open(name)) for name in sorted(archive.namelist())])
+    settings = losh.Settings(zero_shot={"key_frames": 3})
+    model = losh.load("losh_sam2", device="cpu", settings=settings)
+    masks = model.segment(frames_of(folder / "judo.mp4")[:10], "the fighter on the right")
+    own, other = (masks[truth[:10] == number].mean() for number in (1, 2))
+    assert own > 0.8 and other < 0.2
 
 
 def test_a_sentence_beyond_the_encoders_length_gets_one_note(capfd):

@@ -77,5 +77,10 @@ def mask_iou(mask: Rle | None, other: Rle | None) -> float:
     return float(coco_mask.iou([mask], [other], [0])[0, 0])
 
 
+def share_within(mask: Rle, other: Rle) -> float:
+    """Return the share of a mask's pixels that the other has too."""
+    return float(coco_mask.iou([mask], [other], [1])[0, 0])
+
+
 def _as_text(code: Rle) -> Rle:
     return {"size": code["size"], "counts": code["counts"].decode()}

@@ -15,7 +15,7 @@ import numpy as np
 from losh.core.media.masks import Rle, area, decode, union
 from losh.core.media.videos import Size
 from losh.errors import UserError
-from losh.networks.pretrained.prompts import Prompt
+from losh.networks.pretrained.prompts import Prompt, Sighting
 
 if TYPE_CHECKING:
     from losh.masking.candidates.key_frames import KeyFrames
@@ -49,9 +49,8 @@ class Candidate:
         """Return the object that regions show, the clearest first, in a video of `count` frames."""
         masks = {region.frame: region.mask for region in regions}
         prompts = tuple(
-            Prompt(region.frame, mask=region.mask)
-            for region in regions
-            if len(regions) == count or region.recognises(regions[0])
+            Sighting(one.frame, mask=one.mask, detected=one.detected, neighbours=one.neighbours)
+            for one in regions
         )
         score = max(region.confidence for region in regions)
         return cls(score, [*map(masks.get, range(count))], regions=tuple(regions), prompts=prompts)

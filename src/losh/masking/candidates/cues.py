@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from losh.masking.candidates.regions import Region
-from losh.short_text.wording import heading_of, is_still, places_of
+from losh.short_text.wording import denies_place, heading_of, is_still, places_of
 
 Objects = Sequence[Sequence[Region]]
 """The regions of each object."""
@@ -35,7 +35,7 @@ def stated(objects: Objects, expression: str) -> np.ndarray:
     rivalry = np.exp((salient - salient.max()) / 3)
     for place in places_of(expression):
         # Penalties only: a bonus would go to any bystander at the edge.
-        measure = measures[place] / CLEARLY
+        measure = measures[place] / CLEARLY * (-1 if denies_place(expression) else 1)
         outdone = (rivalry * np.tanh(measure[None] - measure[:, None])).max(1)
         evidence -= SAID * (outdone + np.tanh(np.maximum(-measure, 0)))
     direction = _mean(objects, "rightward") / (_mean(objects, "speed") + NOISE)

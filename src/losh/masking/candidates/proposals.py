@@ -7,21 +7,33 @@ from itertools import groupby, product
 
 import numpy as np
 import torch
-from torchvision.ops import box_iou
 
-from losh.core.media.masks import Box, Rle, area, box_of, decode, encode_mask, mask_iou, union
+from losh.core.media.masks import (
+    Box,
+    Rle,
+    area,
+    box_iou,
+    box_of,
+    decode,
+    encode_mask,
+    mask_iou,
+    union,
+)
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.progress import Progress
 from losh.masking.candidates.close_ups import outline_close_ups
 from losh.masking.candidates.key_frames import KeyFrames
-from losh.masking.candidates.regions import Region, link, region_of
+from losh.masking.candidates.linking import link
+from losh.masking.candidates.neighbours import kept_apart
+from losh.masking.candidates.regions import Region, region_of
 from losh.networks.pretrained.detectors import (
     SAME,
     Detection,
     load_class_detector,
     load_phrase_detector,
 )
-from losh.networks.pretrained.sam2 import Encoded, load_sam2
+from losh.networks.pretrained.prompts import Outline
+from losh.networks.pretrained.sam2 import Encoded, Track, load_sam2
 from losh.short_text.wording import WORN_OR_CARRIED, class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
@@ -42,6 +54,7 @@ class Proposer:
         self.sam = load_sam2(params, device)
         self.encoded: dict[int, Encoded] = {}
         self.outlines: dict[tuple[int, Box], Rle | None] = {}
+        self.qualities: dict[tuple[int, Box], float] = {}
         self.detected: dict[int, list[Detection]] = {}
 
     def propose(self, subjects: Collection[str]) -> dict[str, list[list[Region]]]:
@@ -53,7 +66,7 @@ class Proposer:
         for subject in subjects:
             named = _labelled(self.detected, class_of(subject, classes))
             if _highest(named) >= SURE_CLASS:
-                objects[subject] = link(distinct(self._regions(named)), list(named))
+                objects[subject] = self.link(distinct(self._regions(named)), list(named))
         unknown = sorted(set(subjects) - set(objects))
         phrased = self._detect_phrases(unknown)
         class_free = cache(self.without_class)
@@ -63,8 +76,18 @@ class Proposer:
             regions = self._regions({t: _merge(named[t], self.detected[t], sure) for t in searched})
             if _highest(named) < SURE_PHRASE:
                 regions += class_free(searched[len(searched) // 2])
-            objects[subject] = link(distinct(regions), searched)
+            objects[subject] = self.link(distinct(regions), searched)
         return objects
+
+    def link(self, regions: Sequence[Region], searched: Sequence[int]) -> list[list[Region]]:
+        """Group regions into objects; see `link` and `kept_apart`."""
+        return kept_apart(link(regions, searched, self.frames, self._followed), self.frames)
+
+    def _followed(self, region: Region, t: int) -> Rle | None:
+        """Return where SAM 2 finds the object of a region in key frame `t`."""
+        track = Track(self.sam, self._encode(region.frame), Outline(0, mask=region.mask), 2)
+        track.advance(self._encode(t))
+        return track.mask
 
     def detect(self) -> list[str]:
         """Fill `detected` by the class detector, once; return the names of its classes."""
@@ -140,7 +163,7 @@ class Proposer:
             wholes = [mask for key in people if (mask := self.outlines[key])]
             for one in self._prominent(found):
                 readings = [
-                    (quality + _overlap(one.box, box_of(mask)), i, mask)
+                    (quality + box_iou(one.box, box_of(mask)), i, mask)
                     for i, (mask, quality) in enumerate(
                         self.sam.segment(self._encode(t), one.box, True)
                     )
@@ -165,17 +188,18 @@ class Proposer:
     def _regions(self, detected: dict[int, list[Detection]]) -> list[Region]:
         kept = [(t, one) for t, found in detected.items() for one in self._prominent(found)]
         self._outline_all([(t, found.box) for t, found in kept])
-        return [
-            region_of(
-                t,
-                self.frames[t],
-                self._without_people(t, found.box, mask),
-                found.score,
-                found.label,
-            )
-            for t, found in kept
-            if (mask := self.outlines[t, found.box])
-        ]
+        regions = []
+        for t, found in kept:
+            if mask := self.outlines[t, found.box]:
+                mask = self._without_people(t, found.box, mask)
+                region = region_of(t, self.frames[t], mask, found.score, found.label)
+                is_classed = any(one.box == found.box for one in self.detected[t])
+                box, quality = (
+                    found.box if is_classed else None,
+                    self.qualities.get((t, found.box), 1),
+                )
+                regions.append(replace(region, detected=box, quality=quality))
+        return regions
 
     def _prominent(self, detections: list[Detection]) -> list[Detection]:
         ranked = sorted(detections, key=_prominence)[::-1][: self.params.max_objects]
@@ -204,7 +228,9 @@ class Proposer:
     def _outline_in_frames(self, boxes: list[tuple[int, Box]]) -> Iterator[Rle | None]:
         for t, group in groupby(boxes, key=lambda one: one[0]):
             frame, own = self._encode(t, [n for n, _ in boxes]), [box for _, box in group]
-            yield from map(self._outline, own, self.sam.segment_all(frame, own, several=True))
+            for box, masks in zip(own, self.sam.segment_all(frame, own, several=True), strict=True):
+                self.qualities[t, box] = max((quality for _, quality in masks), default=0.0)
+                yield self._outline(box, masks)
 
     @staticmethod
     def _outline(box: Box, masks: list[tuple[Rle, float]]) -> Rle | None:
@@ -214,7 +240,7 @@ class Proposer:
         """
         if not masks:
             return None
-        merits = [quality + _overlap(box, box_of(mask)) for mask, quality in masks]
+        merits = [quality + box_iou(box, box_of(mask)) for mask, quality in masks]
         best = masks[np.argmax(merits)][0]
         return union([mask for mask, _ in masks if mask_iou(mask, best) > SAME])
 
@@ -224,7 +250,7 @@ class Proposer:
         if box in people:
             return mask
         rest = decode(mask)
-        near = [(t, one) for one in people if people[one] >= SURE_CLASS and _overlap(box, one)]
+        near = [(t, one) for one in people if people[one] >= SURE_CLASS and box_iou(box, one)]
         self._outline_all(near)
         for key in near:
             if rider := self.outlines[key]:
@@ -260,10 +286,6 @@ def _prominence(found: Detection) -> float:
     return found.score**4 * (right - left) * (bottom - top)
 
 
-def _overlap(box: Box, other: Box) -> float:
-    return float(box_iou(torch.tensor([box]), torch.tensor([other])))
-
-
 def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> list[Detection]:
     """Return the boxes of a phrase, with scores as shares of `sure`, and the sure ones of classes.
 
@@ -274,7 +296,7 @@ def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> l
     for found in reversed(phrased):
         if found.score / sure > UNNAMED:
             overlap, box = max(
-                [(_overlap(found.box, one.box), one.box) for one in classed] or [(0, found.box)]
+                [(box_iou(found.box, one.box), one.box) for one in classed] or [(0, found.box)]
             )
             box = box if overlap > SAME else found.box
             merged[box] = replace(found, box=box, score=found.score / sure)

@@ -1,28 +1,24 @@
-"""Regions of key frames: their measures, their embeddings, and which show the same object."""
+"""Regions of key frames: their measures and their embeddings."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import pairwise
-from math import dist, log
+from math import log
 
 import cv2
 import numpy as np
 import torch
-from scipy.optimize import linear_sum_assignment
 from torch import Tensor
 
 from losh.core.media.masks import Box, Rle, box_of, decode
 from losh.core.runtime.progress import Progress
 from losh.masking.candidates.key_frames import FLOW_SIZE, KeyFrame, KeyFrames
+from losh.masking.tracking.pictures import colours_under
 from losh.networks.pretrained.siglip import Matcher
 
 BATCH = 8
 """Regions that SigLIP embeds at once."""
-LINKED = 0.5
-"""Affinity from which two regions may show one object."""
-ALIKE, RECOGNISED = 0.82, 0.92
-"""Likeness that an object keeps from one key frame to the next, and that identifies it after an
-absence."""
+RECOGNISED = 0.92
+"""Likeness of colours that identifies an object after an absence."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -46,6 +42,14 @@ class Region:
     """Square root of its colour histogram: a unit vector."""
     label: str = ""
     """The detector's class or phrase; empty for a region that no detector found."""
+    detected: Box | None = None
+    """The class detector's box."""
+    quality: float = 1.0
+    """The IoU that SAM 2 expects of its mask."""
+    purity: float = 1.0
+    """0 to 1: lower if its mask does not fill that box, or spreads to a neighbour."""
+    neighbours: tuple[Rle, ...] = ()
+    """As those of a `Sighting`."""
 
     @property
     def box(self) -> Box:
@@ -56,6 +60,12 @@ class Region:
     def clarity(self) -> float:
         """High where the object is sure, large and whole; a logarithm."""
         return 2 * log(self.confidence) + 0.5 * log(self.area) - 0.5 * self.is_cut
+
+    @property
+    def fitness(self) -> float:
+        """High where the mask is right, as a track's start needs it; a logarithm."""
+        merit = self.confidence**2 * self.purity * self.quality**8 * self.area**0.2
+        return log(merit + 1e-12) - 0.25 * self.is_cut
 
     def likeness(self, other: "Region") -> float:
         """Return the Bhattacharyya coefficient of the two regions' colours, 0 to 1."""
@@ -72,7 +82,6 @@ def region_of(t: int, frame: KeyFrame, mask: Rle, confidence: float, label: str 
     height, width = pixels.shape
     left, top, right, bottom = box_of(mask)
     weights = cv2.resize(pixels.astype(np.float32), FLOW_SIZE, interpolation=cv2.INTER_AREA) + 1e-9
-    counts = cv2.calcHist([frame.image], [0, 1, 2], pixels, [8] * 3, [0, 256] * 3).ravel()
     return Region(
         t,
         mask,
@@ -82,7 +91,7 @@ def region_of(t: int, frame: KeyFrame, mask: Rle, confidence: float, label: str 
         is_cut=min(left, top, width - right, height - bottom) < 0.01 * width,
         speed=float(np.average(np.linalg.norm(frame.motion, axis=2), weights=weights)),
         rightward=float(np.average(frame.motion[..., 0], weights=weights)),
-        colours=np.sqrt(counts / counts.sum()),
+        colours=colours_under(frame.image, mask),
         label=label,
     )
 
@@ -117,32 +126,3 @@ def embed(
             known, key = kept[i]
             known[key] = vector
     return [known[key] for known, key in kept]
-
-
-def link(regions: Sequence[Region], searched: Sequence[int]) -> list[list[Region]]:
-    """Group regions into objects by colour, place and size; each object's clearest comes first.
-
-    Args:
-        searched: the frames in which regions were looked for, in order.
-    """
-    objects: list[list[Region]] = []
-    for before, t in pairwise([None, *searched]):
-        new = [region for region in regions if region.frame == t]
-        gains = np.zeros((len(new), len(objects)))
-        for i, j in np.ndindex(gains.shape):
-            last = objects[j][-1]
-            if new[i].likeness(last) > (ALIKE if last.frame == before else RECOGNISED):
-                gains[i, j] = _gain(new[i], last)
-        matched = dict(zip(*linear_sum_assignment(gains, maximize=True), strict=True))
-        for i, region in enumerate(new):
-            if i in matched and gains[i, matched[i]] > 0:
-                objects[matched[i]].append(region)
-            else:
-                objects.append([region])
-    return [sorted(seen, key=lambda region: -region.clarity) for seen in objects]
-
-
-def _gain(region: Region, other: Region) -> float:
-    """Return what a link is worth; a doubtful region must not take a sure one's partner."""
-    change = 0.4 * dist(region.centre, other.centre) + 0.1 * abs(log(region.area / other.area))
-    return max(region.likeness(other) - change - LINKED, 0) * region.confidence * other.confidence

@@ -5,7 +5,8 @@ what the sentence names (only if that detector has looked), `classed` is 1 if th
 found it, and `absence` is the share of the searched frames that do not show it.
 """
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import cache
 from statistics import fmean
@@ -16,7 +17,7 @@ from losh.core.media.masks import mask_iou
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.cues import salience
 from losh.masking.candidates.proposals import SURE_CLASS, WHOLE, Proposer, distinct
-from losh.masking.candidates.regions import Region, link
+from losh.masking.candidates.regions import Region
 from losh.networks.pretrained.detectors import SAME
 from losh.short_text.wording import WORN_OR_CARRIED, class_of, things_of
 
@@ -30,16 +31,13 @@ def propose_scene(
     """Return the candidates of each sentence, in a video of `count` frames."""
     things, classes = [things_of(sentence) for sentence in sentences], proposer.detect()
     class_for = {thing: class_of(thing, classes) for group in things for thing in group}
-    regions, frames = proposer.classed({*class_for.values()}), list(proposer.frames)
-    # Detectors waver between a horse and a cow, but hardly between a rider and the horse.
-    objects = [
-        linked
-        for is_person in (True, False)
-        for linked in link([r for r in regions if (r.label == "person") == is_person], frames)
-    ]
+    frames = list(proposer.frames)
+    regions = proposer.classed({*class_for.values()})
+    objects = proposer.link(regions, frames)
     sure = {one.label for one in regions if one.confidence >= SURE_CLASS}
     unknown = sorted(thing for thing, name in class_for.items() if name not in sure)
     phrased, searched = proposer.phrased(unknown)
+    most = proposer.params.max_objects * max(1, len(frames) // 5)  # objects come and go
 
     def candidate(seen: Sequence[Region], among: Sequence[int], **cues: float) -> Candidate:
         absence = 1 - len(seen) / len(among)
@@ -54,8 +52,9 @@ def propose_scene(
     def of_sentence(named: list[str]) -> list[Candidate]:
         labels, asked = {class_for[thing] for thing in named}, [t for t in named if t in unknown]
         kept = [seen for seen in objects if any(one.label in labels for one in seen)]
-        kept = _most_salient(kept, proposer.params.max_objects)
-        kept += _most_salient([seen for seen in objects if seen not in kept], OTHERS)
+        kept = _most_salient(kept, most)
+        others = _most_salient([seen for seen in objects if seen not in kept], OTHERS)
+        kept = [_as_named(seen, labels) for seen in kept] + others
         if not asked:
             return [candidate(seen, frames, classed=1) for seen in kept]
         found = [one for thing in asked for one in phrased[thing]]
@@ -63,7 +62,7 @@ def propose_scene(
             candidate(seen, frames, classed=1, found=_found(seen, found, searched)) for seen in kept
         ]
         new = [r for r in found if not any(_is_same(r, one) for seen in kept for one in seen)]
-        for seen in _most_salient(link(distinct(new), searched), proposer.params.max_objects):
+        for seen in _most_salient(proposer.link(distinct(new), searched), most):
             proposed.append(candidate(seen, searched, found=fmean(r.confidence for r in seen)))
         if not any(one.confidence >= 1 for one in found):  # no score reached SURE_PHRASE
             proposed += [candidate([one], [one.frame], found=0) for one in class_free()]
@@ -75,6 +74,17 @@ def propose_scene(
 def _most_salient(objects: list[list[Region]], most: int) -> list[list[Region]]:
     order = np.argsort(-salience(objects), kind="stable")[:most] if objects else ()
     return [objects[i] for i in order]
+
+
+def _as_named(seen: list[Region], labels: Collection[str | None]) -> list[Region]:
+    """Give an object the class that a sentence names, if the detector has no majority for any."""
+    votes: defaultdict[str, float] = defaultdict(float)
+    for region in seen:
+        votes[region.label] += region.confidence
+    if max(votes.values()) >= sum(votes.values()) / 2:
+        return seen
+    label = max(sorted(votes.keys() & labels), key=votes.__getitem__)
+    return [replace(region, label=label) for region in seen]
 
 
 def _is_same(region: Region, classed: Region) -> bool:

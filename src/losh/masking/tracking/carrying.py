@@ -9,7 +9,7 @@ import torch
 
 from losh.core.media.masks import Rle, areas_of, decode, iou
 from losh.core.media.videos import Size
-from losh.masking.tracking.pictures import cut_square, quick_flow
+from losh.masking.tracking.pictures import cut_square, quick_flow, warp
 from losh.networks.pretrained.sam2 import Window, paste
 
 SIDE = 448
@@ -85,17 +85,12 @@ def _carry(
 ) -> dict[int, Carried]:
     source = _grey(image, window, len(target))
     flow = quick_flow(target, source)
-    y, x = np.indices(source.shape, np.float32) + flow.transpose(2, 0, 1)[::-1]
-
-    def moved(picture: np.ndarray) -> np.ndarray:
-        return cv2.remap(picture, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE)
-
-    difference, carried = cv2.absdiff(moved(source), target), {}
+    difference, carried = cv2.absdiff(warp(source, flow), target), {}
     for i, mask in masks.items():
         sharp = cut_square(decode(mask).astype(np.float32), window, len(target))
         # Soft edges, so that two sides blend to an outline between theirs.
         old = cv2.GaussianBlur(sharp, (0, 0), 1.5)
-        new = moved(old)
+        new = warp(old, flow)
         where, error = np.maximum(old, new) > 0.5, float("inf")
         if new.max() > 0.5:
             error = float(difference[where].mean() / (source[where].std() + NOISE))

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 import cv2
 import numpy as np
 
-from losh.core.media.masks import Box, Rle, decode, encode
+from losh.core.media.masks import Rle, decode, encode
+from losh.masking.tracking.outlining import outline
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import Encoded, Sam2
 
@@ -23,7 +24,7 @@ def apply_clicks(
     """
     frame = sam.encode(image)
     pixels = _pixels(mask, frame)
-    if outlines := [one.mask or _surest(sam, frame, one.box) for one in clicks if not one.point]:
+    if outlines := [one.mask or outline(sam, image, one)[0] for one in clicks if not one.point]:
         pixels = np.any([_pixels(one, frame) for one in outlines], axis=0)
     points = [one for one in clicks if one.point]
     for i, click in enumerate(points):
@@ -63,11 +64,6 @@ def _piece(pixels: np.ndarray, place: tuple[int, int]) -> np.ndarray:
     """Return the connected piece of a mask at a row and column; nothing if it is not there."""
     labels = cv2.connectedComponents(pixels.astype(np.uint8, order="C"))[1]
     return pixels & (labels == labels[place])
-
-
-def _surest(sam: Sam2, frame: Encoded, box: Box | None) -> Rle | None:
-    assert box is not None
-    return next((mask for mask, _ in sam.segment(frame, box, several=False)), None)
 
 
 def _pixels(mask: Rle | None, frame: Encoded) -> np.ndarray:

@@ -1,12 +1,14 @@
-"""Find a video's hard cuts: changes that no motion explains, and that stand alone in time."""
+"""Measure how a video changes. A cut is a change that no motion explains, and that stands alone."""
 
 from collections.abc import Sequence
 from itertools import pairwise
+from typing import NamedTuple
 
 import cv2
 import numpy as np
 
 from losh.core.media.videos import Video
+from losh.masking.tracking.pictures import warp
 
 SIZE = (128, 72)
 """Width and height at which frames are compared."""
@@ -17,26 +19,46 @@ SUDDEN = 2.5
 NEAR, FAR = 2, 12
 """A cut exceeds all changes within NEAR frames, unlike a flash. It exceeds all but one within FAR
 frames, unlike the steps of a video that repeats its frames."""
+CHANGED, NEW = 16, 48
+"""Levels of 255 by which a pixel differs if it has changed, and if it shows something else."""
 
 
-def find_shots(video: Video) -> list[range]:
-    """Return the frames of each shot, in order. Fades and dissolves are not found."""
+class Change(NamedTuple):
+    """How a frame differs from the one before."""
+
+    moved: float
+    """Share of the pixels that have changed."""
+    new: float
+    """Share of the pixels that show something else, after flow and exposure are allowed for."""
+    unexplained: float
+    """The mean difference that those leave, in levels of 255."""
+
+
+def measure_changes(video: Video) -> list[Change]:
+    """Return the change from each frame to the next."""
     estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_ULTRAFAST)
     estimator.setFinestScale(1)
     small = (cv2.resize(one.image, SIZE, interpolation=cv2.INTER_AREA) for one in video.frames())
-    changes = [_unexplained(estimator, *pair) for pair in pairwise(small)]
-    cuts = [i + 1 for i in range(len(changes)) if _is_cut(changes, i)]
+    return [_change(estimator, *pair) for pair in pairwise(small)]
+
+
+def find_shots(video: Video, changes: Sequence[Change] | None = None) -> list[range]:
+    """Return the frames of each shot, in order. Fades and dissolves are not found."""
+    levels = [one.unexplained for one in changes or measure_changes(video)]
+    cuts = [i + 1 for i in range(len(levels)) if _is_cut(levels, i)]
     return [range(*ends) for ends in pairwise([0, *cuts, video.count])]
 
 
-def _unexplained(estimator: cv2.DISOpticalFlow, first: np.ndarray, second: np.ndarray) -> float:
-    """Return the mean difference between two RGB pictures that flow and exposure leave."""
+def _change(estimator: cv2.DISOpticalFlow, first: np.ndarray, second: np.ndarray) -> Change:
     lit = cv2.convertScaleAbs(first, alpha=np.clip(second.mean() / (first.mean() + 1e-6), 0.5, 2))
     source, target = (cv2.cvtColor(one, cv2.COLOR_RGB2GRAY) for one in (lit, second))
-    flow = estimator.calc(target, source, np.zeros((*target.shape, 2), np.float32))
-    y, x = np.indices(target.shape, np.float32) + flow.transpose(2, 0, 1)[::-1]
-    moved = cv2.remap(lit, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE)
-    return min(float(cv2.absdiff(one, second).mean()) for one in (moved, lit, first))
+    moved = warp(lit, estimator.calc(target, source, np.zeros((*target.shape, 2), np.float32)))
+    differences = np.array([cv2.absdiff(one, second) for one in (first, lit, moved)])
+    return Change(
+        float((differences[0].max(2) > CHANGED).mean()),
+        float((differences.max(3).min(0) > NEW).mean()),
+        float(differences.mean((1, 2, 3)).min()),
+    )
 
 
 def _is_cut(changes: Sequence[float], i: int) -> bool:

@@ -3,19 +3,21 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from itertools import groupby, islice
+from itertools import islice
+from typing import Any
 
-import cv2
 import numpy as np
 import torch
 
-from losh.core.media.masks import Rle, decode
+from losh.core.media.masks import Rle
 from losh.core.media.videos import Picture, Size, Video, frames_from
 from losh.core.params import ZeroShotParams
 from losh.masking.tracking.clicks import apply_clicks
 from losh.masking.tracking.correcting import Masks, correct
 from losh.masking.tracking.cuts import find_shots
 from losh.masking.tracking.mending import Follow, mend
+from losh.masking.tracking.outlining import outline
+from losh.masking.tracking.pictures import colours_under
 from losh.masking.tracking.track import Scores, images_of, retrack, track
 from losh.networks.pretrained.computing import is_best
 from losh.networks.pretrained.prompts import Outline, Prompt
@@ -23,9 +25,6 @@ from losh.networks.pretrained.sam2 import Sam2, Track, load_sam2
 
 SAME_LOOKS = 0.9
 """Likeness of colours from which a mask after a cut shows the object from before it."""
-STRANGER = 0.8
-"""Likeness below which what appears after an absence is another object. It is lenient, because an
-object that comes out from behind another shows only a part of itself."""
 
 
 @dataclass(frozen=True)
@@ -125,18 +124,39 @@ class Follower:
             and (key := (t - shot.numbers.start, mask["counts"])) in shot.scores
         }
 
+    def outline(self, prompt: Prompt) -> Rle | None:
+        """Return the mask of a box or a rough mask at full detail; see `outline`."""
+        shot = next(shot for shot in self.shots if prompt.frame in shot.numbers)
+        return self._outlined(shot, shot.own([prompt]))[0].mask
+
+    def _outlined(self, shot: Shot, prompts: list[Prompt]) -> list[Prompt]:
+        """Return an object's prompts, led by the sharp outline of the first."""
+        first = prompts[0]
+        if first.point:
+            return prompts
+        sam = load_sam2(self.params, self.device)
+        mask, quality = outline(sam, _image(shot, first.frame), first)
+        if not mask:
+            return prompts
+        shot.scores[first.frame, mask["counts"]] = quality
+        return [Outline(first.frame, mask=mask), *prompts]
+
     def _track(
         self, shot: Shot, given: dict[int, list[Prompt]], masks: list[list[Rle | None]], mends: bool
     ) -> None:
-        objects, is_tight = [*given.values()], self.side is not None
-        tracks = track(self.sam, shot, objects, self.step, is_tight=is_tight, scores=shot.scores)
-        for (i, prompts), rough in zip(given.items(), tracks, strict=True):
-            own = mend(rough, prompts, self._again(shot)) if mends else rough
-            masks[i][shot.part] = without_strangers(shot, own, prompts) if self.params.cuts else own
+        objects = [self._outlined(shot, prompts) for prompts in given.values()]
+        tracks = track(self.sam, shot, objects, self.step, **self._options(shot))
+        for i, prompts, own in zip(given, objects, tracks, strict=True):
+            if prompts[0].mask:
+                own[prompts[0].frame] = prompts[0].mask  # tracking gives it back coarser
+            masks[i][shot.part] = mend(own, prompts, self._again(shot)) if mends else own
+
+    def _options(self, shot: Shot) -> dict[str, Any]:
+        is_tight, guards = self.side is not None, bool(self.params.cuts)
+        return {"is_tight": is_tight, "scores": shot.scores, "guards": guards}
 
     def _again(self, shot: Shot) -> Follow:
-        is_tight = self.side is not None
-        return partial(retrack, self.sam, shot, self.step, is_tight=is_tight, scores=shot.scores)
+        return partial(retrack, self.sam, shot, self.step, **self._options(shot))
 
     def _apply(self, shot: Shot, mask: Rle | None, clicks: Sequence[Prompt]) -> Rle | None:
         t = clicks[0].frame
@@ -159,39 +179,13 @@ class Follower:
             before, after = _image(self.video, t), _image(self.video, edge)
             probe = Track(sam, sam.encode(before), Outline(0, mask=last), 2)
             probe.advance(encoded := encoded or sam.encode(after))
-            if probe.mask and _colours(before, last) @ _colours(after, probe.mask) > SAME_LOOKS:
+            if (
+                probe.mask
+                and colours_under(before, last) @ colours_under(after, probe.mask) > SAME_LOOKS
+            ):
                 found[i] = shot.own([Prompt(edge, mask=probe.mask)])
         return found
 
 
-def without_strangers(video: Video, masks: Masks, prompts: Sequence[Prompt]) -> list[Rle | None]:
-    """Empty the stretches of a track that hold no prompt and lack the object's colours (ours).
-
-    When one person has left, SAM 2 readily takes the next who stands there for the same.
-    """
-    kept, prompted = list(masks), {prompt.frame for prompt in prompts}
-    stretches = [[*ts] for seen, ts in groupby(range(len(kept)), lambda t: bool(kept[t])) if seen]
-    unproven = [frames for frames in stretches if prompted.isdisjoint(frames)]
-    if len(unproven) in (0, len(stretches)):
-        return kept
-
-    def looks(frames: list[int]) -> np.ndarray:
-        sampled = {frames[0], frames[len(frames) // 2], frames[-1]}
-        return np.array([_colours(_image(video, t), m) for t in sampled if (m := masks[t])])
-
-    known = np.vstack([looks(frames) for frames in stretches if frames not in unproven])
-    for frames in unproven:
-        if (looks(frames) @ known.T).max() < STRANGER:
-            kept[frames[0] : frames[-1] + 1] = [None] * len(frames)
-    return kept
-
-
 def _image(video: Video, t: int) -> np.ndarray:
     return next(images_of(video, range(t, t + 1)))
-
-
-def _colours(image: np.ndarray, mask: Rle) -> np.ndarray:
-    """Return the square root of the colour histogram under a mask: a unit vector."""
-    pixels = decode(mask).astype(np.uint8, order="C")
-    counts = cv2.calcHist([image], [0, 1, 2], pixels, [8] * 3, [0, 256] * 3).ravel()
-    return np.sqrt(counts / counts.sum())

@@ -52,3 +52,9 @@ def quick_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     """Return DIS optical flow between grey pictures: float32 [H, W, 2], right and down in px."""
     estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
     return estimator.calc(first, second, np.zeros((*first.shape, 2), np.float32))
+
+
+def warp(picture: np.ndarray, flow: np.ndarray) -> np.ndarray:
+    """Return a picture [H, W, ...] read at each pixel plus its flow, float32 [H, W, 2]."""
+    y, x = np.indices(flow.shape[:2], np.float32) + flow.transpose(2, 0, 1)[::-1]
+    return cv2.remap(picture, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE)

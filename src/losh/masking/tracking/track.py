@@ -1,7 +1,7 @@
 """Track objects through a video with SAM 2, both ways from their prompts."""
 
 from collections.abc import Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 
 import cv2
 import numpy as np
@@ -11,7 +11,8 @@ from losh.core.media.resizing import resize_frame
 from losh.core.media.videos import Video, frames_from
 from losh.core.runtime.progress import Progress
 from losh.masking.tracking.batches import Found, follow_in_batches
-from losh.masking.tracking.sweep import BUFFER, Encoder, Sweep
+from losh.masking.tracking.encoder import BUFFER, Encoder
+from losh.masking.tracking.sweep import Sweep, has_neighbours
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import Sam2
 
@@ -30,6 +31,7 @@ def track(
     *,
     is_tight: bool = False,
     scores: Scores | None = None,
+    guards: bool = False,
 ) -> list[list[Rle | None]]:
     """Return each object's mask in every frame; None where it is not seen.
 
@@ -42,6 +44,8 @@ def track(
         step: SAM 2 sees at least one in so many of the frames that change; see `Sweep`.
         is_tight: use a smaller window, and estimate flow at SAM 2's side. It suits a small side.
         scores: receives the confidence in each mask.
+        guards: keep the objects apart, and accept one after an absence only by its colours. The
+            neighbours of a `Sighting` are kept apart from it in any case.
     """
     distinct = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
     if not distinct:
@@ -49,14 +53,20 @@ def track(
     starts = [prompts[0].frame for prompts in distinct]
     onward, back = range(min(starts), video.count), range(max(starts) or -1, -1, -1)
     masks: list[list[Rle | None]] = [[None] * video.count for _ in distinct]
-    encoder = Encoder(sam, back, is_tight)
+    encoder, joined = Encoder(sam, back, is_tight), dict[int, int]()
+
+    def sweep(numbers: range, images: Iterator[np.ndarray]) -> None:
+        for t, found in _follow(encoder, distinct, numbers, images, step, guards, joined):
+            for i, mask in _noted(t, found, scores).items():
+                masks[i][t] = mask
+            bar.update()
+
     with Progress(desc="track", total=len(onward) + len(back), unit="frame", leave=False) as bar:
-        for numbers, images in (onward, images_of(video, onward)), (back, backwards(video, back)):
-            for t, found in _follow(encoder, distinct, numbers, images, step):
-                for i, mask in _noted(t, found, scores).items():
-                    masks[i][t] = mask
-                bar.update()
-    return [masks[distinct.index(prompts)] for prompts in objects]
+        sweep(onward, images_of(video, onward))
+        last = max(start for i, start in enumerate(starts) if i not in joined)
+        bar.update(len(back) - len(back := range(last or -1, -1, -1)))
+        sweep(back, backwards(video, back))
+    return [masks[joined.get(i, i)] for i in map(distinct.index, objects)]
 
 
 def retrack(
@@ -68,6 +78,7 @@ def retrack(
     *,
     is_tight: bool = False,
     scores: Scores | None = None,
+    guards: bool = False,
 ) -> Iterator[tuple[int, Rle | None]]:
     """Track one object from its first prompt through ascending or descending frames; see `track`.
 
@@ -75,7 +86,9 @@ def retrack(
     """
     images = (images_of if numbers.step > 0 else backwards)(video, numbers)
     with Progress(desc="track again", total=len(numbers), unit="frame", leave=False) as bar:
-        for t, found in _follow(Encoder(sam, range(0), is_tight), [prompts], numbers, images, step):
+        for t, found in _follow(
+            Encoder(sam, range(0), is_tight), [prompts], numbers, images, step, guards, {}
+        ):
             bar.update()
             yield t, _noted(t, found, scores)[0]
 
@@ -93,11 +106,15 @@ def _follow(
     numbers: range,
     images: Iterator[np.ndarray],
     step: int,
+    guards: bool,
+    joined: dict[int, int],
 ) -> Iterator[tuple[int, Found]]:
     """Yield each frame's number and the masks of the objects started so far, in one direction."""
     if step == 1 and encoder.sam.batch > 1 and not encoder.sam.is_reduced:
-        return follow_in_batches(encoder.sam, objects, numbers, images)
-    return Sweep(encoder, objects, numbers, step).through(images)
+        if not guards and not any(map(has_neighbours, chain(*objects))):
+            return follow_in_batches(encoder.sam, objects, numbers, images)  # nothing to wait for
+        images = encoder.ahead(numbers, images)
+    return Sweep(encoder, objects, numbers, step, guards, joined).through(images)
 
 
 def images_of(video: Video, numbers: range) -> Iterator[np.ndarray]:

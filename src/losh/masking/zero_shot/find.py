@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from losh.masking.candidates.stored import CandidateTracker
     from losh.masking.zero_shot.model import CandidateModel
 
-REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=8.0)
+REQUIREMENTS = WorkerRequirements(min_items=4, gpu=True, memory=8.0)
 """A process holds up to two networks and a video's state; not measured with published weights."""
 
 

@@ -1,6 +1,6 @@
 """losh_sam2: detectors propose objects, LoSh or rules choose among them, and SAM 2 tracks."""
 
-from collections.abc import Sequence
+import sys
 from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
@@ -38,6 +38,12 @@ class LoshSam2(CandidateModel):
         if isinstance(chooser, TrainedChooser):
             chooser.loaded()  # a wrong file is refused before the search
         frames = self.key_frames(video)
+        if len(frames) < video.count:
+            print(
+                f"note: searching {len(frames)} of {video.count} frames. For more, raise "
+                "--key-frames (zero_shot.key_frames)",
+                file=sys.stderr,
+            )
         proposer = Proposer(frames, self.params, self.device)
         if isinstance(chooser, TrainedChooser):
             return propose_scene(proposer, [long for long, _ in sentences], video.count), frames
@@ -56,23 +62,20 @@ class LoshSam2(CandidateModel):
         """
         rankings = {ranking.sentence: ranking for ranking in self.propose(video, sentences)}
         found = {long: _storable(ranking) for long, ranking in rankings.items()}
-        winners, others = [], []
-        for long, options in found.items():
-            chosen = [one for rule in CUES for one in choose(options, long, rule)]
-            count = rankings[long].count
-            winners += options[:count]
-            others += [one for one in options[count:] if self.params.track_all or one in chosen]
-        self._set_masks(video, winners, [])
-        self._set_masks(video, others, winners)  # apart, or they would widen the winners' window
+        winners = [options[: len(rankings[long].chosen)] for long, options in found.items()]
+        known = {}
+        for group, followed in zip(winners, self.followed(video, winners), strict=True):
+            for one, tracked in zip(group, followed, strict=True):
+                one.masks = known[repr(one.prompts)] = tracked.masks
+        others = []  # followed apart, so that the winners' masks are those of `start`
+        for (long, options), group in zip(found.items(), winners, strict=True):
+            chosen = [*options[:1], *(one for rule in CUES for one in choose(options, long, rule))]
+            others += [o for o in options[len(group) :] if self.params.track_all or o in chosen]
+        new = self.tracked(video, [one for one in others if repr(one.prompts) not in known])
+        known |= {repr(one.prompts): one.masks for one in new}
+        for one in others:
+            one.masks = known[repr(one.prompts)]
         return found
-
-    def _set_masks(
-        self, video: Video, candidates: Sequence[Candidate], done: Sequence[Candidate]
-    ) -> None:
-        known = [one.prompts for one in done]
-        every = [*done, *self.tracked(video, [c for c in candidates if c.prompts not in known])]
-        for candidate in candidates:
-            candidate.masks = next(one.masks for one in every if one.prompts == candidate.prompts)
 
     @property
     def own_chooser(self) -> Chooser:

@@ -25,8 +25,9 @@ from losh.masking.candidates.candidate import (
 from losh.masking.candidates.key_frames import KeyFrames, read_key_frames
 from losh.masking.candidates.rules import ChoiceRule
 from losh.masking.tracking.correcting import share_out
-from losh.masking.tracking.cuts import find_shots
+from losh.masking.tracking.cuts import find_shots, measure_changes
 from losh.masking.tracking.follower import Follower
+from losh.masking.tracking.instances import instances
 from losh.masking.zero_shot import MODELS
 from losh.networks.pretrained.computing import autocast, precision_of
 from losh.networks.pretrained.prompts import Prompt
@@ -73,8 +74,9 @@ class CandidateModel(ABC):
 
     def key_frames(self, video: Video) -> KeyFrames:
         """Return the frames in which to look for objects; with `cuts`, each shot has one."""
-        shots = find_shots(video) if self.params.cuts else []
-        return read_key_frames(video, self.params.key_frames, shots)
+        changes = measure_changes(video)
+        shots = find_shots(video, changes) if self.params.cuts else []
+        return read_key_frames(video, self.params.key_frames, shots, changes)
 
     def follow(
         self, video: Video[F], targets: Sequence[Target]
@@ -84,14 +86,19 @@ class CandidateModel(ABC):
         Raises:
             UserError: a prompt lies outside the video, or a target's prompts all exclude.
         """
+        groups = self.followed(video, targets)
+        for t, frame in enumerate(video.frames()):
+            yield frame, [FoundObject.in_frame(group, t) for group in groups]
+
+    def followed(self, video: Video, targets: Sequence[Target]) -> list[list[Candidate]]:
+        """Return the objects of each target with their masks in every frame; see `follow`."""
         parts = [_parts_of(target, video) for target in targets]
         follower = Follower(video, self.params, self.device)
         tracked = iter(_tracked(follower, [one for group, _ in parts for one in group]))
-        groups = [
-            _corrected(follower, [next(tracked) for _ in group], clicks) for group, clicks in parts
+        return [
+            _corrected(follower, _distinct(follower, [next(tracked) for _ in group]), clicks)
+            for group, clicks in parts
         ]
-        for t, frame in enumerate(video.frames()):
-            yield frame, [FoundObject.in_frame(group, t) for group in groups]
 
     def tracked(self, video: Video, candidates: Sequence[Candidate]) -> list[Candidate]:
         """Return copies of candidates with their masks in every frame; all share one pass."""
@@ -173,15 +180,28 @@ def _tracked(follower: Follower, candidates: Sequence[Candidate]) -> list[Candid
     objects = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
     for prompts in objects:
         prompts[0].check(follower.video)
-    given = [{prompt.frame: prompt.mask for prompt in prompts} for prompts in objects]
-    masks = [[*map(of_object.get, range(follower.video.count))] for of_object in given]
-    if missing := [i for i, of_object in enumerate(masks) if not all(of_object)]:
+    masks: list[list[Rle | None]] = [[] for _ in objects]
+    missing = []
+    for i, prompts in enumerate(objects):
+        given = {prompt.frame: prompt for prompt in prompts if prompt.mask}
+        if len(given) == follower.video.count:
+            masks[i] = [follower.outline(given[t]) for t in sorted(given)]
+        else:
+            missing.append(i)
+    if missing:
         for i, found in zip(missing, follower.track([objects[i] for i in missing]), strict=True):
             masks[i] = found
     return [
         _with_masks(one, masks[objects.index(one.prompts)], follower) if one.prompts else one
         for one in candidates
     ]
+
+
+def _distinct(follower: Follower, group: list[Candidate]) -> list[Candidate]:
+    if len(group) < 2 or not all(one.prompts for one in group):
+        return group
+    tracks = instances([o.masks for o in group], [{p.frame for p in o.prompts} for o in group])
+    return [_with_masks(*pair, follower) for pair in zip(group, tracks, strict=True)]
 
 
 def _corrected(

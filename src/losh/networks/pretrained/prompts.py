@@ -47,3 +47,13 @@ class Prompt:
 
 class Outline(Prompt):
     """A mask that is tracked as it is. SAM 2 first redraws that of any other prompt."""
+
+
+@dataclass(frozen=True)
+class Sighting(Prompt):
+    """The rough mask of a detected object."""
+
+    detected: Box | None = None
+    """The class detector's box, from which it is outlined at full detail."""
+    neighbours: tuple[Rle, ...] = ()
+    """The other objects that touch it in this frame, those with the most contact first."""

@@ -19,8 +19,8 @@ from losh.networks.pretrained.computing import autocast, is_best, precision_of
 from losh.networks.pretrained.prompts import Outline, Prompt
 from losh.networks.pretrained.weights import find_weights, set_existing
 
-FAST_SIDE = 448
-"""The encoder's attention windows divide it, so that no work goes into padding."""
+FAST_SIDE, DETAIL_SIDE = 448, 672
+"""The encoder's attention windows divide both, so that no work goes into padding."""
 FAST_MEMORY = 2
 BATCH = 8
 """Frames that a GPU encodes at once. It outlines four times as many boxes at once."""
@@ -87,7 +87,8 @@ class Sam2:
         weights = find_weights(name)
         config = weights.load(transformers.Sam2VideoConfig)
         self.side = side or (min(FAST_SIDE, config.image_size) if fast else config.image_size)
-        self.is_reduced = self.side < config.image_size
+        self.published_side = config.image_size
+        self.is_reduced = self.side < self.published_side
         set_existing(config.prompt_encoder_config, image_size=self.side)
         set_existing(
             config, image_size=self.side, memory_attention_rope_feat_sizes=[self.side // 16] * 2
@@ -106,15 +107,22 @@ class Sam2:
         self.processor = weights.load(transformers.Sam2VideoProcessor)
         set_existing(self.processor, target_size=self.side)
         self._another = partial(Sam2, name, memory=memory, fast=fast, device=device)
-        self._smaller: dict[int, Sam2] = {}
+        self._others: dict[int, Sam2] = {}
 
     def at_most(self, side: int) -> "Sam2":
         """Return SAM 2 with an input of at most `side` px; it shares these weights."""
-        if side < self.side and side not in self._smaller:
-            smaller = self._another(side)  # in float32: converting would read all its weights
-            smaller.model.load_state_dict(self.model.state_dict(), assign=True)
-            smaller.dtype, self._smaller[side] = self.dtype, smaller
-        return self._smaller.get(side, self)
+        return self._at(min(side, self.side))
+
+    def at_full_detail(self) -> "Sam2":
+        """Return SAM 2 with the input for close-ups; it shares these weights."""
+        return self._at(max(self.side, min(DETAIL_SIDE, self.published_side)))
+
+    def _at(self, side: int) -> "Sam2":
+        if side != self.side and side not in self._others:
+            other = self._another(side)  # in float32: converting would read all its weights
+            other.model.load_state_dict(self.model.state_dict(), assign=True)
+            other.dtype, self._others[side] = self.dtype, other
+        return self._others.get(side, self)
 
     def computing(self) -> AbstractContextManager[object]:
         """Return the context in which the network must run."""

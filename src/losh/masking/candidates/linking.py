@@ -1,0 +1,172 @@
+"""Which regions of the key frames show one object: it is followed, and its colours support that.
+
+Optical flow carries each object to the next key frame. Where that leaves doubt, SAM 2 does (ours).
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+import cv2
+import numpy as np
+from scipy.optimize import linear_sum_assignment
+
+from losh.core.media.masks import Rle, decode, mask_iou, share_within
+from losh.masking.candidates.key_frames import FLOW_SIZE, KeyFrames
+from losh.masking.candidates.regions import RECOGNISED, Region
+from losh.masking.tracking.pictures import warp
+
+Follow = Callable[[Region, int], Rle | None]
+"""Returns the mask of a region's object in a later key frame."""
+
+CERTAIN, LINKED = 0.5, 0.25
+"""IoU of a region and a followed mask that leaves no doubt, and the least that links them."""
+ALIKE = 0.75
+"""Likeness of colours that an object needs unless flow leads to it."""
+PATIENCE = 3
+"""Key frames after which a missing object is no longer followed."""
+PROBES = 4
+"""Most objects that SAM 2 follows to one key frame."""
+
+
+@dataclass(eq=False)
+class _Object:
+    regions: list[Region]
+    cover: np.ndarray
+    """float32 [h, w]: its last mask, as flow has carried it to the current key frame."""
+    missed: int = 0
+
+    @property
+    def extent(self) -> float:
+        """The sum of `cover` where it was last seen."""
+        return self.regions[-1].area * self.cover.size
+
+    def may_be(self, region: Region) -> bool:
+        """Detectors waver between a horse and a cow, but hardly between a rider and the horse."""
+        people = sum(r.confidence * (1 if r.label == "person" else -1) for r in self.regions)
+        return (people > 0) == (region.label == "person")
+
+    def likeness(self, region: Region) -> float:
+        return max(region.likeness(one) for one in self.regions[-PATIENCE:])
+
+
+def link(
+    regions: Sequence[Region],
+    searched: Sequence[int],
+    frames: KeyFrames | None = None,
+    follow: Follow | None = None,
+) -> list[list[Region]]:
+    """Group regions into objects; the fittest to start a track from comes first in each.
+
+    Args:
+        searched: the frames in which regions were looked for, in order.
+        frames: all key frames, for their flow. None: objects are expected where they were.
+    """
+    objects: list[_Object] = []
+    for t in sorted({*searched, *(frames or ())}):
+        back = frames[t].back if frames else np.zeros((*FLOW_SIZE[::-1], 3), np.float32)
+        live = [one for one in objects if one.missed < PATIENCE]
+        for one in live:
+            one.cover = (
+                0 * one.cover
+                if back is None
+                else warp(one.cover, back[..., :2]) * (back[..., 2] < 0.5)
+            )
+            # What has left its place before a still picture is not on its way to another one.
+            has_left = frames and frames[t].has_rested and one.cover.sum() < 0.2 * one.extent
+            one.missed += PATIENCE * bool(has_left)
+        if t not in searched:
+            continue
+        new = {region: _cover(region) for region in regions if region.frame == t}
+        live = [one for one in live if one.missed < PATIENCE]
+        pairs = _pairs(t, new, live, None if back is None else follow)
+        gone = [one for one in objects if one not in pairs.values()]
+        rest = [region for region in new if region not in pairs]
+        pairs |= _matched({(r, o): _returned(r, o, back is None) for r in rest for o in gone})
+        for one in objects:
+            one.missed += 1
+        for region, cover in new.items():
+            if region not in pairs:
+                objects.append(pairs.setdefault(region, _Object([], cover)))
+            pairs[region].regions.append(region)
+            pairs[region].cover, pairs[region].missed = cover, 0
+    groups = [sorted(one.regions, key=lambda region: -region.fitness) for one in objects]
+    return [group for group in groups if not _is_fragment(group, groups)]
+
+
+def _pairs(
+    t: int, new: dict[Region, np.ndarray], live: list[_Object], follow: Follow | None
+) -> dict[Region, _Object]:
+    carried = {(r, one): _overlap(new[r], one.cover) for r in new for one in live}
+    pairs = _matched({key: iou * (iou > CERTAIN) for key, iou in carried.items()})
+    rest = [region for region in new if region not in pairs]
+    open_ = [one for one in live if one not in pairs.values()]
+    plausible = {
+        (region, one): carried[region, one]
+        for region in rest
+        for one in open_
+        if one.may_be(region) and (carried[region, one] > LINKED or one.likeness(region) > ALIKE)
+    }
+    doubtful = sorted(
+        (one for one in open_ if one in {other for _, other in plausible} and _is_large(one)),
+        key=lambda one: one.missed - max(region.clarity for region in one.regions),
+    )
+    followed = {
+        one: follow(max(one.regions[-2:], key=lambda region: region.fitness), t)
+        for one in doubtful[:PROBES]
+        if follow
+    }
+    gains = {}
+    for (region, one), iou in plausible.items():
+        evidence = max(iou, mask_iou(followed.get(one), region.mask))
+        gains[region, one] = (evidence + iou) * one.likeness(region) * (evidence > LINKED)
+    return pairs | _matched(gains)
+
+
+def _is_large(one: _Object) -> bool:
+    """In a whole frame SAM 2 mistakes small figures for each other."""
+    return one.regions[-1].area > 0.004
+
+
+def _matched(gains: dict[tuple[Region, _Object], float]) -> dict[Region, _Object]:
+    """Pair regions and objects for the most gain; a doubtful region displaces no sure one."""
+    regions, objects = ([*dict.fromkeys(key[i] for key in gains)] for i in (0, 1))
+    table = np.zeros((len(regions), len(objects)))
+    for (region, one), gain in gains.items():
+        sureness = region.confidence * max(r.confidence for r in one.regions)
+        weight = sureness * (1 if one.may_be(region) else 0.5) / (1 + 0.2 * one.missed)
+        table[regions.index(region), objects.index(one)] = gain * weight
+    found = zip(*linear_sum_assignment(table, maximize=True), strict=True)
+    return {regions[i]: objects[j] for i, j in found if table[i, j] > 0}
+
+
+def _returned(region: Region, one: _Object, is_cut: bool) -> float:
+    """Return the likeness of a lost object that may be back: after a cut, or where it stood."""
+    last = one.regions[-1]
+    is_in_place = mask_iou(last.mask, region.mask) > 0.8 and max(last.speed, region.speed) < 0.5
+    likeness = one.likeness(region)
+    return likeness * (likeness > RECOGNISED and one.may_be(region) and (is_cut or is_in_place))
+
+
+def _is_fragment(group: list[Region], groups: list[list[Region]]) -> bool:
+    """Whether all regions are parts of objects of their class that are seen more often."""
+    return all(
+        any(
+            whole.frame == part.frame
+            and whole.label == part.label
+            and share_within(part.mask, whole.mask) > 0.7
+            for other in groups
+            if len(other) > len(group)
+            for whole in other
+        )
+        for part in group
+    )
+
+
+def _cover(region: Region) -> np.ndarray:
+    return cv2.resize(
+        decode(region.mask).astype(np.float32), FLOW_SIZE, interpolation=cv2.INTER_AREA
+    )
+
+
+def _overlap(cover: np.ndarray, other: np.ndarray) -> float:
+    return float(np.minimum(cover, other).sum() / (np.maximum(cover, other).sum() + 1e-6))

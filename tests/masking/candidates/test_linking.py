@@ -1,0 +1,75 @@
+"""Which detections are one object, and which pixels are whose, on painted squares."""
+
+import cv2
+import numpy as np
+
+from losh.core.media.masks import box_of, encode
+from losh.masking.candidates.key_frames import read_key_frames
+from losh.masking.candidates.linking import link
+from losh.masking.candidates.neighbours import kept_apart
+from losh.masking.candidates.regions import region_of
+from losh.predict.clips import ArrayClip
+
+NOISE = np.random.default_rng(0).integers(0, 200, (24, 40, 3), np.uint8)
+WALL = cv2.resize(NOISE // 8, (320, 192))
+SKIN = cv2.resize(NOISE, (160, 96))[:48, :48]
+
+
+def square(left, top=60, width=48):
+    mask = np.zeros((192, 320), bool)
+    mask[top : top + 48, left : left + width] = True
+    return encode(mask)
+
+
+def linked(*paths, tint=0, follow=None):
+    """Film like squares at (left, top) or None, and return each object's corners by key frame."""
+    frames = np.stack([WALL] * len(paths[0]))
+    for path in paths:
+        for t, (frame, place) in enumerate(zip(frames, path, strict=True)):
+            if place:
+                skin = cv2.add(SKIN, (40 + tint * t, 40, 40, 0))
+                frame[place[1] : place[1] + 48, place[0] : place[0] + 48] = skin
+    keys = read_key_frames(ArrayClip(frames), 3)
+    regions = [
+        region_of(t, keys[t], square(*path[t]), 0.9, "car")
+        for t in keys
+        for path in paths
+        if path[t]
+    ]
+    groups = link(regions, list(keys), keys, follow)
+    return sorted([r.box[:2] for r in sorted(group, key=lambda r: r.frame)] for group in groups)
+
+
+def test_look_alikes_that_change_places_are_followed():
+    rightward, leftward = ([(20 + 6 * t, top) for t in range(41)] for top in (40, 100))
+    objects = linked(rightward, leftward[::-1])
+    assert [{top for _, top in corners} for corners in objects] == [{40}, {100}]
+
+
+def test_an_object_whose_colours_change_stays_one():
+    assert len(linked([(20 + 3 * t, 60) for t in range(30)], tint=6)) == 1
+
+
+def test_look_alikes_that_come_in_turn_are_two():
+    passing = [(20 + 8 * t, 60) for t in range(12)]
+    assert len(linked(passing + [None] * 10 + passing, follow=lambda *_: square(60))) == 2
+
+
+def objects_of(*tracks):
+    frames = read_key_frames(ArrayClip(np.stack([WALL] * 2)), 2)
+    regions = [
+        [region_of(t, frames[t], mask, 0.95, "person") for t, mask in enumerate(track)]
+        for track in tracks
+    ]
+    return kept_apart(regions, frames)
+
+
+def test_a_mask_of_two_gives_up_the_other_and_starts_no_track():
+    first, second = objects_of([square(50, width=96), square(50)], [square(98), square(98)])
+    assert [(one.frame, one.box) for one in first] == [(t, (50, 60, 98, 108)) for t in (1, 0)]
+    assert [box_of(mask) for mask in first[0].neighbours] == [second[0].box]
+
+
+def test_a_part_takes_nothing_from_its_whole():
+    whole, _ = objects_of([square(50, width=96)] * 2, [square(98)] * 2)
+    assert whole[0].box == (50, 60, 146, 108) and not whole[0].neighbours
