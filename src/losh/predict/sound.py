@@ -1,9 +1,10 @@
 """Copy a clip's sound tracks into a video that is being written, exact to the sample."""
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from fractions import Fraction
 from itertools import chain, dropwhile
 from pathlib import Path
+from typing import Any
 
 import av
 import numpy as np
@@ -34,7 +35,9 @@ class SoundTrack:
         """Add a stream for a source's track, from `begin` seconds of its clock on."""
         layout = track.layout.name if codec == PCM else "stereo"
         layout = {1: "mono", 2: "stereo"}.get(track.layout.nb_channels, layout)  # often unnamed
-        if codec == PCM and (track.format.name.startswith("s32") or track.name.startswith("pcm_f")):
+        if codec == PCM and (
+            track.format.name.startswith("s32") or str(track.name).startswith("pcm_f")
+        ):
             codec = "pcm_s24le"
         rates = av.Codec(codec, "w").audio_rates or [track.sample_rate]
         self.rate = track.sample_rate if track.sample_rate in rates else 48000
@@ -71,7 +74,9 @@ class SoundTrack:
                 lambda packet: packet.pts is not None and packet.pts * packet.time_base < begin - 1,
                 source.demux(source.streams[index]),
             )
-            decoded = chain((frame for packet in packets for frame in packet.decode()), [None])
+            decoded: Iterable[Any] = chain(
+                (frame for packet in packets for frame in packet.decode()), [None]
+            )
             try:
                 for frame in chain.from_iterable(map(resampler.resample, decoded)):
                     gap = 0

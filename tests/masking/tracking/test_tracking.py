@@ -13,6 +13,7 @@ from losh.masking.candidates.stored import CandidateTracker
 from losh.masking.segmenters.refined import RefiningTracker, confident_prompts
 from losh.masking.tracking import sweep
 from losh.masking.tracking import track as tracking
+from losh.masking.tracking.encoder import WINDOWS, Encoder
 from losh.masking.tracking.follower import Follower
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import LOOK_BACK, Encoded, Track, load_sam2
@@ -141,3 +142,11 @@ def test_refinement_tracks_the_confident_mask_and_leaves_the_unseen_empty(params
     (expected,) = Follower(CLIP, params, CPU).track([[Prompt(2, mask=square(5))]])
     assert [one.rles for _, one in frames] == [[mask] if mask else [] for mask in expected]
     assert frames[2][1].score == pytest.approx(0.8) and not any(none.rles for none, _ in frames)
+
+
+def test_objects_that_are_far_apart_get_windows_of_their_own_but_neighbours_share_one():
+    encoder = Encoder(SimpleNamespace(is_reduced=True, side=384), range(0), is_tight=True)
+    boxes = [(10, 10, 30, 60), (900, 400, 920, 450), (32, 10, 50, 60)]
+    assert sorted(encoder.groups(boxes, (500, 1000))) == [[0, 2], [1]]
+    crowd = [(x, y, x + 9, y + 9) for x in (0, 490, 990) for y in (0, 490)]
+    assert len(encoder.groups(crowd, (500, 1000))) == WINDOWS

@@ -32,7 +32,7 @@ class ZeroShotParams(Section):
     threshold: Fraction = 0.3
     """Score threshold of a detected box, and of a pixel with clipseg."""
     max_objects: int = Field(default=10, ge=1, le=1000)
-    """Largest number of objects per prompt."""
+    """Largest number of objects per prompt; for losh_sam2, per five key frames."""
     quality: Literal["fast", "best", "auto"] | None = None
     """best: SAM 2 as published (1024 px, every frame); fast: use the sam2_ keys; auto: best on
     CUDA. null: fast in the stages; auto in losh predict unless a sam2_ key is changed."""
@@ -40,8 +40,8 @@ class ZeroShotParams(Section):
     """Precision of losh_sam2 and SAM 2. auto: bf16 where the GPU or CPU has it natively. null: fp32
     in the stages, auto in losh predict."""
     cuts: bool | None = None
-    """losh_sam2, boxes and points: detect cuts, and track each shot by itself. After a cut or an
-    absence, the object must have its colours. null: false in the stages, true in losh predict."""
+    """losh_sam2, boxes and points: detect cuts, keep tracked objects apart, and after a cut or an
+    absence accept an object only by its colours. null: false in the stages, true in losh predict."""
     sam2_side: Sam2Side | None = None
     """SAM 2's input side in px; null: 448, or 1024 for grounded_sam2."""
     sam2_track_side: Sam2Side | None = None
@@ -50,8 +50,8 @@ class ZeroShotParams(Section):
     sam2_memory: Annotated[int, Field(ge=1, le=6)] | None = None
     """Recent frames that SAM 2 attends to; null: 2, for grounded_sam2 6."""
     sam2_step: int = Field(default=4, ge=1, le=16)
-    """losh_sam2 and refinement: run SAM 2 on at least every Nth frame; optical flow fills the
-    gaps."""
+    """losh_sam2 and refinement: run SAM 2 on at least every Nth frame that changes; optical flow
+    fills the gaps."""
     class_detector: str = "facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
     """losh_sam2: weights of any object detector of transformers."""
     phrase_detector: str = "google/owlvit-base-patch32@cbc355fb364588351c5d51c7f74465e8e7ec6f72"

@@ -83,7 +83,8 @@ def read_key_frames(
         for t in sorted(numbers)
         if t in shot
     }
-    starts, images, small, ways = {shot.start for shot in shots}, {}, {}, {}
+    starts, images, small = {shot.start for shot in shots}, {}, {}
+    ways: dict[int, np.ndarray | None] = {}
     back, before = None, np.empty(0)
     fine = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_FAST)
     fine.setFinestScale(0)  # small patches, not smoothed: a far figure keeps its own motion

@@ -40,7 +40,7 @@ def correct(
             continue
         new = apply(old, own)
         for piece in _grown(old, new):
-            track = {t: piece}
+            track: dict[int, Rle | None] = {t: piece}
             for numbers in range(t, len(masks)), range(t, -1, -1):
                 track |= islice(follow([Outline(t, mask=piece)], numbers), 1, None)
             added = _redrawn([*map(track.get, range(len(masks)))], points, apply, follow)

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from losh.core.media.masks import Rle, box_of, decode, encode, mask_iou
+from losh.core.media.masks import Box, Rle, box_of, decode, encode, mask_iou
 from losh.masking.tracking.pictures import reaches_edge, window_around
 from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
 from losh.networks.pretrained.sam2 import Encoded, Sam2
@@ -31,9 +31,7 @@ def outline(sam: Sam2, image: np.ndarray, prompt: Prompt) -> tuple[Rle | None, f
     return mask, quality
 
 
-def _read(
-    sam: Sam2, frame: Encoded, prompt: Prompt, box: tuple[float, ...] | None
-) -> tuple[Rle | None, float]:
+def _read(sam: Sam2, frame: Encoded, prompt: Prompt, box: Box | None) -> tuple[Rle | None, float]:
     if box is None:
         assert prompt.mask
         return sam.redrawn(frame, prompt.mask)

@@ -26,6 +26,11 @@ def window_around(boxes: Sequence[Box | None], size: Size, margin: float) -> Win
     return int(left), int(top), int(right), int(bottom)
 
 
+def holds(window: Window, box: Box) -> bool:
+    """Whether a box lies within a window."""
+    return bool((np.subtract(box, window) * (1, 1, -1, -1) >= 0).all())
+
+
 def reaches_edge(box: Box, window: Window, size: Size) -> bool:
     """Whether a box comes to an edge of a window that is no edge of the frame, or passes it."""
     outward = np.array([-1, -1, 1, 1])

@@ -1,14 +1,15 @@
 """Follow objects in one direction of time; SAM 2 sees only the frames that need it (ours)."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import cache, partial
 from itertools import permutations
 
 import cv2
 import numpy as np
 
-from losh.core.media.masks import Box, Rle, box_of, mask_iou
+from losh.core.media.masks import Box, Rle, box_iou, box_of, mask_iou
 from losh.masking.tracking.batches import Found
 from losh.masking.tracking.carrying import Skipped
 from losh.masking.tracking.company import (
@@ -20,7 +21,7 @@ from losh.masking.tracking.company import (
     settle,
 )
 from losh.masking.tracking.encoder import Encoder
-from losh.masking.tracking.pictures import cut_square, reaches_edge, window_around
+from losh.masking.tracking.pictures import cut_square, holds, reaches_edge, window_around
 from losh.networks.pretrained.prompts import Prompt, Sighting
 from losh.networks.pretrained.sam2 import Encoded, Track
 
@@ -84,16 +85,16 @@ class Sweep:
                 if may_wait and not has_company and (one := self._attempt(t, image)):
                     waiting.append(one)
                     continue
-            frame = self._look(t, image)
+            frames = self._look(t, image)
             between = self._carried(waiting, image)
             if between is None:
                 self._forget()
                 for one in waiting:
                     yield one.t, self._accept(one.t, one.image, self._look(one.t, one.image))
-                self.encoder.kept[t] = frame
-                frame = self._look(t, image)
+                self.encoder.kept[t] = frames
+                frames = self._look(t, image)
             yield from (between or {}).items()
-            yield t, self._accept(t, image, frame)
+            yield t, self._accept(t, image, frames)
             waiting.clear()
 
     def _starting(self, t: int) -> dict[int, Prompt]:
@@ -109,7 +110,7 @@ class Sweep:
 
     def _reach(self, i: int, t: int) -> Box | None:
         trail = self.objects[i].trail
-        return trail and trail.reach(t)
+        return trail.reach(t) if trail else None
 
     def _is_still(self, image: np.ndarray) -> bool:
         """Whether each object's surroundings are as they were; the whole frame, if one is lost."""
@@ -126,52 +127,81 @@ class Sweep:
         boxes = [self._reach(i, t) for i in seen]
         window = window_around(boxes, image.shape[:2], self.encoder.margin)
         carried = Skipped.attempt(image, self.image, seen, window, self.encoder.flow_side)
-        return carried and _Waiting(t, image, carried)
+        return _Waiting(t, image, carried) if carried else None
 
-    def _look(self, t: int, image: np.ndarray) -> Encoded:
-        """Find all masks, in a window that cuts none of the objects'.
+    def _look(self, t: int, image: np.ndarray) -> list[Encoded]:
+        """Find all masks, and return the windows in which they lie.
 
-        An object that vanishes from the window is sought in the whole frame. So are, now and then,
-        those that have long been gone while others are in view.
+        Those that have long been gone are sought only now and then, while others are in view.
         """
-        size, seen = image.shape[:2], self._seen()
-        gone = {i: o for i, o in self.objects.items() if seen and i not in seen and _is_gone(o, t)}
-        active = {i: one for i, one in self.objects.items() if i not in gone}
-        boxes = [self._reach(i, t) for i in active]
+        seen, size = self._seen(), image.shape[:2]
+        places = {
+            i: self._reach(i, t)
+            for i, one in self.objects.items()
+            if not seen or i in seen or not _is_gone(one, t)
+        }
+        if abs(t - self.sought) >= PATIENCE // 2:
+            whole = cache(partial(self.encoder.encode, t, image, [None]))
+            for i in self.objects.keys() - places.keys():
+                if found := self._found(self.objects[i], t, image, whole()):
+                    places[i] = found
+        asked = [self.objects[i] for i in places]
+        boxes = [*places.values()]
         boxes += [box_of(p.mask) if p.mask else p.box for p in self._starting(t).values()]
-        frame, unsought = self.encoder.encode(t, image, boxes), dict(gone)
-        if abs(t - self.sought) < PATIENCE // 2:
-            unsought.clear()
-        unsought |= {i: active[i] for i in seen}
+        frames, unplaced = [], self.neighbours
+        for group in self.encoder.groups(boxes, size):
+            own = [boxes[k] for k in group]
+            window = window_around(own, size, self.encoder.margin)
+            near = [o for o in unplaced if o.trail and box_iou(o.trail.reach(t), window)]
+            unplaced = [one for one in unplaced if one not in near]
+            members = [asked[k] for k in group if k < len(asked)]
+            frames.append(self._look_in(t, image, own, members, near))
+        for one in unplaced:
+            one.mask = None
+        return frames
+
+    def _look_in(
+        self,
+        t: int,
+        image: np.ndarray,
+        boxes: list[Box | None],
+        objects: list[Followed],
+        neighbours: list[Followed],
+    ) -> Encoded:
+        """Find masks in one window, which widens until it cuts none of the objects.
+
+        An object that vanishes from it is sought in the whole frame.
+        """
+        size = image.shape[:2]
+        unsought = [one for one in objects if one.trail and not one.trail.is_lost]
+        whole = cache(partial(self.encoder.encode, t, image, [None]))
         while True:
-            for one in *active.values(), *self.neighbours:
+            frame = self.encoder.encode(t, image, boxes)
+            for one in *objects, *neighbours:
                 one.look(t, image, frame, self.guards)
-            masks = [one.mask for one in active.values() if one.mask]
-            beyond = [box for box in map(box_of, masks) if reaches_edge(box, frame.window, size)]
-            is_whole = frame.window == (0, 0, *size[::-1])
-            lost = {i: o for i, o in unsought.items() if i in gone or not (o.mask or is_whole)}
-            if lost:
-                whole = frame if is_whole else self.encoder.sam.encode(image)
-                beyond += self._found_in(t, image, whole, lost.values())
-                active |= {i: one for i, one in lost.items() if one.mask}
-                unsought = {i: one for i, one in unsought.items() if i not in lost}
+            now = [box_of(one.mask) for one in objects if one.mask]
+            beyond = [box for box in now if reaches_edge(box, frame.window, size)]
+            if frame.window != (0, 0, *size[::-1]):
+                lost, unsought = (
+                    [o for o in unsought if not o.mask],
+                    [o for o in unsought if o.mask],
+                )
+                beyond += [box for one in lost if (box := self._found(one, t, image, whole()))]
             if not beyond:
                 break
-            boxes += [frame.window, window_around(beyond, size, self.encoder.margin)]
-            frame = frame if is_whole else self.encoder.encode(t, image, boxes)
-            self._forget()
-        if self.guards or self.neighbours:
-            settle(t, [*active.values(), *self.neighbours])
+            boxes = [*boxes, frame.window, window_around(beyond, size, self.encoder.margin)]
+            for one in *objects, *neighbours:
+                one.track.forget()
+        if self.guards or neighbours:
+            settle(t, [*objects, *neighbours])
         return frame
 
-    def _found_in(
-        self, t: int, image: np.ndarray, whole: Encoded, lost: Iterable[Followed]
-    ) -> Iterator[Box]:
-        for one in lost:
-            one.track.forget()
-            one.look(t, image, whole, self.guards)
-            if one.mask:
-                yield box_of(one.mask)
+    def _found(self, one: Followed, t: int, image: np.ndarray, whole: Encoded) -> Box | None:
+        """Return where the whole frame shows a lost object; its track does not advance."""
+        one.track.forget()
+        one.look(t, image, whole, self.guards)
+        one.track.forget()
+        return box_of(one.mask) if one.mask else None
 
     def _forget(self) -> None:
         """Take back the last look."""
@@ -212,20 +242,22 @@ class Sweep:
         trail, mask = self.objects[i].trail, isinstance(prompt, Sighting) and prompt.mask
         return bool(self.guards and trail and mask and not trail.admits(t, image, mask))
 
-    def _accept(self, t: int, image: np.ndarray, frame: Encoded) -> Found:
+    def _accept(self, t: int, image: np.ndarray, frames: list[Encoded]) -> Found:
         """Make a frame the latest, and start the objects and neighbours that it prompts."""
         sam, objects = self.encoder.sam, self.objects
         for i, prompt in self._starting(t).items():
             if i not in objects and self._join(i, prompt):
                 continue
             if i not in objects or not (objects[i].mask or self._is_stranger(i, t, image, prompt)):
-                track = Track(sam, frame, prompt, len(self.numbers))
+                track = Track(sam, _showing(prompt, frames), prompt, len(self.numbers))
                 objects[i] = Followed(track, track.mask)
         self.neighbours = kept_neighbours(self.neighbours, objects.values())
         for i, prompt in self.prompts[t]:
             if i in objects and len(self.neighbours) < NEIGHBOURS:
                 company = [*objects.values(), *self.neighbours]
-                self.neighbours += new_neighbours(sam, frame, prompt, objects[i], company)
+                self.neighbours += new_neighbours(
+                    sam, _showing(prompt, frames), prompt, objects[i], company
+                )
         company = [*objects.values(), *self.neighbours]
         for one, other in permutations(company, 2):
             one.meets(other)
@@ -241,6 +273,12 @@ class Sweep:
 def has_neighbours(prompt: Prompt) -> bool:
     """Whether other objects touch that of a prompt."""
     return isinstance(prompt, Sighting) and bool(prompt.neighbours)
+
+
+def _showing(prompt: Prompt, frames: list[Encoded]) -> Encoded:
+    """Return the smallest window that holds a prompt."""
+    box = box_of(prompt.mask) if prompt.mask else prompt.box or (0, 0, *frames[0].size[::-1])
+    return max(frames, key=lambda one: (holds(one.window, box), box_iou(one.window, box)))
 
 
 def _is_classed(prompt: Prompt) -> bool:
