@@ -112,6 +112,7 @@ def test_a_wrongly_linked_detection_starts_no_stranger(followed):
         (["aa-bb", "---bb"], [[0], [3]], ["aa---", "---bb"]),
         (["aa---", "aa-bb"], [[0], [3]], ["aa---", "---bb"]),
         (["aaaa-", "-aaaa"], [[0], [4]], ["aaaaa", "-----"]),
+        (["aaaa", "baaa"], [[0], [0]], ["aaaa", "baaa"]),
     ],
 )
 def test_each_object_of_a_plural_is_in_one_track(tracks, sightings, expected):

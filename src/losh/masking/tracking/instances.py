@@ -13,6 +13,7 @@ def instances(
     """Return the tracks without the stretches in which one has taken another's object.
 
     Two tracks that were both sighted on one object are joined in the first; the second is emptied.
+    Two that were sighted side by side stay two.
 
     Args:
         tracks: each object's mask in every frame.
@@ -29,12 +30,14 @@ def instances(
                 continue
             is_first_own = any(t in one for t in sightings[i])
             is_second_own = any(t in other for t in sightings[j])
-            if is_first_own and is_second_own:
-                first[:] = [mask or more for mask, more in zip(first, second, strict=True)]
-                second[:] = [None] * len(second)
-            else:
+            if not (is_first_own and is_second_own):
                 loser, frames = (first, one) if is_second_own else (second, other)
                 loser[frames.start : frames.stop] = [None] * len(frames)
+            elif all(
+                mask_iou(first[t], second[t]) > SAME for t in {*sightings[i]} & {*sightings[j]}
+            ):
+                first[:] = [mask or more for mask, more in zip(first, second, strict=True)]
+                second[:] = [None] * len(second)
     return kept
 
 

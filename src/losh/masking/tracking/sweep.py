@@ -65,7 +65,8 @@ class Sweep:
         for i, prompts in enumerate(objects):
             for prompt in prompts:
                 self.prompts[prompt.frame].append((joined.get(i, i), prompt))
-        self.joined, self.is_classed = joined, [any(map(_is_classed, one)) for one in objects]
+        self.joined = joined
+        self.detected = [{p.frame for p in prompts if _is_classed(p)} for prompts in objects]
         self.objects: dict[int, Followed] = {}
         self.neighbours: list[Followed] = []
         self.latest: Found = {}
@@ -228,9 +229,11 @@ class Sweep:
 
     def _join(self, i: int, prompt: Prompt) -> bool:
         """Give a new object's prompts to one that is followed already, if both are the same."""
-        for j, one in self.objects.items():
-            is_same = one.mask and mask_iou(one.mask, prompt.mask) > SAME
-            if is_same and self.is_classed[i] and self.is_classed[j] and self.numbers.step > 0:
+        for j, one in self.objects.items() if self.detected[i] and self.numbers.step > 0 else ():
+            # Two that were detected side by side are two, whatever a track says.
+            may_be = self.detected[j] and self.detected[j].isdisjoint(self.detected[i])
+            if may_be and one.mask and mask_iou(one.mask, prompt.mask) > SAME:
+                self.detected[j] |= self.detected[i]
                 self.joined[i] = j
                 for given in self.prompts.values():
                     given[:] = [(j if k == i else k, other) for k, other in given]
