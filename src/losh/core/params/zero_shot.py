@@ -41,7 +41,7 @@ class ZeroShotParams(Section):
     in the stages, auto in losh predict."""
     cuts: bool | None = None
     """losh_sam2, boxes and points: detect cuts, keep tracked objects apart, and after a cut or an
-    absence accept an object only by its colours. null: false in the stages, true in losh predict."""
+    absence accept one only by its colours. null: false in the stages, true in losh predict."""
     sam2_side: Sam2Side | None = None
     """SAM 2's input side in px; null: 448, or 1024 for grounded_sam2."""
     sam2_track_side: Sam2Side | None = None
