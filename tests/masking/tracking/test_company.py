@@ -59,12 +59,12 @@ def followed(monkeypatch):
     for module in sweep, company:
         monkeypatch.setattr(module, "Track", Greedy)
 
-    def run(frames, *objects, guards=True):
+    def run(frames, *objects, step=1):
         def encode_frame(image, window=None):
             return SimpleNamespace(image=image, window=(0, 0, image.shape[1], 10), levels=[])
 
         sam = SimpleNamespace(encode=encode_frame, is_reduced=False, batch=1)
-        tracks = track(sam, film(*frames), objects, guards=guards)
+        tracks = track(sam, film(*frames), objects, step, guards=True)
         return [[spelled(mask, len(frames[0])) for mask in masks] for masks in tracks]
 
     return run
@@ -98,6 +98,16 @@ def test_an_object_that_was_two_candidates_is_followed_once(followed, monkeypatc
     monkeypatch.setattr(sweep, "Track", lambda *given: started.append(1) or Greedy(*given))
     early, late = ([Sighting(t, mask=blocks("x"), detected=(0, 0, 10, 10))] for t in (0, 2))
     assert followed("rrrr", early, late) == [["x"] * 4] * 2 and len(started) == 1
+
+
+def test_an_object_at_rest_is_not_looked_for_while_another_moves(followed, monkeypatch):
+    advance, paints = Greedy.advance, set()
+    monkeypatch.setattr(
+        Greedy, "advance", lambda *a: paints.add(a[0].paint.argmax()) or advance(*a)
+    )
+    resting, moving = ([Outline(0, mask=blocks(row))] for row in ("x-----", "---x--"))
+    found = followed(["r--b--", "r---b-", "r----b"], resting, moving, step=2)
+    assert found[0] == ["x-----"] * 3 and found[1][2].endswith("--x") and paints == {2}
 
 
 def test_a_wrongly_linked_detection_starts_no_stranger(followed):

@@ -37,7 +37,7 @@ class Encoder:
         """
         groups = [[k] for k in range(len(boxes))]
         if not self.sam.is_reduced:
-            return [[*range(len(boxes))]]
+            return [[*range(len(boxes))]] if boxes else []
 
         def around(group: list[int], margin: float = self.margin) -> Window:
             return window_around([boxes[k] for k in group], size, margin)

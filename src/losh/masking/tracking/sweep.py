@@ -44,7 +44,7 @@ class _Waiting:
 class Sweep:
     """One pass through a shot.
 
-    A frame in which nothing changes near the objects keeps their masks. Up to `step - 1` frames
+    An object around which nothing changes keeps its mask, at no cost. Up to `step - 1` frames
     that optical flow explains wait for the next one that SAM 2 sees. They get carried masks if that
     frame bears them out; otherwise SAM 2 goes back and sees each of them.
     """
@@ -71,6 +71,8 @@ class Sweep:
         self.neighbours: list[Followed] = []
         self.latest: Found = {}
         """In `image`, the last frame that SAM 2 saw."""
+        self.shown: dict[int, np.ndarray] = {}
+        """By object, the last frame in which it was looked for."""
         self.image, self.sought = np.empty(0), numbers.start
 
     def through(self, images: Iterator[np.ndarray]) -> Iterator[tuple[int, Found]]:
@@ -78,7 +80,7 @@ class Sweep:
         waiting: list[_Waiting] = []
         for t, image in zip(self.numbers, images, strict=True):
             if self.step > 1 and self.objects and not self._starting(t):
-                if not waiting and self._is_still(image):
+                if not waiting and len(self._still(image)) == len(self.objects):
                     yield t, self.latest
                     continue
                 may_wait = len(waiting) + 1 < self.step and t != self.numbers[-1]
@@ -113,14 +115,16 @@ class Sweep:
         trail = self.objects[i].trail
         return trail.reach(t) if trail else None
 
-    def _is_still(self, image: np.ndarray) -> bool:
-        """Whether each object's surroundings are as they were; the whole frame, if one is lost."""
-        for mask, _ in self.latest.values():
+    def _still(self, image: np.ndarray) -> set[int]:
+        """Return the objects around which nothing has changed; for a lost one, in the frame."""
+        still = set()
+        for i, (mask, _) in self.latest.items() if self.step > 1 else ():
             window = window_around([box_of(mask) if mask else None], image.shape[:2], 0.02)
-            change = cv2.absdiff(*(cut_square(one, window, 64) for one in (image, self.image)))
-            if (change.max(2) > FAINT).mean() > 0.002:
-                return False
-        return True
+            side = 64 if mask else 256
+            change = cv2.absdiff(*(cut_square(x, window, side) for x in (image, self.shown[i])))
+            if (change.max(2) > FAINT).sum() <= 8:
+                still.add(i)
+        return still
 
     def _attempt(self, t: int, image: np.ndarray) -> _Waiting | None:
         if not (seen := self._seen()):
@@ -136,14 +140,16 @@ class Sweep:
         Those that have long been gone are sought only now and then, while others are in view.
         """
         seen, size = self._seen(), image.shape[:2]
+        for i in (still := self._still(image)):
+            self.objects[i].mask = self.latest[i][0]
         places = {
             i: self._reach(i, t)
             for i, one in self.objects.items()
-            if not seen or i in seen or not _is_gone(one, t)
+            if i not in still and (not seen or i in seen or not _is_gone(one, t))
         }
         if abs(t - self.sought) >= PATIENCE // 2:
             whole = cache(partial(self.encoder.encode, t, image, [None]))
-            for i in self.objects.keys() - places.keys():
+            for i in self.objects.keys() - places.keys() - still:
                 if found := self._found(self.objects[i], t, image, whole()):
                     places[i] = found
         asked = [self.objects[i] for i in places]
@@ -158,6 +164,7 @@ class Sweep:
             members = [asked[k] for k in group if k < len(asked)]
             frames.append(self._look_in(t, image, own, members, near))
         for one in unplaced:
+            one.track.forget()
             one.mask = None
         return frames
 
@@ -247,8 +254,8 @@ class Sweep:
 
     def _accept(self, t: int, image: np.ndarray, frames: list[Encoded]) -> Found:
         """Make a frame the latest, and start the objects and neighbours that it prompts."""
-        sam, objects = self.encoder.sam, self.objects
-        for i, prompt in self._starting(t).items():
+        sam, objects, still = self.encoder.sam, self.objects, self._still(image)
+        for i, prompt in (starting := self._starting(t)).items():
             if i not in objects and self._join(i, prompt):
                 continue
             if i not in objects or not (objects[i].mask or self._is_stranger(i, t, image, prompt)):
@@ -256,7 +263,7 @@ class Sweep:
                 objects[i] = Followed(track, track.mask)
         self.neighbours = kept_neighbours(self.neighbours, objects.values())
         for i, prompt in self.prompts[t]:
-            if i in objects and len(self.neighbours) < NEIGHBOURS:
+            if i in objects and i not in still and len(self.neighbours) < NEIGHBOURS:
                 company = [*objects.values(), *self.neighbours]
                 self.neighbours += new_neighbours(
                     sam, _showing(prompt, frames), prompt, objects[i], company
@@ -269,6 +276,7 @@ class Sweep:
         if abs(t - self.sought) >= PATIENCE // 2:
             self.sought = t
         self.image = image
+        self.shown |= dict.fromkeys(objects.keys() - (still - starting.keys()), image)
         self.latest = {i: (one.mask, float(one.track.confidence)) for i, one in objects.items()}
         return self.latest
 
