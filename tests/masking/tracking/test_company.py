@@ -48,7 +48,8 @@ class Greedy:
         return encode(self.logits.numpy() > 0)
 
     def cede(self, cells):
-        self.logits = self.logits.masked_fill(cells, -5)
+        cells = torch.nn.functional.interpolate(cells[None, None].float(), self.logits.shape)
+        self.logits = self.logits.masked_fill(cells[0, 0] > 0, -5)
 
     def forget(self):
         pass
@@ -108,6 +109,18 @@ def test_an_object_at_rest_is_not_looked_for_while_another_moves(followed, monke
     resting, moving = ([Outline(0, mask=blocks(row))] for row in ("x-----", "---x--"))
     found = followed(["r--b--", "r---b-", "r----b"], resting, moving, step=2)
     assert found[0] == ["x-----"] * 3 and found[1][2].endswith("--x") and paints == {2}
+
+
+def test_a_lost_object_is_not_found_in_a_look_alike_that_stood_beside_it(followed):
+    frames, own = ["r------", "------r", "r------"], blocks("x------")
+    assert followed(frames, [Sighting(0, mask=own)])[0][1] == "------x"
+    known = Sighting(0, mask=own, rivals=((0, blocks("------x")), (2, blocks("------x"))))
+    assert followed(frames, [known]) == [["x------", "-------", "x------"]]
+
+
+def test_a_mask_does_not_gain_a_look_alike_far_from_it(followed):
+    frames = ["r-----r"] * 2
+    assert followed(frames, [Outline(0, mask=blocks("x------"))]) == [["x------"] * 2]
 
 
 def test_a_wrongly_linked_detection_starts_no_stranger(followed):

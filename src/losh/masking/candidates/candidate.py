@@ -49,7 +49,13 @@ class Candidate:
         """Return the object that regions show, the clearest first, in a video of `count` frames."""
         masks = {region.frame: region.mask for region in regions}
         prompts = tuple(
-            Sighting(one.frame, mask=one.mask, detected=one.detected, neighbours=one.neighbours)
+            Sighting(
+                one.frame,
+                mask=one.mask,
+                detected=one.detected,
+                neighbours=one.neighbours,
+                rivals=one.rivals,
+            )
             for one in regions
         )
         score = max(region.confidence for region in regions)

@@ -20,7 +20,7 @@ TOUCHING = 0.03
 
 
 def kept_apart(objects: Sequence[Sequence[Region]], frames: KeyFrames) -> list[list[Region]]:
-    """Return each object's regions with their `neighbours` and `purity`, the fittest first.
+    """Return each object's regions with `neighbours`, `rivals` and `purity`, the fittest first.
 
     Where SAM 2 has joined two objects of a class, the larger mask gives up the smaller.
     """
@@ -39,7 +39,19 @@ def kept_apart(objects: Sequence[Sequence[Region]], frames: KeyFrames) -> list[l
         shared = share_within(region.mask, union([o.mask for o in near])) if near else 0.0
         return replace(one, purity=fill * (1 - shared) ** 2, neighbours=_touching(one, near))
 
-    return [sorted(map(measured, seen), key=lambda region: -region.fitness) for seen in objects]
+    kept = [sorted(map(measured, seen), key=lambda region: -region.fitness) for seen in objects]
+    return [[replace(seen[0], rivals=_rivals(seen, kept)), *seen[1:]] for seen in kept]
+
+
+def _rivals(seen: list[Region], objects: list[list[Region]]) -> tuple[tuple[int, Rle], ...]:
+    """Return the regions of the objects of its class that some frame shows beside it."""
+    return tuple(
+        (region.frame - seen[0].frame, region.mask)
+        for other in objects
+        if other[0].label == seen[0].label
+        if any(a.frame == b.frame and not box_iou(a.box, b.box) for a in seen for b in other)
+        for region in other
+    )
 
 
 def _may_spread(one: Region, other: Region) -> bool:

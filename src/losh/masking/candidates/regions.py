@@ -49,7 +49,8 @@ class Region:
     purity: float = 1.0
     """0 to 1: lower if its mask does not fill that box, or spreads to a neighbour."""
     neighbours: tuple[Rle, ...] = ()
-    """As those of a `Sighting`."""
+    rivals: tuple[tuple[int, Rle], ...] = ()
+    """Both as those of a `Sighting`. Only an object's first region has rivals."""
 
     @property
     def box(self) -> Box:

@@ -8,11 +8,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations
 
+import cv2
 import numpy as np
+import torch
 
 from losh.core.media.masks import Rle, box_iou, box_of, mask_iou, share_within
-from losh.masking.tracking.pictures import window_around
-from losh.masking.tracking.trail import Trail
+from losh.masking.tracking.pictures import cut_square, window_around
+from losh.masking.tracking.trail import Rivals, Trail
 from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
 from losh.networks.pretrained.sam2 import Encoded, Sam2, Track
 
@@ -29,16 +31,27 @@ class Followed:
     track: Track
     mask: Rle | None
     """In the frame that was looked at last, after the others have taken their pixels."""
+    rivals: Rivals = field(default_factory=dict)
     trail: Trail | None = None
     """None until it has been seen."""
     is_apart: dict["Followed", bool] = field(default_factory=dict)
     """By other object. False if it is the same or a part, as a jacket is of its wearer."""
 
     def look(self, t: int, image: np.ndarray, frame: Encoded, guards: bool) -> None:
-        """Find the mask in a frame; with `guards`, a stranger gives none."""
+        """Find the mask in a frame; with `guards`, strangers are left out."""
         self.track.advance(frame)
         self.mask = self.track.mask
-        if guards and self.mask and self.trail and not self.trail.admits(t, image, self.mask):
+        if not (guards and self.mask and self.trail):
+            return
+        if (strays := self.trail.strays(t, self.mask)) is not None and strays.any():
+            cells = cut_square(strays.astype(np.float32), frame.window, len(self.track.logits))
+            self.track.cede(
+                torch.from_numpy(cv2.dilate(cells, np.ones((3, 3))) > 0).to(
+                    self.track.logits.device
+                )
+            )
+            self.mask = self.track.mask
+        if self.mask and not self.trail.admits(t, image, self.mask):
             self.mask = None
 
     def meets(self, other: "Followed") -> bool:
@@ -53,7 +66,7 @@ class Followed:
         if self.mask and self.trail:
             self.trail.add(t, image, self.mask)
         elif self.mask:
-            self.trail = Trail(t, image, self.mask)
+            self.trail = Trail(t, image, self.mask, self.rivals)
         else:
             self.track.forget()
             if self.trail:
@@ -78,6 +91,15 @@ def settle(t: int, company: Collection[Followed]) -> None:
         one.track.cede(is_lower)
         other.track.cede(~is_lower)
         one.mask, other.mask = one.track.mask, other.track.mask
+
+
+def rivals_of(prompts: Sequence[Prompt]) -> Rivals:
+    """Return the look-alikes that an object's sightings name."""
+    rivals: dict[int, list[Rle]] = {}
+    for prompt in prompts:
+        for later, mask in prompt.rivals if isinstance(prompt, Sighting) else ():
+            rivals.setdefault(prompt.frame + later, []).append(mask)
+    return rivals
 
 
 def kept_neighbours(

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
-from itertools import permutations
+from itertools import permutations, product
 
 import cv2
 import numpy as np
@@ -18,6 +18,7 @@ from losh.masking.tracking.company import (
     Followed,
     kept_neighbours,
     new_neighbours,
+    rivals_of,
     settle,
 )
 from losh.masking.tracking.encoder import Encoder
@@ -65,7 +66,7 @@ class Sweep:
         for i, prompts in enumerate(objects):
             for prompt in prompts:
                 self.prompts[prompt.frame].append((joined.get(i, i), prompt))
-        self.joined = joined
+        self.joined, self.rivals = joined, [*map(rivals_of, objects)]
         self.detected = [{p.frame for p in prompts if _is_classed(p)} for prompts in objects]
         self.objects: dict[int, Followed] = {}
         self.neighbours: list[Followed] = []
@@ -163,6 +164,9 @@ class Sweep:
             unplaced = [one for one in unplaced if one not in near]
             members = [asked[k] for k in group if k < len(asked)]
             frames.append(self._look_in(t, image, own, members, near))
+        for one, other in product(asked, map(self.objects.__getitem__, still)):
+            if one.mask and one.meets(other) and mask_iou(one.mask, other.mask) > SAME:
+                one.mask = None
         for one in unplaced:
             one.track.forget()
             one.mask = None
@@ -260,7 +264,7 @@ class Sweep:
                 continue
             if i not in objects or not (objects[i].mask or self._is_stranger(i, t, image, prompt)):
                 track = Track(sam, _showing(prompt, frames), prompt, len(self.numbers))
-                objects[i] = Followed(track, track.mask)
+                objects[i] = Followed(track, track.mask, self.rivals[i])
         self.neighbours = kept_neighbours(self.neighbours, objects.values())
         for i, prompt in self.prompts[t]:
             if i in objects and i not in still and len(self.neighbours) < NEIGHBOURS:

@@ -57,3 +57,5 @@ class Sighting(Prompt):
     """The class detector's box, from which it is outlined at full detail."""
     neighbours: tuple[Rle, ...] = ()
     """The other objects that touch it in this frame, those with the most contact first."""
+    rivals: tuple[tuple[int, Rle], ...] = ()
+    """The detections of others of its class: how many frames after this one, and the mask."""
