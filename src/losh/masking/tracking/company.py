@@ -4,9 +4,10 @@ SAM 2 follows each object by itself, so a mask spreads to whatever moves with it
 to one object, before it enters the memories (ours).
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, MutableMapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations
+from weakref import WeakKeyDictionary
 
 import cv2
 import numpy as np
@@ -34,8 +35,9 @@ class Followed:
     rivals: Rivals = field(default_factory=dict)
     trail: Trail | None = None
     """None until it has been seen."""
-    is_apart: dict["Followed", bool] = field(default_factory=dict)
-    """By other object. False if it is the same or a part, as a jacket is of its wearer."""
+    is_apart: MutableMapping["Followed", bool] = field(default_factory=WeakKeyDictionary)
+    """By other object. False if it is the same or a part, as a jacket is of its wearer. Keys are
+    weak, so that a neighbour's memory goes with it."""
 
     def look(self, t: int, image: np.ndarray, frame: Encoded, guards: bool) -> None:
         """Find the mask in a frame; with `guards`, strangers are left out."""
@@ -127,5 +129,5 @@ def new_neighbours(
         if any(mask_iou(mask, one.mask) > SAME for one in company):
             continue
         track = Track(sam, frame, Outline(prompt.frame, mask=mask), 1 << 20)
-        started.append(Followed(track, track.mask, is_apart={of: True}))
+        started.append(Followed(track, track.mask, is_apart=WeakKeyDictionary({of: True})))
     return started
