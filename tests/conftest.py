@@ -5,6 +5,7 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -29,6 +30,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_processes",
     )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
+
+
+@pytest.fixture(autouse=True)
+def variables() -> Iterator[None]:
+    """Restore the environment: a Dask worker's task and `launch` change it for their process."""
+    with patch.dict(os.environ):
+        yield
 
 
 @pytest.fixture(scope="session")
