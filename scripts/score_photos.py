@@ -32,6 +32,7 @@ from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded
 from losh.masking.candidates.trained import chooser_file
+from losh.predict.settings import WORD
 
 Sentences = list[tuple[str, Box]]
 """Each with its object's box, in shares of the photo's width and height."""
@@ -46,7 +47,10 @@ def read_photos(folder: Path, kind: str, splits: list[str]) -> dict[Path, Senten
         raise UserError(f"{kind} has no split {unknown[0]}", f"Use {' or '.join(reader.splits)}")
     files = {v.video: v.media for v in reader.videos() if v.split in splits and v.media.is_file()}
     scenes, photos = reader.boxes(), dict[Path, Sentences]()
-    for one in (one for one in reader.expressions() if one.video in files):
+    # A bare number, such as that on a shirt, is no sentence to the library.
+    for one in (
+        one for one in reader.expressions() if one.video in files and WORD.search(one.text)
+    ):
         objects = scenes[one.video]["objects"]
         classes = Counter(name for _, name, _ in objects)
         for number, name, box in objects:

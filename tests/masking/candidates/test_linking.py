@@ -3,11 +3,14 @@
 import cv2
 import numpy as np
 
+from losh.bases.objects.answers import Answer
 from losh.core.media.masks import box_of, encode
+from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.key_frames import read_key_frames
 from losh.masking.candidates.linking import link
 from losh.masking.candidates.neighbours import kept_apart
 from losh.masking.candidates.regions import region_of
+from losh.masking.candidates.trained import _by_duration
 from losh.predict.clips import ArrayClip
 
 NOISE = np.random.default_rng(0).integers(0, 200, (24, 40, 3), np.uint8)
@@ -73,3 +76,13 @@ def test_a_mask_of_two_gives_up_the_other_and_starts_no_track():
 def test_a_part_takes_nothing_from_its_whole():
     whole, _ = objects_of([square(50, width=96)] * 2, [square(98)] * 2)
     assert whole[0].box == (50, 60, 146, 108) and not whole[0].neighbours
+
+
+def test_a_fragment_needs_clear_evidence_to_beat_a_lasting_object():
+    candidates = [Candidate(1, [], regions=(None,) * count) for count in (1, 5)]
+
+    def chosen(odds, several=False):
+        return _by_duration(Answer(np.array(odds), 1.0, several), candidates).chosen
+
+    assert chosen([0.65, 0.35]) == [1] and chosen([0.9, 0.1]) == [0]
+    assert chosen([0.6, 0.9], several=True) == [0, 1]

@@ -32,6 +32,10 @@ from losh.short_text.things import BODY_PARTS, CLOTHES
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 HOPELESS = 0.002
 """SigLIP does not see an object that class, place and motion make less likely than this."""
+CLOSE, MORE_LOOKS = 0.9, 5
+"""Below this probability of the best answer, SigLIP sees so many regions of each contender."""
+LASTING = 3
+"""An object seen in fewer key frames counts for less: many of those are parts or false alarms."""
 DISCERNIBLE = 2500
 """Pixels. In RefCOCO's smaller figures SigLIP mistakes man and woman far more often. So it may
 choose among them by that, but not rule all of them out."""
@@ -89,7 +93,8 @@ class TrainedChooser:
         (blind,) = answer(model, vectors, [question])
         order = np.argsort(-blind.if_present, kind="stable")[: self.params.max_objects].tolist()
         shown = [i for i in order if blind.if_present[i] >= HOPELESS or blind.several] or order
-        looks = self._looks([candidates[i] for i in shown], frames, config["pipeline"]["crop_side"])
+        side = config["pipeline"]["crop_side"]
+        looks = self._looks([candidates[i] for i in shown], [LOOKS] * len(shown), frames, side)
         caption = load_matcher(self.params.matcher, self.device).caption
         probes = model.base.probes.numpy()
 
@@ -97,9 +102,15 @@ class TrainedChooser:
             cues = np.hstack([cues_of(looks, text, caption, probes) for text in texts])
             for i in updated:
                 objects[i].cues = tuple(cues[shown.index(i)] if i in shown else cues.mean(0))
-            return answer(model, vectors, [replace(question, seen=True)])[0]
+            return _by_duration(
+                answer(model, vectors, [replace(question, seen=True)])[0], candidates
+            )
 
         result = ask(sentence, range(len(objects)))
+        if not result.several and result.probabilities.max() < CLOSE:
+            counts = [MORE_LOOKS if result.if_present[i] > 0.01 else LOOKS for i in shown]
+            looks = self._looks([candidates[i] for i in shown], counts, frames, side)
+            result = ask(sentence, range(len(objects)))
         people = {i for i in shown if objects[i].label == "person"}
         small = [i for i in people if area(candidates[i].regions[0].mask) < DISCERNIBLE]
         if small and people.isdisjoint(result.chosen) and without_sex(long) != long.lower():
@@ -116,8 +127,10 @@ class TrainedChooser:
         changed = self.path.stat().st_mtime_ns if self.path.exists() else 0
         return _load(self.path, changed, self.params.matcher)
 
-    def _looks(self, candidates: Sequence[Candidate], frames: KeyFrames, side: int) -> Looks:
-        groups = [one.regions[:LOOKS] for one in candidates]
+    def _looks(
+        self, candidates: Sequence[Candidate], counts: list[int], frames: KeyFrames, side: int
+    ) -> Looks:
+        groups = [one.regions[:count] for one, count in zip(candidates, counts, strict=True)]
         every = [region for group in groups for region in group]
         matcher = load_matcher(self.params.matcher, self.device)
         ends = np.cumsum([len(group) for group in groups[:-1]], dtype=int)
@@ -142,6 +155,15 @@ def _load(
     }
     require_encoders(path, config, versions)
     return model, WordVectors(words), config
+
+
+def _by_duration(result: Answer, candidates: Sequence[Candidate]) -> Answer:
+    """Weigh the candidates for one object by `LASTING`; a plural takes the brief ones too."""
+    weights = np.array([min(len(one.regions), LASTING) for one in candidates])
+    if result.several or len({*weights}) == 1:
+        return result
+    weighed = result.if_present * weights
+    return replace(result, if_present=weighed / weighed.sum())
 
 
 def _object_of(candidate: Candidate, frames: KeyFrames) -> Object:

@@ -70,9 +70,10 @@ class Trail:
 
     def strays(self, t: int, mask: Rle) -> np.ndarray | None:
         """Return the pieces of a mask far from the object, if others are near: bool [H, W]."""
-        size = mask["size"]
-        margin = 0.5 * (self.box[2:] - self.box[:2]).max() / self.side
-        left, top, right, bottom = window = window_around([self.reach(t)], size, margin)
+        # A part that comes out from behind something, such as legs under a table, is nearer.
+        around = np.tile(1.5 * (self.box[2:] - self.box[:2]), 2) * (-1, -1, 1, 1)
+        near_by = tuple(self.reach(t) + around)
+        left, top, right, bottom = window = window_around([near_by], mask["size"], 0)
         if holds(window, box_of(mask)):
             return None
         pieces = cv2.connectedComponents(decode(mask).astype(np.uint8, order="C"))[1]

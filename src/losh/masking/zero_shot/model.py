@@ -178,6 +178,7 @@ def _parts_of(target: Target, video: Video) -> tuple[list[Candidate], list[Promp
 def _tracked(follower: Follower, candidates: Sequence[Candidate]) -> list[Candidate]:
     objects = [one.prompts for one in candidates if one.prompts]
     objects = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
+    objects.sort(key=repr)  # neighbours affect each other, but not by the order of the sentences
     for prompts in objects:
         prompts[0].check(follower.video)
     masks: list[list[Rle | None]] = [[] for _ in objects]
