@@ -2,7 +2,6 @@
 
 from collections.abc import Generator, Mapping, Sequence
 from functools import lru_cache
-from itertools import groupby
 from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
@@ -17,6 +16,7 @@ from losh.masking.candidates.rules import ChoiceRule
 from losh.masking.inference.interface import TrackedObject
 from losh.masking.segmenters.segmenter import Segmenter
 from losh.masking.tracking.correcting import Masks
+from losh.masking.tracking.instances import stretches_of
 from losh.masking.tracking.pictures import colours_under
 from losh.masking.tracking.track import images_of
 from losh.masking.tracking.trail import STRANGER
@@ -75,12 +75,12 @@ class ZeroShotSegmenter(Segmenter):
 def without_strangers(video: Video, masks: Masks, prompts: Sequence[Prompt]) -> list[Rle | None]:
     """Empty the stretches of a track that hold no prompt and lack the object's colours."""
     kept, prompted = list(masks), {prompt.frame for prompt in prompts}
-    stretches = [[*ts] for seen, ts in groupby(range(len(kept)), lambda t: bool(kept[t])) if seen]
+    stretches = stretches_of(kept)
     unproven = [frames for frames in stretches if prompted.isdisjoint(frames)]
     if len(unproven) in (0, len(stretches)):
         return kept
 
-    def looks(frames: list[int]) -> np.ndarray:
+    def looks(frames: range) -> np.ndarray:
         sampled = {frames[0], frames[len(frames) // 2], frames[-1]}
         images = {t: next(images_of(video, range(t, t + 1))) for t in sampled}
         return np.array([colours_under(images[t], m) for t in sampled if (m := masks[t])])

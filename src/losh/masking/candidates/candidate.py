@@ -64,9 +64,7 @@ class Candidate:
     @property
     def label(self) -> str:
         """The class or phrase with the most confidence over its regions; empty if it has none."""
-        votes: dict[str, float] = {}
-        for region in self.regions:
-            votes[region.label] = votes.get(region.label, 0) + region.confidence
+        votes = votes_of(self.regions)
         return max(votes, key=votes.__getitem__, default="")
 
     @property
@@ -80,6 +78,14 @@ class Candidate:
     def mask(self) -> Rle | None:
         """Its mask in that frame; None if no frame shows it."""
         return self.prompts[0].mask if self.prompts else self.masks[self.frame]
+
+
+def votes_of(regions: Sequence[Region]) -> dict[str, float]:
+    """Return the sum of the regions' confidences by their labels."""
+    votes: dict[str, float] = {}
+    for region in regions:
+        votes[region.label] = votes.get(region.label, 0) + region.confidence
+    return votes
 
 
 Candidates = dict[str, list[Candidate]]

@@ -6,13 +6,12 @@ Optical flow carries each object to the next key frame. Where that leaves doubt,
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-import cv2
 import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.masks import Rle, decode, mask_iou, share_within
 from losh.masking.candidates.key_frames import FLOW_SIZE, KeyFrames
-from losh.masking.candidates.regions import RECOGNISED, Region
+from losh.masking.candidates.regions import RECOGNISED, Region, cover_of
 from losh.masking.tracking.pictures import warp
 
 Follow = Callable[[Region, int], Rle | None]
@@ -76,7 +75,7 @@ def link(
             one.missed += PATIENCE * bool(has_left)
         if t not in searched:
             continue
-        new = {region: _cover(region) for region in regions if region.frame == t}
+        new = {region: cover_of(decode(region.mask)) for region in regions if region.frame == t}
         live = [one for one in live if one.missed < PATIENCE]
         pairs = _pairs(t, new, live, None if back is None else follow)
         gone = [one for one in objects if one not in pairs.values()]
@@ -159,12 +158,6 @@ def _is_fragment(group: list[Region], groups: list[list[Region]]) -> bool:
             for whole in other
         )
         for part in group
-    )
-
-
-def _cover(region: Region) -> np.ndarray:
-    return cv2.resize(
-        decode(region.mask).astype(np.float32), FLOW_SIZE, interpolation=cv2.INTER_AREA
     )
 
 

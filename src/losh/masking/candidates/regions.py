@@ -77,12 +77,17 @@ class Region:
         return self.likeness(other) > RECOGNISED
 
 
+def cover_of(pixels: np.ndarray) -> np.ndarray:
+    """Shrink a mask, bool [H, W], to the share of each cell of the flow: float32 [h, w]."""
+    return cv2.resize(pixels.astype(np.float32, order="C"), FLOW_SIZE, interpolation=cv2.INTER_AREA)
+
+
 def region_of(t: int, frame: KeyFrame, mask: Rle, confidence: float, label: str = "") -> Region:
     """Measure a region of key frame `t`."""
-    pixels = decode(mask).astype(np.uint8, order="C")
+    pixels = decode(mask)
     height, width = pixels.shape
     left, top, right, bottom = box_of(mask)
-    weights = cv2.resize(pixels.astype(np.float32), FLOW_SIZE, interpolation=cv2.INTER_AREA) + 1e-9
+    weights = cover_of(pixels) + 1e-9
     return Region(
         t,
         mask,

@@ -5,7 +5,6 @@ what the sentence names (only if that detector has looked), `classed` is 1 if th
 found it, and `absence` is the share of the searched frames that do not show it.
 """
 
-from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import cache
@@ -14,7 +13,7 @@ from statistics import fmean
 import numpy as np
 
 from losh.core.media.masks import mask_iou
-from losh.masking.candidates.candidate import Candidate
+from losh.masking.candidates.candidate import Candidate, votes_of
 from losh.masking.candidates.cues import salience
 from losh.masking.candidates.proposals import SURE_CLASS, WHOLE, Proposer, distinct
 from losh.masking.candidates.regions import Region
@@ -78,9 +77,7 @@ def _most_salient(objects: list[list[Region]], most: int) -> list[list[Region]]:
 
 def _as_named(seen: list[Region], labels: Collection[str | None]) -> list[Region]:
     """Give an object the class that a sentence names, if the detector has no majority for any."""
-    votes: defaultdict[str, float] = defaultdict(float)
-    for region in seen:
-        votes[region.label] += region.confidence
+    votes = votes_of(seen)
     if max(votes.values()) >= sum(votes.values()) / 2:
         return seen
     label = max(sorted(votes.keys() & labels), key=votes.__getitem__)

@@ -83,10 +83,10 @@ def settle(t: int, company: Collection[Followed]) -> None:
     for one, other in combinations(company, 2):
         if not (one.mask and other.mask and one.trail and other.trail):
             continue
-        if not one.meets(other) or not mask_iou(one.mask, other.mask):
+        if not one.meets(other) or not (overlap := mask_iou(one.mask, other.mask)):
             continue
         fits = one.trail.fit(t, one.mask), other.trail.fit(t, other.mask)
-        if mask_iou(one.mask, other.mask) > SAME and max(fits) > 2 * min(fits):
+        if overlap > SAME and max(fits) > 2 * min(fits):
             (other if fits[0] > fits[1] else one).mask = None
             continue
         is_lower = one.track.logits < other.track.logits

@@ -22,7 +22,7 @@ def instances(
     kept = [list(track) for track in tracks]
     for i, j in combinations(range(len(kept)), 2):
         first, second = kept[i], kept[j]
-        for one, other in product(_stretches(first), _stretches(second)):
+        for one, other in product(stretches_of(first), stretches_of(second)):
             same = sum(
                 bool(first[t]) and mask_iou(first[t], second[t]) > SAME for t in {*one} & {*other}
             )
@@ -41,6 +41,7 @@ def instances(
     return kept
 
 
-def _stretches(track: Sequence[Rle | None]) -> list[range]:
+def stretches_of(track: Sequence[Rle | None]) -> list[range]:
+    """Return the runs of frames in which a track has a mask."""
     runs = groupby(range(len(track)), lambda t: bool(track[t]))
     return [range(ts[0], ts[-1] + 1) for ts in ([*run] for is_seen, run in runs if is_seen)]

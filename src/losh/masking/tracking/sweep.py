@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from functools import cache, partial
 from itertools import permutations, product
 
 import cv2
@@ -149,9 +148,8 @@ class Sweep:
             if i not in still and (not seen or i in seen or not _is_gone(one, t))
         }
         if abs(t - self.sought) >= PATIENCE // 2:
-            whole = cache(partial(self.encoder.encode, t, image, [None]))
             for i in self.objects.keys() - places.keys() - still:
-                if found := self._found(self.objects[i], t, image, whole()):
+                if found := self._found(self.objects[i], t, image):
                     places[i] = found
         asked = [self.objects[i] for i in places]
         boxes = [*places.values()]
@@ -186,7 +184,6 @@ class Sweep:
         """
         size = image.shape[:2]
         unsought = [one for one in objects if one.trail and not one.trail.is_lost]
-        whole = cache(partial(self.encoder.encode, t, image, [None]))
         while True:
             frame = self.encoder.encode(t, image, boxes)
             for one in *objects, *neighbours:
@@ -194,11 +191,9 @@ class Sweep:
             now = [box_of(one.mask) for one in objects if one.mask]
             beyond = [box for box in now if reaches_edge(box, frame.window, size)]
             if frame.window != (0, 0, *size[::-1]):
-                lost, unsought = (
-                    [o for o in unsought if not o.mask],
-                    [o for o in unsought if o.mask],
-                )
-                beyond += [box for one in lost if (box := self._found(one, t, image, whole()))]
+                lost = [one for one in unsought if not one.mask]
+                unsought = [one for one in unsought if one.mask]
+                beyond += [box for one in lost if (box := self._found(one, t, image))]
             if not beyond:
                 break
             boxes = [*boxes, frame.window, window_around(beyond, size, self.encoder.margin)]
@@ -208,10 +203,10 @@ class Sweep:
             settle(t, [*objects, *neighbours])
         return frame
 
-    def _found(self, one: Followed, t: int, image: np.ndarray, whole: Encoded) -> Box | None:
+    def _found(self, one: Followed, t: int, image: np.ndarray) -> Box | None:
         """Return where the whole frame shows a lost object; its track does not advance."""
         one.track.forget()
-        one.look(t, image, whole, self.guards)
+        one.look(t, image, self.encoder.encode(t, image, [None]), self.guards)
         one.track.forget()
         return box_of(one.mask) if one.mask else None
 

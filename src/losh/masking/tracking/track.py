@@ -35,8 +35,8 @@ def track(
 ) -> list[list[Rle | None]]:
     """Return each object's mask in every frame; None where it is not seen.
 
-    All objects share a frame's features. Below SAM 2's published input side, only a window around
-    the objects is encoded, which wins back resolution (ours).
+    Objects that are close share a frame's features. Below SAM 2's published input side, only
+    windows around the objects are encoded, which wins back resolution (ours).
 
     Args:
         objects: the prompts of each. Tracking starts at the first; the others start it again where
@@ -64,8 +64,9 @@ def track(
     with Progress(desc="track", total=len(onward) + len(back), unit="frame", leave=False) as bar:
         sweep(onward, images_of(video, onward))
         last = max(start for i, start in enumerate(starts) if i not in joined)
-        bar.update(len(back) - len(back := range(last or -1, -1, -1)))
-        sweep(back, backwards(video, back))
+        needed = range(last or -1, -1, -1)  # an object that was joined has no way back of its own
+        bar.update(len(back) - len(needed))
+        sweep(needed, backwards(video, needed))
     return [masks[joined.get(i, i)] for i in map(distinct.index, objects)]
 
 
