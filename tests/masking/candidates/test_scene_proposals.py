@@ -85,7 +85,7 @@ def proposed(sentence):
     return {name: (c.label, c.cues.get("found")) for name, c in zip(names, candidates, strict=True)}
 
 
-@pytest.mark.parametrize("sentence", ["the woman and the dogs", "the left one"])
+@pytest.mark.parametrize("sentence", ["the woman and the dogs", "the left one", "the puppy"])
 def test_known_classes_need_no_phrase_detector_and_all_classes_are_proposed(networks, sentence):
     assert proposed(sentence) == {name: (name, None) for name in ("person", "dog", "horse")}
     assert not networks.searched

@@ -8,6 +8,7 @@ found it, and `absence` is the share of the searched frames that do not show it.
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import cache
+from itertools import chain
 from statistics import fmean
 
 import numpy as np
@@ -22,6 +23,11 @@ from losh.short_text.wording import WORN_OR_CARRIED, class_of, things_of
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""
+OTHER_NAMES = {
+    **{"bike": "bicycle", "motorbike": "motorcycle", "plane": "airplane", "aeroplane": "airplane"},
+    **{"sofa": "couch", "television": "tv", "puppy": "dog", "kitten": "cat"},
+}
+"""Of COCO's classes. The phrase detector would only add pieces of what the class detector found."""
 
 
 def propose_scene(
@@ -29,7 +35,9 @@ def propose_scene(
 ) -> list[list[Candidate]]:
     """Return the candidates of each sentence, in a video of `count` frames."""
     things, classes = [things_of(sentence) for sentence in sentences], proposer.detect()
-    class_for = {thing: class_of(thing, classes) for group in things for thing in group}
+    class_for = {
+        thing: class_of(OTHER_NAMES.get(thing, thing), classes) for thing in chain(*things)
+    }
     frames = list(proposer.frames)
     regions = proposer.classed({*class_for.values()})
     objects = proposer.link(regions, frames)
