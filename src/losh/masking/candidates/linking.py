@@ -5,6 +5,7 @@ Optical flow carries each object to the next key frame. Where that leaves doubt,
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from math import dist
 
 import numpy as np
 from scipy.optimize import linear_sum_assignment
@@ -23,6 +24,8 @@ ALIKE = 0.75
 """Likeness of colours that an object needs unless flow leads to it."""
 PATIENCE = 3
 """Key frames after which a missing object is no longer followed."""
+HIDDEN = 2.5
+"""How far it may go unseen meanwhile, in multiples of its size."""
 PROBES = 4
 """Most objects that SAM 2 follows to one key frame."""
 
@@ -103,7 +106,7 @@ def _pairs(
         (region, one): carried[region, one]
         for region in rest
         for one in open_
-        if one.may_be(region) and (carried[region, one] > LINKED or one.likeness(region) > ALIKE)
+        if carried[region, one] > LINKED or one.likeness(region) > ALIKE
     }
     doubtful = sorted(
         (one for one in open_ if one in {other for _, other in plausible} and _is_large(one)),
@@ -117,7 +120,8 @@ def _pairs(
     gains = {}
     for (region, one), iou in plausible.items():
         evidence = max(iou, mask_iou(followed.get(one), region.mask))
-        gains[region, one] = (evidence + iou) * one.likeness(region) * (evidence > LINKED)
+        least = LINKED if one.may_be(region) else CERTAIN
+        gains[region, one] = (evidence + iou) * one.likeness(region) * (evidence > least)
     return pairs | _matched(gains)
 
 
@@ -139,11 +143,13 @@ def _matched(gains: dict[tuple[Region, _Object], float]) -> dict[Region, _Object
 
 
 def _returned(region: Region, one: _Object, is_cut: bool) -> float:
-    """Return the likeness of a lost object that may be back: after a cut, or where it stood."""
+    """Return the likeness of a lost object that may be back: after a cut, or near its place."""
     last = one.regions[-1]
     is_in_place = mask_iou(last.mask, region.mask) > 0.8 and max(last.speed, region.speed) < 0.5
-    likeness = one.likeness(region)
-    return likeness * (likeness > RECOGNISED and one.may_be(region) and (is_cut or is_in_place))
+    reach = HIDDEN * min(last.area, region.area) ** 0.5
+    was_hidden = one.missed < PATIENCE and dist(last.centre, region.centre) < reach
+    likeness, may_be_back = one.likeness(region), is_cut or is_in_place or was_hidden
+    return likeness * (likeness > RECOGNISED and one.may_be(region) and may_be_back)
 
 
 def _is_fragment(group: list[Region], groups: list[list[Region]]) -> bool:
