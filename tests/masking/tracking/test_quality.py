@@ -14,7 +14,7 @@ from losh.masking.candidates.proposals import Proposer
 from losh.masking.tracking.follower import Follower
 from losh.masking.zero_shot.find import make_model
 from losh.networks.pretrained import computing
-from losh.networks.pretrained.prompts import Outline, Prompt
+from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
 from losh.networks.pretrained.sam2 import BATCH, Track, load_sam2
 from losh.predict.clips import ArrayClip
 
@@ -43,6 +43,20 @@ def test_best_is_as_published_and_a_track_side_shares_the_weights(params):
         assert pair[0].data_ptr() == pair[1].data_ptr()
     best = Follower(CLIP, changed(fast, quality="best"), CPU).sam
     assert not best.is_reduced and (best.side, best.model.num_maskmem) == (64, 7)
+
+
+def test_objects_that_touch_are_tracked_at_the_larger_side(params, monkeypatch):
+    sides, mask = [], encode(np.ones(CLIP.size, bool))
+
+    def track(sam, shot, objects, *_, **__):
+        sides.append(sam.side)
+        return [[mask] * shot.count for _ in objects]
+
+    monkeypatch.setattr("losh.masking.tracking.follower.track", track)
+    follower = Follower(CLIP, changed(params, sam2_side=128, sam2_track_side=96), CPU)
+    for neighbours in (), (mask,):
+        follower.track([[Sighting(0, mask=mask, neighbours=neighbours)]])
+    assert sides == [96, 128]
 
 
 @pytest.mark.parametrize("is_native", [False, True])

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from itertools import islice
+from itertools import chain, islice
 from typing import Any
 
 import numpy as np
@@ -18,6 +18,7 @@ from losh.masking.tracking.cuts import find_shots
 from losh.masking.tracking.mending import Follow, complete, mend
 from losh.masking.tracking.outlining import outline
 from losh.masking.tracking.pictures import colours_under
+from losh.masking.tracking.sweep import has_neighbours
 from losh.masking.tracking.track import Scores, images_of, retrack, track
 from losh.networks.pretrained.computing import is_best
 from losh.networks.pretrained.prompts import Outline, Prompt
@@ -145,7 +146,10 @@ class Follower:
         self, shot: Shot, given: dict[int, list[Prompt]], masks: list[list[Rle | None]], mends: bool
     ) -> None:
         objects = [self._outlined(shot, prompts) for prompts in given.values()]
-        tracks = track(self.sam, shot, objects, self.step, **self._options(shot))
+        sam = self.sam
+        if any(map(has_neighbours, chain(*objects))):  # a border between two needs the detail
+            sam = load_sam2(self.params, self.device)
+        tracks = track(sam, shot, objects, self.step, **self._options(shot))
         for i, prompts, own in zip(given, objects, tracks, strict=True):
             if prompts[0].mask:
                 own[prompts[0].frame] = prompts[0].mask  # tracking gives it back coarser
