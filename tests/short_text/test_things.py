@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from losh.short_text import words
-from losh.short_text.wording import WORN_OR_CARRIED, affirmed, inverse_of, things_of
+from losh.short_text.wording import WORN_OR_CARRIED, affirmed, inverse_of, split_lack, things_of
 
 THINGS = """
 the woman's jacket | jacket
@@ -135,3 +135,25 @@ def test_no_tagger_is_loaded_and_the_earlier_path_works():
         "from losh.short_text.wording import subject_of; assert subject_of is wording.subject_of"
     )
     subprocess.run([sys.executable, "-c", code], check=True)
+
+
+LACKS = """
+a man without a red hat on the left | a man on the left | a red hat
+The girl who isn't wearing long trousers | the girl | long trousers
+guy in white no hat | guy in white | hat
+the boy with no shoes on | the boy | shoes
+the woman who does not carry a bag | the woman | a bag
+the man with a hat | the man with a hat |
+the man who is not on the left | the man who is not on the left |
+the man not in black | the man not in black |
+pizza without ham or olives | pizza without ham or olives |
+the man with no hat and no coat | the man with no hat and no coat |
+no glasses guy | no glasses guy |
+player no 7 | player no 7 |
+"""
+
+
+@pytest.mark.parametrize("row", LACKS.strip().splitlines())
+def test_one_thing_that_the_subject_lacks_is_split_off(row):
+    sentence, *parts = map(str.strip, row.split("|"))
+    assert split_lack(sentence) == tuple(parts)

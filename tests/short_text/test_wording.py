@@ -74,6 +74,14 @@ def test_rest_is_the_subjects_own():
     assert not is_still("a man standing up") and not is_still("a bus driving past parked cars")
 
 
+def test_a_passenger_is_not_said_to_rest():
+    for how in ("standing on a blue car", "sitting in the boat", "seated on his horse"):
+        assert rest_of(f"a man {how}") == 0
+    for how in ("sitting on a bench by the car", "sitting in a parked car", "standing by a car"):
+        assert rest_of(f"a man {how}") == 1
+    assert rest_of("a man standing in the train station") == 1
+
+
 def test_denied_motion_is_rest():
     assert all(map(is_still, ("the car that isn't moving", "a dog that doesn’t move")))
     assert is_still("the one that does not move") and not is_still("an elephant moving left")

@@ -9,7 +9,7 @@ from functools import lru_cache
 from itertools import takewhile
 
 from losh.short_text import words as lists
-from losh.short_text.negation import EXCEPT, denials
+from losh.short_text.negation import EXCEPT, denials, written_out
 from losh.short_text.openings import opening
 from losh.short_text.tags import END, corrected
 from losh.short_text.words import PERSONS, READ, Word, any_of, is_being, listed, word_set
@@ -103,6 +103,11 @@ GROUP = re.compile(
     r"all (?:of (?:them|these|those) |$)"
     r"|(?:(?:the|a|this|that) )?(?:(?:whole|entire) group|(?:whole |entire )?(?:herd|flock)) "
 )
+LACK = re.compile(
+    r"(?<!\S)(?:(?:and|but) )?(?:(?:who|that|which) )?"
+    r"(?:with ?out|w/?o|(?:(?:with|has|wearing) )?no"
+    r"|(?:(?:is|are|does|do) )?not (?:wear|hold|carry|hav|have)(?:ing)?) (?:any )?"
+)
 
 
 def things_of(sentence: str) -> list[str]:
@@ -164,6 +169,25 @@ def inverse_of(sentence: str) -> str | None:
         if match := INVERSE.fullmatch(text):
             return match[1]
     return None
+
+
+def split_lack(sentence: str) -> tuple[str, str]:
+    """Return ("a man on the left", "a red hat") of "a man without a red hat on the left".
+
+    "No hat" and "who is not wearing a hat" are read alike. The second text is empty, and the first
+    the sentence, unless it names its subject and then denies one thing.
+    """
+    words = _tagged(written_out(sentence))
+    text = "".join(f"{word.lower} " for word in words)
+    if len(denials(words)) != 1 or not (said := LACK.search(text)):
+        return sentence, ""
+    start, first = (text.count(" ", 0, at) for at in said.span())
+    thing, end = _noun_phrase(words, first)
+    after = [word.lower for word in words[end:]]
+    if not (start and thing) or after[:1] in (["or"], ["nor"], ["of"]):
+        return sentence, ""
+    kept = [word.lower for word in words[:start]] + after[after == ["on"] :]
+    return " ".join(kept), " ".join(word.lower for word in words[first:end])
 
 
 def singular(noun: str) -> str:

@@ -17,6 +17,7 @@ from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.things import WORN_OR_CARRIED as WORN_OR_CARRIED
 from losh.short_text.things import count_of as count_of
 from losh.short_text.things import inverse_of as inverse_of
+from losh.short_text.things import split_lack as split_lack
 from losh.short_text.things import things_of as things_of
 from losh.short_text.words import any_of
 
@@ -40,6 +41,12 @@ STILL = re.compile(
     r"(stand(s|ing)|sit(s|ting))(?! up| down)|"
     rf"(not|never|no longer) (the (one )?)?{GOING}(?! {any_of(lists.DETERMINERS)} ))\b"
 )
+ABOARD = re.compile(
+    rf"(?:stand|sit|seat|lying)\w* (?:on|in) (?:top of |the back of )?(?:an?|the|his|her) "
+    rf"(?!parked )(?:(?!{any_of(lists.FUNCTION_WORDS)} )\w+ ){{0,2}}"
+    rf"(?:{any_of(lists.MOVERS - {'ball'})}|horse|cart|(?:skate|surf|snow)board)\b(?! st[oa]\w+)"
+)
+"""Who stands on a vehicle may well move."""
 UNMOVING = re.compile(r"parked|stationary|motionless|(standing )?still|not |never |no longer ")
 """What is not so moves; whoever is not sitting may stand."""
 # What may stand between a negation and what it denies. In "not smiling on the left" and "not in
@@ -165,6 +172,8 @@ def rest_of(expression: str) -> int:
     if said is None or re.search(rf"\b{GOING}\b", text[: said.start()]):
         return 0
     if is_negated(said[0]) and heading_of(text):  # "not moving left"
+        return 0
+    if ABOARD.match(text, said.start()):
         return 0
     if _is_denied(text[: said.start()], TO_REST):
         return -1 if UNMOVING.match(text, said.start()) else 0

@@ -17,7 +17,7 @@ READERS = {
     "short_text": "colours negation openings shorten sides subject tags things wording words",
     "bases/objects": "appearance geometry inputs words",
 }
-DIGESTS = {2: "c7a22eb6ce79"}
+DIGESTS = {2: "cdef5a280263"}
 
 
 def test_no_word_list_or_threshold_changes_unnoticed():

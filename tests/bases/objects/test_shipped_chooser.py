@@ -2,6 +2,7 @@
 
 import shutil
 from dataclasses import replace
+from itertools import islice
 
 import numpy as np
 import pytest
@@ -26,6 +27,8 @@ from losh.predict.predict import Session, warnings_about
 from losh.short_text.wording import places_of
 
 DOGS = SHARED / "refer_davis17_mini/DAVIS/JPEGImages/480p/dogs-jump/00037.jpg"
+CARS = SHARED / "open_clips/car-detection.mp4"
+SOAPBOX = SHARED / "several_objects/soapbox.mp4"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -114,6 +117,23 @@ def test_a_figure_too_small_to_tell_is_not_ruled_out_by_its_sex():
     alone, joined = model.candidates(picture, ["the woman", "the woman and the dogs"])
     assert [one.label for one in alone.chosen] == ["person"]
     assert sorted(one.label for one in joined.chosen) == ["dog", "dog", "person"]
+
+
+@pytest.mark.skipif(not SOAPBOX.is_file(), reason="DAVIS is not in ../shared/data")
+def test_what_a_sentence_denies_counts_against_the_one_who_has_it():
+    """The driver wears a helmet; the man who pushes from the left does not."""
+    picture = next(islice(open_clip(SOAPBOX).frames(), 65, None)).image[None]
+    sentences = [f"a man in a white shirt {word} a helmet" for word in ("without", "with")]
+    rankings = losh.load(device="cpu").candidates(picture, sentences)
+    pusher, driver = (box_of(ranking.best.mask) for ranking in rankings)
+    assert pusher[2] < driver[0] < 400
+
+
+@pytest.mark.skipif(not CARS.is_file(), reason="the open clips are not in ../shared/data")
+def test_a_plural_takes_the_car_that_the_detector_calls_a_phone():
+    frames = np.stack([frame.image for frame in open_clip(CARS).frames()])
+    (ranking,) = losh.load(device="cpu").candidates(frames, ["all the cars"])
+    assert [one.label for one in ranking.chosen] == ["car"] * 4
 
 
 def test_a_users_file_or_the_rules_take_its_place(tmp_path, monkeypatch, untrained, two_people):

@@ -4,13 +4,15 @@ import cv2
 import numpy as np
 
 from losh.bases.objects.answers import Answer
+from losh.bases.objects.appearance import CUES
+from losh.bases.objects.inputs import Object
 from losh.core.media.masks import box_of, encode
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.key_frames import read_key_frames
 from losh.masking.candidates.linking import link
 from losh.masking.candidates.neighbours import kept_apart
 from losh.masking.candidates.regions import region_of
-from losh.masking.candidates.trained import _by_duration
+from losh.masking.candidates.weighing import by_duration, over_time, weighed
 from losh.predict.clips import ArrayClip
 
 NOISE = np.random.default_rng(0).integers(0, 200, (24, 40, 3), np.uint8)
@@ -58,6 +60,26 @@ def test_look_alikes_that_come_in_turn_are_two():
     assert len(linked(passing + [None] * 10 + passing, follow=lambda *_: square(60))) == 2
 
 
+def test_an_object_that_was_hidden_for_a_moment_is_one_unless_it_is_back_far_away():
+    def hidden(left):
+        before, after = ([(start + 2 * t, 60) for t in range(12)] for start in (20, left))
+        passer = [(20 + 3 * t, 130) for t in range(32)]  # in a still picture it would have left
+        return [one for one in linked(before + [None] * 8 + after, passer) if one[0][1] == 60]
+
+    assert len(hidden(70)) == 1 and len(hidden(240)) == 2
+
+
+def test_a_person_who_is_taken_for_a_dog_stays_one_if_sam2_is_sure():
+    frames = read_key_frames(ArrayClip(np.stack([WALL] * 2)), 2)
+    person = region_of(0, frames[0], square(50), 0.9, "person")
+    dog = region_of(1, frames[1], square(72), 0.9, "dog")
+
+    def count(followed):
+        return len(link([person, dog], [0, 1], frames, lambda *_: square(followed)))
+
+    assert (count(72), count(50)) == (1, 2)
+
+
 def objects_of(*tracks):
     frames = read_key_frames(ArrayClip(np.stack([WALL] * 2)), 2)
     regions = [
@@ -82,7 +104,17 @@ def test_a_fragment_needs_clear_evidence_to_beat_a_lasting_object():
     candidates = [Candidate(1, [], regions=(None,) * count) for count in (1, 5)]
 
     def chosen(odds, several=False):
-        return _by_duration(Answer(np.array(odds), 1.0, several), candidates).chosen
+        return weighed(Answer(np.array(odds), 1.0, several), by_duration(candidates)).chosen
 
     assert chosen([0.65, 0.35]) == [1] and chosen([0.9, 0.1]) == [0]
     assert chosen([0.6, 0.9], several=True) == [0, 1]
+
+
+def test_in_a_video_looks_and_sex_count_for_more():
+    def person(sex):
+        return Object("person", (0, 0, 1, 1), cues=tuple(sex * (cue == "sex") for cue in CUES * 2))
+
+    even, uneven = (Answer(np.array([p, 1 - p]), 1.0, False) for p in (0.5, 0.8))
+    assert np.ptp(over_time(uneven, uneven, [person(1), person(1)])) == 0
+    assert over_time(even, uneven, [person(1), person(1)]).argmax() == 0
+    assert over_time(even, even, [person(-1), person(1)]).argmax() == 1

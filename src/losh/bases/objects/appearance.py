@@ -59,6 +59,8 @@ SCALE = 100.0
 """Turns a cosine into about SigLIP's log odds."""
 USUAL = 8.0
 """The scaled cosine of a caption that fits."""
+CLEARLY = 4.0
+"""Log odds by which SigLIP overrules the class detector."""
 HUES = {
     12: "red",
     40: "orange",
@@ -124,6 +126,20 @@ def cues_of(
     if sex := sex_of(words):
         cues[:, 3] = sex * is_person * np.tanh((men.max(1) - women.max(1)) / 4) * 2
     return cues
+
+
+def having(looks: Looks, thing: str, embed: Callable[[str], np.ndarray]) -> np.ndarray:
+    """Return by how many log odds each object is more like one with a thing than like any: [N]."""
+    named = [(f"{label} with {thing}", label) for label in looks.labels]
+    gains = np.stack([embed(as_caption(one)) - embed(as_caption(bare)) for one, bare in named])
+    return SCALE * ((looks.embeddings + looks.surroundings) / 2 * gains).sum(1)
+
+
+def classes_of(looks: Looks, probes: np.ndarray) -> list[str]:
+    """Return each object's label, or else the one of `CLASSES` that SigLIP clearly prefers."""
+    odds = SCALE * (looks.embeddings + looks.surroundings) / 2 @ probes[-len(CLASSES) :].T
+    odds += CLEARLY * (np.array(looks.labels)[:, None] == CLASSES)
+    return [CLASSES[best] for best in odds.argmax(1)]
 
 
 def colour_groups(words: Sequence[str]) -> list[list[int]]:

@@ -31,7 +31,8 @@ from losh.short_text.wording import (
 VERSION = 2
 """Of all that turns sentences and objects into inputs; a chooser's file records it.
 
-1: files that record none. 2: left and right by their role, and what a negation denies.
+1: files that record none. 2: left and right by their role, what a negation denies, and no rest on
+a vehicle.
 """
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""

@@ -4,6 +4,7 @@ import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
+from itertools import product, starmap
 from pathlib import Path
 from typing import Any
 
@@ -11,31 +12,39 @@ import numpy as np
 import torch
 
 from losh.bases.objects.answers import Answer, answer
-from losh.bases.objects.appearance import Looks, colour_shares, cues_of, without_sex
+from losh.bases.objects.appearance import (
+    CLASSES,
+    Looks,
+    classes_of,
+    colour_shares,
+    cues_of,
+    having,
+    without_sex,
+)
 from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
-from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
+from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, names, read
 from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.words import WordVectors
-from losh.core.media.masks import area, decode
+from losh.core.media.masks import area, box_iou, decode
 from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.masking.candidates.candidate import Candidate, Ranking
 from losh.masking.candidates.cues import NOISE
 from losh.masking.candidates.key_frames import KeyFrames
-from losh.masking.candidates.regions import embed
+from losh.masking.candidates.regions import Region, embed
 from losh.masking.candidates.rules import LOOKS
+from losh.masking.candidates.weighing import LACKING, by_duration, over_time, weighed
 from losh.networks.pretrained.siglip import VIEWS, load_matcher
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.things import BODY_PARTS, CLOTHES
+from losh.short_text.wording import split_lack
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 HOPELESS = 0.002
 """SigLIP does not see an object that class, place and motion make less likely than this."""
 CLOSE, MORE_LOOKS = 0.9, 5
 """Below this probability of the best answer, SigLIP sees so many regions of each contender."""
-LASTING = 3
-"""An object seen in fewer key frames counts for less: many of those are parts or false alarms."""
 DISCERNIBLE = 2500
 """Pixels. In RefCOCO's smaller figures SigLIP mistakes man and woman far more often. So it may
 choose among them by that, but not rule all of them out."""
@@ -70,9 +79,10 @@ class TrainedChooser:
         Training sees few of them, and a close-up of a shirt looks more like "black shirt" than the
         person who is meant.
         """
-        long, labelled = sentence[0], [one for one in candidates if one.label]
+        long = sentence[0]
         if not candidates:
             return Ranking(long, [], fits=False)
+        labelled = self._relabelled(long, [one for one in candidates if one.label], frames)
         every = [*labelled, *(one for one in candidates if not one.label)]
         result = self._answer(sentence, labelled or every, frames)
         if not result.chosen and len(result.if_present) < len(every):
@@ -83,6 +93,35 @@ class TrainedChooser:
         scores = np.pad(result.probabilities, (0, len(every) - len(result.if_present)))
         return Ranking.of(long, every, scores.tolist(), result.chosen)
 
+    def _relabelled(
+        self, sentence: str, candidates: list[Candidate], frames: KeyFrames
+    ) -> list[Candidate]:
+        """Give a plural's class to others that SigLIP takes for one of them.
+
+        DETR calls a car from above a phone. It is right about people, and what touches a named
+        object is left alone: SigLIP would call a table after the cakes on it.
+        """
+        reading, things = read(sentence), {one.label for one in candidates} & {*CLASSES}
+        named = {label for label in things - {"person"} if names(reading.things, label)}
+        known = [region for one in candidates if one.label in named for region in one.regions]
+        others = [
+            i
+            for i, one in enumerate(candidates)
+            if one.label in things - named - {"person"}
+            if not any(starmap(_touch, product(one.regions, known)))
+        ]
+        if not (reading.flag("plural") and named and others):
+            return candidates
+        model, _, config = self.loaded()
+        doubted, side = [candidates[i] for i in others], config["pipeline"]["crop_side"]
+        looks = self._looks(doubted, [1] * len(others), frames, side)
+        corrected = list(candidates)
+        for i, label in zip(others, classes_of(looks, model.base.probes.numpy()), strict=True):
+            if label in named:
+                regions = tuple(replace(region, label=label) for region in candidates[i].regions)
+                corrected[i] = replace(candidates[i], regions=regions)
+        return corrected
+
     def _answer(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
     ) -> Answer:
@@ -91,6 +130,11 @@ class TrainedChooser:
         objects = [_object_of(one, frames) for one in candidates]
         question = Question(*sentence, objects, searched=any("found" in c.cues for c in candidates))
         (blind,) = answer(model, vectors, [question])
+        rest, lacked = (long, "") if blind.several else split_lack(long)
+        if lacked:
+            sentence = rest, split_lack(sentence[1])[0]
+            question = replace(question, long=sentence[0], short=sentence[1])
+            (blind,) = answer(model, vectors, [question])
         order = np.argsort(-blind.if_present, kind="stable")[: self.params.max_objects].tolist()
         shown = [i for i in order if blind.if_present[i] >= HOPELESS or blind.several] or order
         side = config["pipeline"]["crop_side"]
@@ -102,9 +146,14 @@ class TrainedChooser:
             cues = np.hstack([cues_of(looks, text, caption, probes) for text in texts])
             for i in updated:
                 objects[i].cues = tuple(cues[shown.index(i)] if i in shown else cues.mean(0))
-            return _by_duration(
-                answer(model, vectors, [replace(question, seen=True)])[0], candidates
-            )
+            (seen,) = answer(model, vectors, [replace(question, seen=True)])
+            odds = by_duration(candidates)
+            if lacked:
+                has = having(looks, lacked, caption)
+                odds[shown] += LACKING * (has.max() - has)
+            if len(frames) > 1:
+                odds += over_time(blind, seen, objects)
+            return weighed(seen, odds)
 
         result = ask(sentence, range(len(objects)))
         if not result.several and result.probabilities.max() < CLOSE:
@@ -157,13 +206,8 @@ def _load(
     return model, WordVectors(words), config
 
 
-def _by_duration(result: Answer, candidates: Sequence[Candidate]) -> Answer:
-    """Weigh the candidates for one object by `LASTING`; a plural takes the brief ones too."""
-    weights = np.array([min(len(one.regions), LASTING) for one in candidates])
-    if result.several or len({*weights}) == 1:
-        return result
-    weighed = result.if_present * weights
-    return replace(result, if_present=weighed / weighed.sum())
+def _touch(one: Region, other: Region) -> bool:
+    return one.frame == other.frame and box_iou(one.box, other.box) > 0
 
 
 def _object_of(candidate: Candidate, frames: KeyFrames) -> Object:
