@@ -20,6 +20,7 @@ from losh.bases.objects.inputs import Question
 from losh.bases.objects.mirror import mirror
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import box_of
+from losh.masking.candidates.candidate import ONE_OF_ALL
 from losh.masking.candidates.trained import EMBEDDED
 from losh.networks.pretrained.weights import find_weights
 from losh.predict.clips import open_clip
@@ -132,8 +133,9 @@ def test_what_a_sentence_denies_counts_against_the_one_who_has_it():
 @pytest.mark.skipif(not CARS.is_file(), reason="the open clips are not in ../shared/data")
 def test_a_plural_takes_the_car_that_the_detector_calls_a_phone():
     frames = np.stack([frame.image for frame in open_clip(CARS).frames()])
-    (ranking,) = losh.load(device="cpu").candidates(frames, ["all the cars"])
-    assert [one.label for one in ranking.chosen] == ["car"] * 4
+    every, two = losh.load(device="cpu").candidates(frames, ["all the cars", "both cars"])
+    assert [(one.label, one.cues[ONE_OF_ALL]) for one in every.chosen] == [("car", 4)] * 4
+    assert not any(ONE_OF_ALL in one.cues for one in two.options)
 
 
 def test_a_users_file_or_the_rules_take_its_place(tmp_path, monkeypatch, untrained, two_people):

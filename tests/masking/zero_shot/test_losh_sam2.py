@@ -13,7 +13,7 @@ from losh.core.media.masks import box_of, decode, encode
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import write_json
 from losh.masking.candidates import proposals, rules
-from losh.masking.candidates.candidate import Ranking
+from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
 from losh.masking.candidates.regions import embed
 from losh.masking.candidates.rules import choose
 from losh.masking.candidates.stored import CandidateTracker, read_candidates, write_candidates
@@ -272,3 +272,28 @@ def test_other_models_refuse_its_rules(tmp_path):
     write_json(tmp_path / "index.json", {"model": "sam3", "prompt": "short"})
     with one_line_error("rule of losh_sam2"):
         stored_candidates(tmp_path, "no_text")
+
+
+class AllOfThem:
+    """Links the green square's detections to the red one, and chooses what is left."""
+
+    def __init__(self, cues):
+        self.cues = cues
+
+    def choose(self, sentence, candidates, frames):
+        by_colour = {colour_of(frames[one.frame].image, one.mask): one for one in candidates}
+        red, green, blue = (by_colour[name].regions for name in COLOURS)
+        linked = [Candidate.of(one, LENGTH) for one in ([red[0], *green[1:]], blue)]
+        return Ranking.of(sentence[0], [replace(o, cues=self.cues) for o in linked], [1, 1], [0, 1])
+
+
+@pytest.mark.parametrize(
+    ("cues", "colours"),
+    [({ONE_OF_ALL: 2}, "red blue green"), ({}, "red blue"), ({ONE_OF_ALL: 3}, "red blue")],
+)
+def test_all_of_a_class_include_one_that_was_linked_to_another(model, cues, colours):
+    model, asked = replace(model, chooser=AllOfThem(cues)), [("the cars",) * 2]
+    (_, (found,)), *_ = model.start(ROW, asked)
+    assert [colour_of(ROW.array[0], part.rles[0]) for part in found.parts] == colours.split()
+    stored = choose(model.find(ROW, asked)["the cars"], "the cars", "long_short")
+    assert [one.masks[0] for one in stored] == found.rles

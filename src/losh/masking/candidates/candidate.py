@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 Expressions = Sequence[tuple[str, str]]
 """(long, short) expressions."""
+ONE_OF_ALL = "one_of_all"
+"""The cue of chosen candidates that together are all of their class: how many they are."""
 
 
 @dataclass

@@ -29,16 +29,17 @@ from losh.core.media.masks import area, box_iou, decode
 from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
-from losh.masking.candidates.candidate import Candidate, Ranking
+from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
 from losh.masking.candidates.cues import NOISE
 from losh.masking.candidates.key_frames import KeyFrames
+from losh.masking.candidates.neighbours import SURE
 from losh.masking.candidates.regions import Region, embed
 from losh.masking.candidates.rules import LOOKS
 from losh.masking.candidates.weighing import LACKING, by_duration, over_time, weighed
 from losh.networks.pretrained.siglip import VIEWS, load_matcher
 from losh.networks.pretrained.weights import find_weights
-from losh.short_text.things import BODY_PARTS, CLOTHES
-from losh.short_text.wording import split_lack
+from losh.short_text.things import ALL, BODY_PARTS, CLOTHES
+from losh.short_text.wording import count_of, split_lack
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 HOPELESS = 0.002
@@ -90,6 +91,9 @@ class TrainedChooser:
         if self.params.absent_below == NEVER_ABSENT:
             result = replace(result, present=1.0)
         _note_missed_part(long, [every[i] for i in result.chosen])
+        if _means_all(long, every, result.chosen):
+            for i in result.chosen:
+                every[i] = replace(every[i], cues=every[i].cues | {ONE_OF_ALL: len(result.chosen)})
         scores = np.pad(result.probabilities, (0, len(every) - len(result.if_present)))
         return Ranking.of(long, every, scores.tolist(), result.chosen)
 
@@ -204,6 +208,14 @@ def _load(
     }
     require_encoders(path, config, versions)
     return model, WordVectors(words), config
+
+
+def _means_all(sentence: str, candidates: Sequence[Candidate], chosen: Sequence[int]) -> bool:
+    """Whether a plural without a number leaves out no sure candidate of its classes."""
+    labels = {candidates[i].label for i in chosen}
+    sure = {i for i, one in enumerate(candidates) if one.label in labels and one.score >= SURE}
+    is_open = bool(read(sentence).flag("plural")) and count_of(sentence) in (0, ALL)
+    return is_open and len(chosen) > 1 and sure <= {*chosen}
 
 
 def _touch(one: Region, other: Region) -> bool:

@@ -63,10 +63,13 @@ class LoshSam2(CandidateModel):
         rankings = {ranking.sentence: ranking for ranking in self.propose(video, sentences)}
         found = {long: _storable(ranking) for long, ranking in rankings.items()}
         winners = [options[: len(rankings[long].chosen)] for long, options in found.items()]
-        known = {}
+        known, late = {}, []
         for group, followed in zip(winners, self.followed(video, winners), strict=True):
-            for one, tracked in zip(group, followed, strict=True):
+            for one, tracked in zip(group, followed, strict=False):
                 one.masks = known[repr(one.prompts)] = tracked.masks
+            late.append(
+                [replace(o, cues=o.cues | {START: o.frame}) for o in followed[len(group) :]]
+            )
         others = []  # followed apart, so that the winners' masks are those of `start`
         for (long, options), group in zip(found.items(), winners, strict=True):
             chosen = [*options[:1], *(one for rule in CUES for one in choose(options, long, rule))]
@@ -75,7 +78,7 @@ class LoshSam2(CandidateModel):
         known |= {repr(one.prompts): one.masks for one in new}
         for one in others:
             one.masks = known[repr(one.prompts)]
-        return found
+        return {long: found[long] + more for long, more in zip(found, late, strict=True)}
 
     @property
     def own_chooser(self) -> Chooser:

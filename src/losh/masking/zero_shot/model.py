@@ -8,12 +8,13 @@ from typing import Any, ClassVar
 
 import torch
 
-from losh.core.media.masks import Rle
+from losh.core.media.masks import Rle, share_within, union
 from losh.core.media.videos import F, Video
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.hub import model_size
 from losh.errors import UserError
 from losh.masking.candidates.candidate import (
+    ONE_OF_ALL,
     Candidate,
     Candidates,
     Chooser,
@@ -23,6 +24,7 @@ from losh.masking.candidates.candidate import (
     Target,
 )
 from losh.masking.candidates.key_frames import KeyFrames, read_key_frames
+from losh.masking.candidates.neighbours import SURE
 from losh.masking.candidates.rules import ChoiceRule
 from losh.masking.tracking.correcting import share_out
 from losh.masking.tracking.cuts import find_shots, measure_changes
@@ -199,10 +201,30 @@ def _tracked(follower: Follower, candidates: Sequence[Candidate]) -> list[Candid
 
 
 def _distinct(follower: Follower, group: list[Candidate]) -> list[Candidate]:
+    """Return tracked candidates as `instances`; all of a class are followed by those left over."""
     if len(group) < 2 or not all(one.prompts for one in group):
         return group
+    count = len(group)
+    if all(one.cues.get(ONE_OF_ALL) == count for one in group):
+        group = group + _tracked(follower, _left_over(group))
     tracks = instances([o.masks for o in group], [{p.frame for p in o.prompts} for o in group])
-    return [_with_masks(*pair, follower) for pair in zip(group, tracks, strict=True)]
+    kept = [_with_masks(*pair, follower) for pair in zip(group, tracks, strict=True)]
+    return kept[:count] + [one for one in kept[count:] if any(one.masks)]
+
+
+def _left_over(group: list[Candidate]) -> list[Candidate]:
+    """Return each sure detection that no track covers, as a candidate of its own.
+
+    In a crowd the key frames link the wrong objects, and a track follows only one of them.
+    """
+    left = []
+    for one in group:
+        for region, prompt in zip(one.regions, one.prompts, strict=False):
+            masks = [mask for other in group if (mask := other.masks[region.frame])]
+            is_covered = masks and share_within(region.mask, union(masks)) > 0.5
+            if region.confidence >= SURE and not is_covered:
+                left.append(replace(one, regions=(region,), prompts=(prompt,)))
+    return left
 
 
 def _corrected(
