@@ -74,7 +74,8 @@ def test_a_fighter_who_is_asked_for_alone_leaves_out_the_other():
         truth = np.stack([Image.open(archive.open(name)) for name in sorted(archive.namelist())])
     settings = losh.Settings(zero_shot={"key_frames": 3})
     model = losh.load("losh_sam2", device="cpu", settings=settings)
-    masks = model.segment(frames_of(folder / "judo.mp4")[:10], "the fighter on the right")
+    sentence = "the man with the blue belt in the middle"  # "on the right" fits a bystander too
+    masks = model.segment(frames_of(folder / "judo.mp4")[:10], sentence)
     own, other = (masks[truth[:10] == number].mean() for number in (1, 2))
     assert own > 0.8 and other < 0.2
 
