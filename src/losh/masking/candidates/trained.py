@@ -105,16 +105,19 @@ class TrainedChooser:
         DETR calls a car from above a phone. It is right about people, and what touches a named
         object is left alone: SigLIP would call a table after the cakes on it.
         """
-        reading, things = read(sentence), {one.label for one in candidates} & {*CLASSES}
-        named = {label for label in things - {"person"} if names(reading.things, label)}
+        reading = read(sentence)
+        things = {one.label for one in candidates} & {*CLASSES} - {"person"}
+        named = {label for label in things if names(reading.things, label)}
+        if not (reading.flag("plural") and named):
+            return candidates
         known = [region for one in candidates if one.label in named for region in one.regions]
         others = [
             i
             for i, one in enumerate(candidates)
-            if one.label in things - named - {"person"}
+            if one.label in things - named
             if not any(starmap(_touch, product(one.regions, known)))
         ]
-        if not (reading.flag("plural") and named and others):
+        if not others:
             return candidates
         model, _, config = self.loaded()
         doubted, side = [candidates[i] for i in others], config["pipeline"]["crop_side"]

@@ -220,9 +220,10 @@ def _left_over(group: list[Candidate]) -> list[Candidate]:
     left = []
     for one in group:
         for region, prompt in zip(one.regions, one.prompts, strict=False):
+            if region.confidence < SURE:
+                continue
             masks = [mask for other in group if (mask := other.masks[region.frame])]
-            is_covered = masks and share_within(region.mask, union(masks)) > 0.5
-            if region.confidence >= SURE and not is_covered:
+            if not (masks and share_within(region.mask, union(masks)) > 0.5):
                 left.append(replace(one, regions=(region,), prompts=(prompt,)))
     return left
 
