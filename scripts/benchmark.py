@@ -63,7 +63,7 @@ def read_params(case: Case) -> Any:
     """Return params.yaml with the case's base, without pretrained weights of the backbone."""
     from losh.core.params import check_params, parse_yaml
 
-    raw = parse_yaml(Path("params.yaml").read_text(encoding="utf-8"))
+    raw = parse_yaml(Path("recipes/moving_shapes.yaml").read_text(encoding="utf-8"))
     model, base = raw["model"], raw[case.base]
     model["base"], model["backbone"]["checkpoint"] = case.base, None
     if not case.losh:

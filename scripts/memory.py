@@ -64,7 +64,7 @@ class Peak(TorchDispatchMode):
 
 def estimate(recipe: str, forms: list[str]) -> tuple[float, float]:
     """Return the GB of weights, gradients and AdamW's state, and those of a clip of 16:9."""
-    raw = yaml.safe_load((ROOT / "params.yaml").read_text())
+    raw = yaml.safe_load((ROOT / "recipes/moving_shapes.yaml").read_text())
     merge(raw, read_recipe(recipe, ROOT / "recipes", yaml.safe_load))
     raw["model"]["backbone"]["checkpoint"] = None
     params = check_params(raw)

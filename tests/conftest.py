@@ -3,6 +3,7 @@
 import os
 import shutil
 from collections.abc import Iterator
+from contextlib import chdir
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -14,6 +15,7 @@ import pytest
 os.environ.setdefault("OMP_NUM_THREADS", "1")
 os.environ.setdefault("LOSH_PROCESSES", "1")
 
+from fixtures.repository import WHOLE_PARAMS
 from fixtures.small_models import save_untrained
 from fixtures.tiny_training import prepare
 
@@ -30,6 +32,19 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_processes",
     )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def working_folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Run in a folder that holds only a params.yaml.
+
+    The product reads data/, metrics/, scratch/ and params.yaml of the current folder. In the
+    repository they are whatever the last run left.
+    """
+    folder = tmp_path_factory.mktemp("working")
+    shutil.copy(WHOLE_PARAMS, folder / "params.yaml")
+    with chdir(folder):
+        yield
 
 
 @pytest.fixture(autouse=True)

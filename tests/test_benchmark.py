@@ -10,7 +10,7 @@ ROOT = Path(__file__).parents[1]
 
 def test_two_checkouts_take_turns(tmp_path: Path) -> None:
     """Another path to the same code stands for another checkout."""
-    for name in ("src", "tests", "params.yaml"):
+    for name in ("src", "tests", "recipes"):
         (tmp_path / name).symlink_to(ROOT / name)
     options = "--sizes tiny --bases mttr --threads 1 --repeats 1 --losh-only --other"
     command = [sys.executable, ROOT / "scripts/benchmark.py", *options.split(), tmp_path]

@@ -9,12 +9,13 @@ from pathlib import Path
 
 import pytest
 import yaml
+from fixtures.repository import WHOLE_PARAMS, tracked
 
 from losh.data.datasets import published
 
 ROOT = Path(__file__).parents[1]
 README = ROOT / "README.md"
-PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
+PAGES = sorted([*tracked("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
 FOLDER_NOTES = [ROOT / "data" / "README.md", ROOT / "metrics" / "README.md"]
 # The changelog may name what has gone since.
 PRESENT = [page for page in PAGES if page.name != "CHANGELOG.md"]
@@ -54,7 +55,7 @@ def dead_links(page: Path) -> list[str]:
 
 def unknown_parameters(text: str) -> list[str]:
     """Return dotted parameters in backquotes that params.yaml does not have."""
-    values = yaml.safe_load((ROOT / "params.yaml").read_text())
+    values = yaml.safe_load(WHOLE_PARAMS.read_text())
     sections = "|".join(name for name in values if name != "datasets")
     unknown = []
     for name in re.findall(rf"`((?:{sections})(?:\.[a-z_]+)+)[`:= ]", text):
@@ -89,7 +90,7 @@ def test_the_readme_lists_every_page():
 def test_code_and_recipes_name_pages_that_exist():
     files = [
         *(ROOT / "src").rglob("*.py"),
-        *(ROOT / "recipes").glob("*.yaml"),
+        *tracked("recipes/*.yaml"),
         *(ROOT / "scripts").glob("*.py"),
     ]
     named = {

@@ -45,8 +45,7 @@ def test_a_real_clip_becomes_an_overlay(untrained, tmp_path, capsys):
 
 
 @needs_clip
-def test_the_flow_of_a_real_clip_is_shown(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(ROOT)
+def test_the_flow_of_a_real_clip_is_shown(tmp_path, capsys):
     main(["flow", str(CLIP), "-o", str(tmp_path / "flow.mp4")])
     assert capsys.readouterr().out.startswith("15 pairs at ")
     assert int(cv2.VideoCapture(str(tmp_path / "flow.mp4")).get(cv2.CAP_PROP_FRAME_COUNT)) == 15

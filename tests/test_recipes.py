@@ -7,6 +7,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
+from fixtures.repository import tracked
 
 from losh.commands.recipe import DEFAULT, list_recipes, read_recipe, use_recipe
 from losh.core.params import Params, load_params, parse_yaml
@@ -23,7 +24,7 @@ PUBLISHED = {
         Path(__file__).with_name("published_values.yaml").read_text()
     ).items()
 }
-NAMES = sorted(path.stem for path in RECIPES.glob("*.yaml") if path.stem != DEFAULT)
+NAMES = sorted(path.stem for path in tracked("recipes/*.yaml") if path.stem != DEFAULT)
 TRAINED = [
     name
     for name in NAMES
@@ -115,7 +116,7 @@ def test_the_recipe_for_videos_has_the_defaults_of_predict(tmp_path, monkeypatch
 def test_recipes_are_listed(capsys: pytest.CaptureFixture[str]):
     list_recipes(RECIPES)
     names = [line.split()[0] for line in capsys.readouterr().out.splitlines()]
-    assert names == sorted([DEFAULT, *NAMES])
+    assert names == sorted(path.stem for path in RECIPES.glob("*.yaml"))
 
 
 def test_an_unknown_recipe_names_a_similar_one():

@@ -8,6 +8,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, shipped, tiny_params
 
 from losh.commands.ablation.results import params_digest, runs_of
@@ -92,7 +93,7 @@ def test_wrong_rows_are_refused(changes, base, wanted, named):
 
 
 def test_rows_in_the_workspace_skip_finished_ones_and_restore_the_parameters(tmp_path, monkeypatch):
-    before, ran = (ROOT / "params.yaml").read_text(), []
+    before, ran = WHOLE_PARAMS.read_text(), []
     monkeypatch.chdir(tmp_path)
     Path("params.yaml").write_text(before)
 
@@ -214,7 +215,7 @@ def test_more_than_chance_means_other_seeds_and_other_clips(p_value, interval, b
 def test_the_recorded_effect_is_that_of_the_shipped_parameters():
     """Else `make run` does not say what LoSh adds: record it anew (docs/experiments.md)."""
     effects = json.loads((ROOT / "metrics/losh_effect.json").read_text())["moving_shapes"]
-    text = (ROOT / "params.yaml").read_text()
+    text = WHOLE_PARAMS.read_text()
     assert {base: effect["settings"] for base, effect in effects.items()} == {
         base: params_digest(text, base) for base in effects
     }

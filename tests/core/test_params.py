@@ -3,11 +3,12 @@
 import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.repository import WHOLE_PARAMS, git
 from fixtures.tiny_training import ROOT, shipped
 
 from losh import bases
 from losh.core.params import BackboneParams, check_params, load_params, parse_yaml
-from losh.core.params.write import generated
+from losh.core.params.write import PARAMS, generated
 from losh.errors import UserError
 
 
@@ -16,8 +17,11 @@ def changed(path: str, value: object, base: str = "mttr") -> dict:
 
 
 def test_generated_files_are_those_of_the_schema():
-    files = generated((ROOT / "params.yaml").read_text())
-    stale = [path for path, text in files.items() if (ROOT / path).read_text() != text]
+    files = generated(WHOLE_PARAMS.read_text())
+    found = {path: (ROOT / path).read_text() for path in files}
+    if git("diff", "HEAD", "--", PARAMS.name):  # as an experiment or a recipe leaves it
+        del found[PARAMS]
+    stale = [path for path, text in found.items() if files[path] != text]
     assert not stale, "run `make params`"
 
 
@@ -152,7 +156,7 @@ def test_a_missing_key_and_a_key_given_twice_are_named(tmp_path):
     with pytest.raises(UserError, match=r"flow\.iterations"):
         check_params(raw)
     path = tmp_path / "params.yaml"
-    path.write_text((ROOT / "params.yaml").read_text() + "\ntrain: {}\n")
+    path.write_text(WHOLE_PARAMS.read_text() + "\ntrain: {}\n")
     with pytest.raises(UserError, match=r"params\.yaml:\d+.*\"train\""):
         load_params(path)
     path.write_text("<<<<<<< HEAD\na: 1\n=======\na: 2\n>>>>>>> other\n")

@@ -9,7 +9,8 @@ from pkgutil import resolve_name
 
 import numpy as np
 import pytest
-from fixtures.tiny_training import ROOT, TINY_SHAPES, store_dataset
+from fixtures.repository import WHOLE_PARAMS
+from fixtures.tiny_training import TINY_SHAPES, store_dataset
 from losh.candidates.candidate import Candidate
 from losh.media.stores import FrameStore
 from losh.params import MovingShapesParams
@@ -77,7 +78,7 @@ def test_completion_prints_a_script(shell, word, capsys):
 def test_probe_finds_a_model_that_follows_the_action(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("LOSH_WORKERS", "1")
-    Path("params.yaml").write_text((ROOT / "params.yaml").read_text())
+    Path("params.yaml").write_text(WHOLE_PARAMS.read_text())
     data, shapes = Path("data"), TINY_SHAPES | {"train_videos": 1, "test_videos": 3}
     store_dataset(tmp_path, data, "d", MovingShapesParams(**shapes))
     swaps = probe.find_swaps(FrameStore(data / "frames/d"), data, "d")

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.tiny_training import ROOT
+from fixtures.repository import WHOLE_PARAMS
 
 import losh
 from losh.core.params import ZeroShotParams
@@ -31,7 +31,7 @@ def loaded(content, **settings):
         f"\ufeff{SECTION}".replace("\n", "\r\n"),
         '{"zero_shot": {"sam2_step": 1}}',
         f"train: {{of: another tool}}\n{SECTION}",
-        (ROOT / "params.yaml").read_text().replace("sam2_step: 4", "sam2_step: 1"),
+        WHOLE_PARAMS.read_text().replace("sam2_step: 4", "sam2_step: 1"),
     ],
     ids=["alone", "comment", "windows", "json", "others", "whole"],
 )
@@ -45,7 +45,7 @@ def test_without_it_the_defaults_hold(content):
 
 
 def test_what_a_file_or_a_setting_says_beats_the_defaults_for_own_video():
-    shipped = loaded((ROOT / "params.yaml").read_text())
+    shipped = loaded(WHOLE_PARAMS.read_text())
     assert (shipped.quality, shipped.precision, shipped.cuts) == ("auto", "auto", True)
     tuned = loaded("zero_shot: {sam2_side: 512, precision: fp32, cuts: false}")
     assert tuned.quality is tuned.sam2_track_side is None

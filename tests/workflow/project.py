@@ -10,8 +10,7 @@ from unittest.mock import patch
 
 import yaml
 from dvc.repo import Repo
-
-ROOT = Path(__file__).parents[2]
+from fixtures.repository import ROOT, WHOLE_PARAMS, git
 
 
 def environment() -> dict[str, str]:
@@ -28,8 +27,9 @@ class Project:
 
     def __init__(self, root: Path) -> None:
         self.root, self.environment = root, environment()
-        for name in ("dvc.yaml", "params.yaml", ".dvcignore", ".gitignore"):
+        for name in ("dvc.yaml", ".dvcignore", ".gitignore"):
             shutil.copy(ROOT / name, root / name)
+        shutil.copy(WHOLE_PARAMS, root / "params.yaml")
         with (root / ".gitignore").open("a") as file:
             file.write("ran.log\n")
         shutil.copytree(
@@ -84,17 +84,12 @@ class Project:
 def clone(root: Path) -> Path:
     """The repository's working tree, as a fresh clone of it would be."""
     root.mkdir(parents=True)
-    files = subprocess.run(
-        ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
-        cwd=ROOT,
-        check=True,
-        capture_output=True,
-        text=True,
-    ).stdout
+    files = git("ls-files", "-z", "--cached", "--others", "--exclude-standard")
     for name in files.split("\0"):
         if name and not name.startswith(("tests/", "docs/")) and (ROOT / name).is_file():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / name, root / name)
+    shutil.copy(WHOLE_PARAMS, root / "params.yaml")
     for command in (
         ["init", "-q"],
         ["config", "user.email", "t@example.invalid"],

@@ -5,6 +5,7 @@ import re
 
 import pytest
 import yaml
+from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, tiny_raw
 from test_whole_pipeline import call, clone
 
@@ -24,7 +25,7 @@ def commands() -> list[str]:
 def test_the_walk_through(tmp_path, monkeypatch):
     root = clone(tmp_path / "clone")
     monkeypatch.setenv("PYTHONPATH", str(root / "src"))
-    shapes = yaml.safe_load((ROOT / "params.yaml").read_text())["datasets"]
+    shapes = yaml.safe_load(WHOLE_PARAMS.read_text())["datasets"]
     raw = tiny_raw(shapes, train__datasets=["moving_shapes"], train__epochs=1)
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     call(root, "git", "commit", "-qam", "tiny")

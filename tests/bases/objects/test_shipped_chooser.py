@@ -35,7 +35,7 @@ SOAPBOX = SHARED / "several_objects/soapbox.mp4"
 @pytest.fixture(scope="module", autouse=True)
 def weights():
     with needing(*DEFAULT):
-        losh.load(device="cpu").segmenter.download_size()
+        losh.load("losh_sam2", device="cpu").segmenter.download_size()
 
 
 @pytest.fixture(scope="module")
@@ -89,7 +89,7 @@ def test_mirroring_sentence_and_scene_keeps_the_answer(shipped, text):
 
 def test_a_sentence_that_it_cuts_gets_a_note():
     fits, cut = ("the man " + "walking " * count for count in (38, 39))
-    model = losh.load(device="cpu")
+    model = losh.load("losh_sam2", device="cpu")
     (note,) = warnings_about([fits, cut], model)
     assert "too long" in note
     assert model.is_cut(cut) and not model.is_cut(fits)
@@ -103,7 +103,7 @@ def test_it_chooses_by_default_one_object_several_or_none(two_people):
         "both people": ["left", "right"],
         "the horse": [],
     }
-    rankings = losh.load(device="cpu").candidates(two_people, list(meant))
+    rankings = losh.load("losh_sam2", device="cpu").candidates(two_people, list(meant))
     for ranking, sides in zip(rankings, meant.values(), strict=True):
         found = ["left" if box_of(one.mask)[0] < 300 else "right" for one in ranking.chosen]
         assert sorted(found) == sides, ranking.sentence
@@ -114,7 +114,7 @@ def test_it_chooses_by_default_one_object_several_or_none(two_people):
 def test_a_figure_too_small_to_tell_is_not_ruled_out_by_its_sex():
     """SigLIP takes the woman between the two dogs for a man."""
     picture = np.array(Image.open(DOGS))[None]
-    model = losh.load(device="cpu")
+    model = losh.load("losh_sam2", device="cpu")
     alone, joined = model.candidates(picture, ["the woman", "the woman and the dogs"])
     assert [one.label for one in alone.chosen] == ["person"]
     assert sorted(one.label for one in joined.chosen) == ["dog", "dog", "person"]
@@ -125,7 +125,7 @@ def test_what_a_sentence_denies_counts_against_the_one_who_has_it():
     """The driver wears a helmet; the man who pushes from the left does not."""
     picture = next(islice(open_clip(SOAPBOX).frames(), 65, None)).image[None]
     sentences = [f"a man in a white shirt {word} a helmet" for word in ("without", "with")]
-    rankings = losh.load(device="cpu").candidates(picture, sentences)
+    rankings = losh.load("losh_sam2", device="cpu").candidates(picture, sentences)
     pusher, driver = (box_of(ranking.best.mask) for ranking in rankings)
     assert pusher[2] < driver[0] < 400
 
@@ -133,7 +133,9 @@ def test_what_a_sentence_denies_counts_against_the_one_who_has_it():
 @pytest.mark.skipif(not CARS.is_file(), reason="the open clips are not in ../shared/data")
 def test_a_plural_takes_the_car_that_the_detector_calls_a_phone():
     frames = np.stack([frame.image for frame in open_clip(CARS).frames()])
-    every, two = losh.load(device="cpu").candidates(frames, ["all the cars", "both cars"])
+    every, two = losh.load("losh_sam2", device="cpu").candidates(
+        frames, ["all the cars", "both cars"]
+    )
     assert [(one.label, one.cues[ONE_OF_ALL]) for one in every.chosen] == [("car", 4)] * 4
     assert not any(ONE_OF_ALL in one.cues for one in two.options)
 

@@ -11,6 +11,7 @@ import pytest
 import yaml
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.ready_models import save_ready_models
+from fixtures.repository import WHOLE_PARAMS
 from PIL import Image
 
 import losh
@@ -81,7 +82,7 @@ def test_the_streams_are_those_of_the_joint_mask(model, clip):
 
 
 def test_a_model_of_others_masks_by_one_stream(clip, tmp_path, monkeypatch):
-    raw = yaml.safe_load((ROOT / "params.yaml").read_text())
+    raw = yaml.safe_load(WHOLE_PARAMS.read_text())
     raw["zero_shot"] |= save_ready_models(tmp_path / "ready")
     (tmp_path / "params.yaml").write_text(yaml.safe_dump(raw))
     monkeypatch.chdir(tmp_path)

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, shipped
 
 from losh.core.runtime import stage
@@ -15,8 +16,8 @@ from losh.core.runtime import stage
 def run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(stage, "ROOT", tmp_path)
-    for name in ("dvc.yaml", "params.yaml"):
-        shutil.copy(ROOT / name, name)
+    shutil.copy(ROOT / "dvc.yaml", "dvc.yaml")
+    shutil.copy(WHOLE_PARAMS, "params.yaml")
     Path("stages").mkdir()
 
     def run_and_write(command, file, text):

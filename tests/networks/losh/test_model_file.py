@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 import torch
+from fixtures.repository import WHOLE_PARAMS
 from fixtures.small_models import (
     MODEL,
     MTTR,
@@ -25,7 +26,7 @@ CONFIG = {"model": MODEL, "pipeline": MTTR, "window": 4, "classes": ["a"]}
 
 
 def test_the_shipped_parameters_build() -> None:
-    params = load_params(Path(__file__).parents[3] / "params.yaml")
+    params = load_params(WHOLE_PARAMS)
     fresh = params.model.backbone.model_copy(update={"checkpoint": None})
     section = params.model.model_copy(update={"backbone": fresh})
     encoder = pipeline_class(section.base).make_text_encoder(section, TEXT_CONFIG)
