@@ -210,7 +210,7 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
     data = read_json(root / "train_data.json", "dvc repro train_data")
     named = (params.model.backbone.checkpoint, params.model.text_encoder)
     paths = [resolve_in_repo(Path(name)) for name in named if name is not None]
-    paths += [params.start_file] if params.train.start_from else []
+    paths += filter(None, [start_file(params)])
     files = [content_digest(path) for path in paths if path.exists()]
     # All that makes DVC run the stage again: commits of the hub, for one.
     inputs = root / "inputs" / "train.json"
@@ -222,6 +222,13 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
 """Parts that only one of model and file may have: parameters switch them on or off."""
 ADVICE = "Set the parameters of that file, or start from another"
+
+
+def start_file(params: Params) -> Path | None:
+    """Return the model file that `train.start_from` names; None if no file is started from."""
+    if params.train.start_from is None or params.zero_shot_model is not None:
+        return None
+    return params.start_file
 
 
 def start_from(model: LoSh, params: Params) -> list[str]:
