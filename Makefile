@@ -5,9 +5,10 @@ export PATH := $(CURDIR)/$(VENV)/bin:$(PATH)
 export DVC_NO_ANALYTICS := 1
 CODE := src stages scripts tests docs/conf.py
 INSTALL_LOCKED := $(VENV)/bin/python -m pip install --quiet --progress-bar off --require-hashes -r
+PYTEST := python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder
 
 .DEFAULT_GOAL := help
-.PHONY: help run test test-slow test-manual test-default test-slurm benchmark lint format params deps docs install lock
+.PHONY: help run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params deps docs install lock
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -17,10 +18,15 @@ run: install ## install what is missing and run the whole workflow on the embedd
 	dvc repro
 	@python -m losh.cli summary --brief
 
-test: $(VENV)/.test-model ## run the tests but for the slow ones
-	python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder -m "not slow"
+test: $(VENV)/.test-model ## run the quick tests; they need no network
+	$(PYTEST) -m "not integration and not slow"
 
-test-slow: $(VENV)/.test-model ## run the tests marked slow
+test-all: test test-rest ## run all tests; downloads 2 GB of weights once
+
+test-rest: $(VENV)/.test-model ## run those that `make test` leaves out
+	$(PYTEST) -m "integration or slow"
+
+test-slow: $(VENV)/.test-model ## of those, the ones marked slow
 	python -m pytest tests -m slow
 
 test-manual: $(VENV)/.test-model ## of those, the README's commands and the workflow from a wheel

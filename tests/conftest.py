@@ -25,6 +25,9 @@ BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Put the files that take minutes first: as the last one, each would leave a core idle."""
     long = (
+        "test_readme",
+        "test_wheel",
+        "test_default",
         "test_whole_pipeline",
         "test_real_recipe",
         "test_resume",

@@ -1,5 +1,4 @@
-# The same script as by hand: .ci/run. Once a week, and on request, it trains the default even if
-# dvc.lock is up to date, and a second job runs the slow tests.
+# The same script as by hand: .ci/run. The weekly run finds what changes outside the repository.
 name: ci
 
 on:
@@ -20,7 +19,7 @@ concurrency:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -29,18 +28,3 @@ jobs:
           cache: pip
           cache-dependency-path: requirements.lock
       - run: .ci/run
-        env:
-          TRAIN: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '1' || '' }}
-
-  slow:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.11"
-          cache: pip
-          cache-dependency-path: requirements.lock
-      - run: make test-slow

@@ -6,6 +6,7 @@ boxes, one target, and a refinement by weights of its own. MTTR goes through the
 evaluate and predict.
 """
 
+import re
 from pathlib import Path
 
 import numpy as np
@@ -71,6 +72,7 @@ def trained(
     return base, out
 
 
+@pytest.mark.integration
 def test_it_is_evaluated(trained: tuple[str, Path], copied_data: Path, tmp_path: Path) -> None:
     base, out = trained
     params = params_of(base, evaluate__rule="product").evaluate
@@ -79,6 +81,7 @@ def test_it_is_evaluated(trained: tuple[str, Path], copied_data: Path, tmp_path:
     assert scores["samples"] > 0 and 0 <= scores["mean_iou"] <= 1
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("chunk", [None, 3])
 def test_it_tracks_a_whole_video(trained: tuple[str, Path], chunk: int | None) -> None:
     base, out = trained
@@ -94,6 +97,7 @@ def test_it_tracks_a_whole_video(trained: tuple[str, Path], chunk: int | None) -
         assert found.mask((90, 100)).shape == (90, 100)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("base", "changes"),
     [
@@ -138,10 +142,22 @@ def test_a_base_without_its_section_is_refused() -> None:
         check_params(raw)
 
 
-def test_no_file_of_the_package_names_a_pipeline() -> None:
-    """But for the files in the pipelines' own folders, and those that read one's released files."""
+USERS_OF_THE_CHOOSER = {
+    "evaluate/boxes.py",
+    "evaluate/evaluation.py",
+    "masking/candidates/trained.py",
+    "masking/candidates/weighing.py",
+    "masking/segmenters/segmenter.py",
+    "train/features/scenes.py",
+}
+"""The base `objects` is also the chooser of losh_sam2, and has its own cache and scores."""
+
+
+@pytest.mark.parametrize("name", ["mttr", "referformer", "sgmg", "deformable", "light", "objects"])
+def test_no_file_outside_the_bases_names_a_pipeline(name: str) -> None:
     package = Path(bases.__file__).parents[1]
-    for path in package.rglob("*.py"):
-        place = path.relative_to(package)
-        if place.parts[0] not in ("bases", "released"):
-            assert "losh.bases.mttr" not in path.read_text(), place
+    named = re.compile(rf"losh\.bases(\.| import .*\b){name}\b")
+    paths = [path for path in package.rglob("*.py") if named.search(path.read_text())]
+    places = {path.relative_to(package).as_posix() for path in paths}
+    outside = {place for place in places if not place.startswith("bases/")}
+    assert places and outside == (USERS_OF_THE_CHOOSER if name == "objects" else set())

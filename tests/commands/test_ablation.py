@@ -8,8 +8,8 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.repository import WHOLE_PARAMS
-from fixtures.tiny_training import ROOT, shipped, tiny_params
+from fixtures.repository import WHOLE_PARAMS, git
+from fixtures.tiny_training import shipped, tiny_params
 
 from losh.commands.ablation.results import params_digest, runs_of
 from losh.commands.ablation.rows import BASE, RULE, SEED, SWITCHES, plan, run_here
@@ -212,9 +212,9 @@ def test_more_than_chance_means_other_seeds_and_other_clips(p_value, interval, b
     assert gain_text(0.1, p_value, interval).startswith("**+0.100**") is bold
 
 
-def test_the_recorded_effect_is_that_of_the_shipped_parameters():
-    """Else `make run` does not say what LoSh adds: record it anew (docs/experiments.md)."""
-    effects = json.loads((ROOT / "metrics/losh_effect.json").read_text())["moving_shapes"]
+def test_the_recorded_effect_is_that_of_the_long_recipe():
+    """Else its summary does not say what LoSh adds: record it anew (docs/experiments.md)."""
+    effects = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]
     text = WHOLE_PARAMS.read_text()
     assert {base: effect["settings"] for base, effect in effects.items()} == {
         base: params_digest(text, base) for base in effects

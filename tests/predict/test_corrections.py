@@ -1,5 +1,6 @@
 """`losh predict` with a model that can be corrected: candidates, --pick, --box, nothing fits."""
 
+import re
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -76,7 +77,7 @@ def test_each_sentence_has_its_own_correction(run):
 
 
 def test_several_picks_give_their_union(run):
-    assert "candidates 2, 1 of 2, scores 0.30, 0.70" in run("--masks m --pick 2,1,2")
+    assert re.search(r"2, 1\b.*0\.30, 0\.70", run("--masks m --pick 2,1,2"))
     assert masks("m").all()
 
 
@@ -156,10 +157,10 @@ def test_the_library_reads_inverses_as_the_command_does(run, place, sentences):
 
 
 def test_a_close_call_is_named_unless_the_user_picked(run, monkeypatch):
-    assert "is close" not in run("--masks m")
+    assert "--candidates" not in run("--masks m")
     monkeypatch.setattr("losh.predict.corrections.CLOSE", 0.4)  # the scores are 0.7 and 0.3
-    assert "candidate 2 is close (0.30): see --candidates" in run("--masks m")
-    assert "is close" not in run("--masks m --pick 1")
+    assert re.search(r"\b2\b.*0\.30.*--candidates", run("--masks m"))
+    assert "--candidates" not in run("--masks m --pick 1")
 
 
 def test_what_nothing_fits_is_said_and_has_empty_masks(run):

@@ -51,6 +51,7 @@ def alone(tiny_data: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return out
 
 
+@pytest.mark.integration
 def test_two_processes_learn_what_one_does(alone: Path, tiny_data: Path, tmp_path: Path):
     torchrun = ["--standalone", "--nproc-per-node=2"]
     two = start_training(tmp_path, tiny_data, {"train__epochs": 1}, torchrun=torchrun)
@@ -88,6 +89,7 @@ OFF = {
 """What can be switched off so that parts of the network get no gradient."""
 
 
+@pytest.mark.integration
 def test_two_processes_train_with_each_loss_and_rate_off(tiny_data: Path, tmp_path: Path):
     each = [{"train__epochs": 1, **changes} for changes in OFF.values()]
     # In parts of one clip: gradients are then awaited for the last part alone.

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import torch
-from fixtures.launched_training import finished, start_training, stopped_at
+from fixtures.launched_training import finished, start_training, stopped_at, train_each
 from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 
@@ -30,7 +30,9 @@ TWO = {"LOSH_PROCESSES": "2"}
 def undisturbed(tiny_data: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A training in one process that nothing interrupted."""
     out = tmp_path_factory.mktemp("undisturbed")
-    finished(start_training(out, tiny_data, DROPOUT))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("LOSH_DEVICE", "cpu")
+        train_each(out, tiny_data, [DROPOUT])
     return out
 
 
@@ -56,6 +58,7 @@ def wait_for_state(out: Path, process: subprocess.Popen) -> None:
         time.sleep(0.02)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("number", "send"),
     [
@@ -82,6 +85,7 @@ def test_a_killed_training_resumes(
     assert outputs(tmp_path) == outputs(undisturbed)
 
 
+@pytest.mark.integration
 def test_two_processes_that_are_stopped_resume(
     undisturbed_two: Path, tiny_data: Path, tmp_path: Path
 ):
@@ -153,6 +157,7 @@ def counting_model(*params: object) -> LoSh:
     return model
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("base", ["mttr", "referformer", "sgmg"])
 def test_buffers_augmentation_and_a_trained_text_encoder_resume_to_the_bit(
     base: str, tiny_data: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -10,6 +10,8 @@ from project import ROOT
 
 from losh.errors import UserError
 
+pytestmark = pytest.mark.integration
+
 SCRIPT = runpy.run_path(str(ROOT / "scripts/check_default.py"))
 FILES = {
     "dvc.yaml": """

@@ -2,10 +2,13 @@
 
 import sys
 
+import pytest
 from project import clone
 from test_whole_pipeline import call
 
 from losh.commands.experiments import references
+
+pytestmark = pytest.mark.integration
 
 
 def test_an_experiment_of_one_stage_is_saved(tmp_path):

@@ -12,6 +12,8 @@ from project import Project
 
 from losh.masking.zero_shot import MODELS
 
+pytestmark = pytest.mark.integration
+
 ROOT = Path(__file__).parents[2]
 BEFORE_TRAINING = [
     "download",

@@ -22,6 +22,8 @@ from losh.networks.losh.checkpoint import model_from, read_model_file
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.training import validate
 
+pytestmark = pytest.mark.integration
+
 DEV = SHARED / "jhmdb_dev"
 BAR = 0.5
 """Mean IoU on clips of unseen source videos."""

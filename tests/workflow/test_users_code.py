@@ -11,6 +11,8 @@ from fixtures.dataset_fixtures import make_a2d
 from fixtures.tiny_training import ROOT, tiny_raw
 from project import Project
 
+pytestmark = pytest.mark.integration
+
 READER = """
 from losh.datasets.published import a2d_sentences
 

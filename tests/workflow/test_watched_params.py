@@ -30,6 +30,8 @@ from losh.data.flow import compute as flow
 from losh.errors import UserError
 from losh.train.features import compute, plan
 
+pytestmark = pytest.mark.integration
+
 GRAPH = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
 STAGES = {name: entry.get("do", entry) for name, entry in GRAPH.items() if name != "check"}
 HARMLESS = {

@@ -13,6 +13,8 @@ from project import clone, environment
 
 from losh.commands.project import RECORD, digests, project_files
 
+pytestmark = pytest.mark.integration
+
 
 def pip(*words):
     command = [sys.executable, "-m", "pip", *map(str, words)]

@@ -22,6 +22,8 @@ from fixtures.dataset_fixtures import (
 from fixtures.tiny_training import TINY_SHAPES, tiny_raw
 from project import clone, environment
 
+pytestmark = pytest.mark.integration
+
 DATASETS = ["moving_shapes", "a2d_sentences", "refer_youtube_vos", "refer_davis17"]
 
 

@@ -2,6 +2,7 @@
 
 import ast
 import hashlib
+import json
 from pathlib import Path
 
 import pytest
@@ -17,20 +18,40 @@ READERS = {
     "short_text": "colours negation openings shorten sides subject tags things wording words",
     "bases/objects": "appearance geometry inputs words",
 }
-DIGESTS = {2: "cdef5a280263"}
+DIGESTS = {2: "4f3a80a8bc40"}
+
+
+def literals(source):
+    """Return the strings and numbers of each statement in their order, but for docstrings."""
+    found = []
+    for statement in ast.parse(source).body:
+        nodes = list(ast.walk(statement))
+        docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+        constants = {node for node in nodes if isinstance(node, ast.Constant)} - docstrings
+        ordered = sorted(
+            constants, key=lambda node: (node.lineno, node.col_offset, str(node.value))
+        )
+        found.append([str(node.value).split() for node in ordered])
+    return [statement for statement in found if statement]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("A = {'red', 'tan'}; B = {'big'}", "A = {'red'}; B = {'tan', 'big'}"),
+        ("A = {'x': 'red tan', 'y': 'big'}", "A = {'x': 'red', 'y': 'tan big'}"),
+        ("def f(x): return 0.2 < x < 0.8", "def f(x): return 0.8 < x < 0.2"),
+    ],
+)
+def test_a_moved_word_and_swapped_thresholds_count_and_a_docstring_does_not(before, after):
+    assert literals(after) != literals(before) == literals(f"'Words.'\n{before}")
 
 
 def test_no_word_list_or_threshold_changes_unnoticed():
-    """Count each word and number in the code that makes the inputs, but for its docstrings."""
-    literals = []
-    for folder, names in READERS.items():
-        for name in names.split():
-            source = Path(losh.__file__).parent / folder / f"{name}.py"
-            nodes = list(ast.walk(ast.parse(source.read_text(encoding="utf-8"))))
-            docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
-            constants = {node for node in nodes if isinstance(node, ast.Constant)} - docstrings
-            literals += [word for node in constants for word in str(node.value).split()]
-    digest = hashlib.sha256(" ".join(sorted(literals)).encode()).hexdigest()[:12]
+    package = Path(losh.__file__).parent
+    paths = [package / folder / f"{n}.py" for folder in READERS for n in READERS[folder].split()]
+    found = [literals(path.read_text(encoding="utf-8")) for path in paths]
+    digest = hashlib.sha256(json.dumps(found).encode()).hexdigest()[:12]
     assert DIGESTS.get(VERSION) == digest, (
         "stored choosers may get other inputs. If so, raise inputs.VERSION and score the shipped "
         "chooser again. Then record the digest here"

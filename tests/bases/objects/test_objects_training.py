@@ -30,6 +30,8 @@ from losh.evaluate.evaluation import evaluate
 from losh.networks.pretrained import computing
 from losh.train.features import compute
 
+pytestmark = pytest.mark.integration
+
 ONE_EPOCH = {"train__epochs": 1, "objects__layouts": 0.2}
 
 

@@ -27,6 +27,8 @@ from losh.predict.clips import open_clip
 from losh.predict.predict import Session, warnings_about
 from losh.short_text.wording import places_of
 
+pytestmark = pytest.mark.integration
+
 DOGS = SHARED / "refer_davis17_mini/DAVIS/JPEGImages/480p/dogs-jump/00037.jpg"
 CARS = SHARED / "open_clips/car-detection.mp4"
 SOAPBOX = SHARED / "several_objects/soapbox.mp4"

@@ -158,6 +158,7 @@ def test_file_round_trip(made: tuple, tmp_path: Path, prefix: str, wrapped: bool
     torch.testing.assert_close(a, b, atol=1e-3, rtol=1e-3)
 
 
+@pytest.mark.integration
 def test_a_training_takes_the_released_file(made: tuple, tmp_path: Path) -> None:
     base, model, state = made
     path = written(base, state, tmp_path / "in.pth")
@@ -187,6 +188,7 @@ def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
     assert load_model(params.start_file, tokenizer=False)[1]["window"] == 12
 
 
+@pytest.mark.integration
 def test_an_imported_model_is_evaluated(made: tuple, copied_data: Path, tmp_path: Path) -> None:
     base, _, state = made
     out = tmp_path / "model.safetensors"

@@ -25,6 +25,8 @@ from losh.core.runtime import parallel
 from losh.core.runtime.parallel import WorkerRequirements, map_items
 from losh.errors import UserError
 
+pytestmark = pytest.mark.integration
+
 CERTIFICATE = (
     "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=losh -keyout key.pem -out cert.pem -days 2"
 )

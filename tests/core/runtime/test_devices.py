@@ -1,5 +1,7 @@
 """Old drivers, GPUs without kernels and MPS, with stand-ins for nvidia-smi and torch's queries."""
 
+import re
+
 import pytest
 import torch
 
@@ -53,10 +55,10 @@ def test_who_chooses_the_cpu_is_not_warned(equip, monkeypatch, capsys, choice):
 
 def test_a_gpu_without_kernels_is_refused_and_doctor_lists_all(equip):
     equip(gpus=[(8, 6), (7, 0)])
-    with pytest.raises(UserError, match="GPU 1, Tesla, is sm_70, but torch is built for sm_75"):
+    with pytest.raises(UserError, match=r"GPU 1.*sm_70.*sm_75"):
         machine.check_device()
     assert machine.pick_device() == torch.device("cuda", 0)
-    assert "1 of 2 GiB free; GPU 1, Tesla, is sm_70" in version_line()
+    assert re.search(r"1 of 2 GiB.*GPU 1.*sm_70", version_line())
 
 
 @pytest.mark.parametrize(

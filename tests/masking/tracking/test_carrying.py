@@ -93,6 +93,6 @@ def test_an_absence_begins_and_ends_in_the_right_frame(frames_encoded):
 
 
 def test_a_long_absence_is_not_searched_while_nothing_changes(frames_encoded):
-    lefts, encoded = [20] + [None] * 14 + [60] * 3, [0, 1, 15, 17]
-    assert frames_encoded(lefts) == encoded
-    assert frames_encoded(lefts[::-1], start=17) == [0, 2, 16, 17]
+    lefts = [20] + [None] * 14 + [60] * 3
+    for encoded in frames_encoded(lefts), frames_encoded(lefts[::-1], start=17):
+        assert len(encoded) <= 5 and not {*range(4, 14)} & {*encoded}

@@ -144,10 +144,19 @@ def test_a_gpu_outlines_boxes_together_and_finds_the_same(params):
 
 
 def test_a_gpu_encodes_the_key_frames_together(params, tmp_path, monkeypatch):
-    monkeypatch.setattr(Proposer, "_followed", lambda *_: None)  # its waits depend on the weights
+    followed, waits_of_linking = Proposer._followed, []
+
+    def counted(*given):
+        before = ours(gpu)
+        mask = followed(*given)
+        waits_of_linking.append(ours(gpu) - before)
+        return mask
+
+    monkeypatch.setattr(Proposer, "_followed", counted)  # how often it runs depends on the weights
     params, batches = changed(params, cuts=True, **save_losh_sam2_models(tmp_path)), []
     with pretend_gpu("cuda") as gpu:
         encoder = load_sam2(params, gpu.device).model.vision_encoder
         with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
             make_model("losh_sam2", params, gpu.device).proposals(CLIP, [("a person",) * 2])
-    assert batches == [params.key_frames] and ours(gpu) == 2 * params.key_frames, gpu.waits
+    assert batches == [params.key_frames] and set(waits_of_linking) == {1}
+    assert ours(gpu) - sum(waits_of_linking) == 2 * params.key_frames, gpu.waits

@@ -151,7 +151,8 @@ def test_motion_is_relative_to_the_camera(model):
 def test_an_object_that_enters_late_and_one_that_returns(model):
     clip = scene(red=([30] * 2 + [None] * 5 + [40] * 2, 40), green=([None] * 8 + [200], 40))
     red, green = model.propose(clip, [("the red car",) * 2, ("the green car",) * 2])
-    assert {prompt.frame for prompt in red.best.prompts} >= {0, 8} and green.best.frame == 8
+    assert {prompt.frame for prompt in red.best.prompts} == {0, 7, 8}  # it returns in frame 7
+    assert green.best.frame == 8
 
 
 def test_a_track_that_a_key_frame_contradicts_is_mended(model, monkeypatch):

@@ -18,6 +18,8 @@ from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.siglip import load_matcher
 from losh.predict.clips import ArrayClip, open_clip
 
+pytestmark = pytest.mark.integration
+
 PARAMS, CPU = ZeroShotParams(key_frames=1), torch.device("cpu")
 PEOPLE = ROOT / "examples" / "people.mp4"
 
@@ -66,7 +68,20 @@ def test_someone_who_passes_between_even_key_frames_is_found(capfd):
     assert "of 40 frames" in capfd.readouterr().err
 
 
-def test_a_fighter_who_is_asked_for_alone_leaves_out_the_other():
+NEAR_TIE = pytest.mark.xfail(
+    reason="a bystander stands further right and wins by 0.01, which rounding can reverse",
+    raises=AssertionError,
+)
+
+
+@pytest.mark.parametrize(
+    "sentence",
+    [
+        "the man with the blue belt in the middle",
+        pytest.param("the fighter on the right", marks=NEAR_TIE),
+    ],
+)
+def test_a_fighter_who_is_asked_for_alone_leaves_out_the_other(sentence):
     folder = SHARED / "several_objects"
     if not folder.is_dir():
         pytest.skip(f"{folder} is missing")
@@ -74,7 +89,6 @@ def test_a_fighter_who_is_asked_for_alone_leaves_out_the_other():
         truth = np.stack([Image.open(archive.open(name)) for name in sorted(archive.namelist())])
     settings = losh.Settings(zero_shot={"key_frames": 3})
     model = losh.load("losh_sam2", device="cpu", settings=settings)
-    sentence = "the man with the blue belt in the middle"  # "on the right" fits a bystander too
     masks = model.segment(frames_of(folder / "judo.mp4")[:10], sentence)
     own, other = (masks[truth[:10] == number].mean() for number in (1, 2))
     assert own > 0.8 and other < 0.2

@@ -73,6 +73,7 @@ def predict(model):
     assert [frame.masks.shape for frame in frames] == [(1, 48, 64)] * 3
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("base", "backbone"), CASES)
 def test_a_base_trains_is_scored_and_predicts(base, backbone, frozen, windows, tmp_path, gpu):
     data, scratch = shutil.copytree(windows, tmp_path / "data"), tmp_path / "scratch"
@@ -87,12 +88,14 @@ def test_a_base_trains_is_scored_and_predicts(base, backbone, frozen, windows, t
         predict(losh.load(data / "model/model.safetensors", settings=losh.Settings(chunk=2)))
 
 
+@pytest.mark.integration
 def test_a_text_encoder_trains_in_fp16_with_checkpointed_blocks(windows, tmp_path, gpu):
     changes = {"text_encoder_learning_rate": 1e-4, "precision": "fp16", "checkpoint_blocks": True}
     params = tiny_params(**ONE_STEP, **{f"train__{key}": x for key, x in changes.items()})
     assert train(params, tmp_path, tmp_path, windows, tmp_path / "scratch")["loss"]["total"] > 0
 
 
+@pytest.mark.integration
 def test_flow_waits_once_per_batch(windows, tmp_path, gpu):
     index = flow.compute_flow(windows / "frames/tiny", tmp_path / "flow", TINY_FLOW, tmp_path)
     pairs = [len(row["pairs"]) // 2 for row in index["videos"].values()]
@@ -110,12 +113,14 @@ def davis(tmp_path_factory):
     return root / "data"
 
 
+@pytest.mark.integration
 def test_whole_videos_are_scored_and_refined(davis, untrained, ready, tmp_path, gpu):
     data = shutil.copytree(davis, tmp_path / "data")
     params = tiny_params(evaluate__refine="sam2", evaluate__threshold=0.0).evaluate
     assert evaluate("davis", params, data, tmp_path, untrained, ready)["samples"] > 0
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("model", ["clipseg", "grounded_sam2", "losh_sam2", "sam3"])
 def test_candidates_are_found(model, davis, ready, tmp_path, gpu):
     data = shutil.copytree(davis, tmp_path / "data")
@@ -124,6 +129,7 @@ def test_candidates_are_found(model, davis, ready, tmp_path, gpu):
     assert any(any(one.masks) for candidates in found.values() for one in candidates)
 
 
+@pytest.mark.integration
 def test_losh_sam2_predicts(ready, gpu):
     tracker = make_segmenter("losh_sam2", gpu.device, Options(zero_shot=lambda: ready)).tracker
     frames = list(tracker.start(ArrayClip(VIDEO), [("a red person moving", "a red person")]))

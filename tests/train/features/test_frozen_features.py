@@ -190,6 +190,7 @@ def test_other_weights_than_the_cache_s_or_the_file_s_are_refused(light, cached,
         load_model(tmp_path / "m.safetensors")
 
 
+@pytest.mark.integration
 def test_all_of_losh_trains_and_its_file_segments_a_video(trained):
     losses = json.loads((trained / "metrics/train.json").read_text())["loss"]
     assert losses["consistency"] > 0 and losses["intersection"] > 0
@@ -202,6 +203,7 @@ def test_all_of_losh_trains_and_its_file_segments_a_video(trained):
     assert [frame.masks.shape for frame in frames] == [(1, 50, 70)] * 5
 
 
+@pytest.mark.integration
 def test_a_stopped_training_resumes_exactly(light, cached, trained, tmp_path):
     with stopped_at(2):
         train_each(tmp_path, cached, [light])
@@ -210,12 +212,14 @@ def test_a_stopped_training_resumes_exactly(light, cached, trained, tmp_path):
     assert ours.read_bytes() == theirs.read_bytes()
 
 
+@pytest.mark.integration
 def test_two_processes_learn_what_one_does(light, cached, trained, tmp_path):
     assert "2 process(es)" in finished(start_training(tmp_path, cached, light, LOSH_PROCESSES="2"))
     one, two = (json.loads((out / "metrics/train.json").read_text()) for out in (trained, tmp_path))
     assert one["loss"]["total"] == pytest.approx(two["loss"]["total"], rel=1e-2)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("every", [1, 2])
 def test_the_recipe_for_own_data_trains_and_scores(every, light, tmp_path, monkeypatch):
     """With masks in every frame whole videos are scored, which the cache does not hold."""
