@@ -157,10 +157,10 @@ def test_the_library_reads_inverses_as_the_command_does(run, place, sentences):
 
 
 def test_a_close_call_is_named_unless_the_user_picked(run, monkeypatch):
-    assert "--candidates" not in run("--masks m")
+    assert "0.30" not in run("--masks m")
     monkeypatch.setattr("losh.predict.corrections.CLOSE", 0.4)  # the scores are 0.7 and 0.3
     assert re.search(r"\b2\b.*0\.30.*--candidates", run("--masks m"))
-    assert "--candidates" not in run("--masks m --pick 1")
+    assert "0.30" not in run("--masks m --pick 1")
 
 
 def test_what_nothing_fits_is_said_and_has_empty_masks(run):
