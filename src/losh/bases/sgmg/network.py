@@ -158,10 +158,23 @@ class MaskRefiner(nn.Module):
 
 def summed(levels: Sequence[Tensor]) -> Tensor:
     """Add up memory maps [M, C, h_i, w_i], finest first, resized to the finest (bicubic)."""
-    size = levels[0].shape[-2:]
-    return torch.stack(
-        [F.interpolate(x, size=size, mode="bicubic", align_corners=False) for x in levels]
-    ).sum(0)
+    height, width = levels[0].shape[-2:]
+    dtype = torch.promote_types(levels[0].dtype, torch.float32)
+    # Two matrix products equal F.interpolate, whose backward pass on CUDA has one thread per pixel
+    # loop over all frames and channels.
+    with torch.autocast(levels[0].device.type, enabled=False):
+        total = levels[0].to(dtype)
+        for level in levels[1:]:
+            x = level.to(dtype)
+            rows, columns = _bicubic(x.shape[-2], height, x), _bicubic(x.shape[-1], width, x)
+            total = total + rows @ (x @ columns.T)
+    return total
+
+
+def _bicubic(old: int, new: int, like: Tensor) -> Tensor:
+    """Return the matrix [new, old] that resizes one axis."""
+    identity = torch.eye(old, dtype=like.dtype, device=like.device)[None, None]
+    return F.interpolate(identity, size=(new, old), mode="bicubic", align_corners=False)[0, 0]
 
 
 def patches_of(masks: Tensor) -> Tensor:
