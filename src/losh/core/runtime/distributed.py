@@ -45,9 +45,13 @@ class Processes:
         return self.rank == 0
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
-        """Return the sum of a tensor over all processes; one alone need not move it to its GPU."""
+        """Return the sum of a tensor over all processes, on its device.
+
+        Numbers on the CPU go through gloo. Through NCCL, reading their sum would wait for all that
+        the GPU has yet to do.
+        """
         if self.world > 1:
-            values = values.to(self.device, copy=True)
+            values = values.clone()
             dist.all_reduce(values)
         return values
 
@@ -82,7 +86,7 @@ def start() -> Processes:
     if device.type == "cuda":
         torch.cuda.set_device(device)
     if world > 1 and not dist.is_initialized():
-        backend = "nccl" if device.type == "cuda" else "gloo"
+        backend = "cpu:gloo,cuda:nccl" if device.type == "cuda" else "gloo"
         address = os.environ.get(RENDEZVOUS)
         dist.init_process_group(
             backend, timeout=PATIENCE, init_method=address, rank=rank, world_size=world
@@ -95,7 +99,7 @@ def stop() -> None:
     # Call this in `finally`. After an error NCCL would wait for operations that the others never
     # join; without this call it drops them when the process ends.
     failed = sys.exc_info()[0] is not None
-    if dist.is_initialized() and not (failed and dist.get_backend() == "nccl"):
+    if dist.is_initialized() and not (failed and "nccl" in dist.get_backend()):
         dist.destroy_process_group()
 
 
