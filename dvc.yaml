@@ -287,6 +287,7 @@ stages:
       - src/losh/core/runtime/distributed.py
       - src/losh/core/runtime/precision.py
       - src/losh/data/clips
+      - src/losh/data/validation.py
       - src/losh/legacy/model_files.py
       - src/losh/legacy/parameters.py
       - src/losh/masking/inference/cached.py
@@ -306,6 +307,7 @@ stages:
       - src/losh/train/curves.py
       - src/losh/train/inputs.py
       - src/losh/train/optimizers.py
+      - src/losh/train/stopped.py
       - src/losh/train/trainer.py
       - src/losh/train/training.py
       - data/train_data.json

@@ -16,6 +16,8 @@
   train.flip: 0.5
   train.precision: fp32
   train.seed: 42
+  train.tf32: true # PyTorch 1.10 or 1.11 on A6000, A40 or RTX 3090
+  evaluate.tf32: true
   train.validation_fraction: 0.0
   train.losses: {auxiliary: true, intersection_form: hard}
   evaluate: {rule: long, precision: fp32, order: file, threshold: 0.5, chunk: null}
@@ -100,6 +102,8 @@ losh_(referformer|sgmg): {train.augmentation.reach: 1}
   model.backbone.checkpoint: torchvision
 (referformer|sgmg)_refer.*scratch: {train.epochs: 10, train.milestones: [6, 8]}
 referformer:
+  train.tf32: false # V100
+  evaluate.tf32: false
   model.base: referformer
   BASE: {mask_layers: 3, mask_channels: 8}
   train: {learning_rate: 1e-4, backbone_learning_rate: 5e-5, batch_size: 8}

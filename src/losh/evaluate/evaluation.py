@@ -13,6 +13,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.runtime.distributed import require_shared_folder, start, stop
 from losh.core.runtime.files import write_csv, write_json
+from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.spreadsheets import write_table
 from losh.data.clips.samples import read_expressions
 from losh.evaluate.bootstrap import read_table, score_intervals
@@ -71,7 +72,8 @@ def evaluate(
         segmenter = make_segmenter(path, processes.device, options)
         setup = EvaluationSetup(None, store, root, params, processes, out, model=segmenter)
         expressions = read_expressions(root / "short_text" / f"{name}.csv")
-        result = protocol.evaluate(setup, expressions, name)
+        with tf32_products(params.tf32):
+            result = protocol.evaluate(setup, expressions, name)
         return _write(setup, result, name, metrics) if processes.is_main else {}
     finally:
         stop()

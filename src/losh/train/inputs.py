@@ -24,8 +24,9 @@ from losh.core.runtime.files import (
     sha256_of,
     write_json,
 )
-from losh.core.runtime.stage import draw, fingerprint, library_versions, stage_params
+from losh.core.runtime.stage import fingerprint, library_versions, stage_params
 from losh.data.clips.samples import Sample, build_samples, read_expressions
+from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks
 from losh.masking.inference.predictor import TextCache
@@ -90,28 +91,29 @@ def load_train_samples(
     return samples, left_out
 
 
-def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[tuple[str, str]]:
-    """Choose the videos that are held out for validation, as (dataset, video).
+def load_validation(params: Params, samples: list[Sample], root: Path) -> list[Sample]:
+    """Return the samples of `held_out_videos`: of `samples`, or of a folder's split valid."""
+    found = []
+    for name in params.train.datasets:
+        store = FrameStore(root / "frames" / name)
+        table = read_expressions(root / "short_text" / f"{name}.csv")
+        videos = held_out_videos(name, table, params, store.index)
+        found += [s for s in samples if s.dataset == name and s.video in videos]
+        valid = table[table["video"].isin(videos) & (table["split"] == VALID)]
+        found += build_samples(store, valid, train=False)[0]
+    return found
 
-    A digest of the seed and the video's name decides, so adding a dataset moves no video of
-    another. With fraction > 0 at least one video is held out, and each dataset keeps one. Datasets
-    of pictures may share them: a picture is held out of all. Clips cut from one recording
-    are held out together; a video of several recordings only if all of them are.
-    """
-    videos = {(s.dataset, s.video): "" if s.picture else s.dataset for s in samples}
-    draws = {video: draw(f"{seed}/{source}/{video[1]}") for video, source in videos.items()}
+
+def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[tuple[str, str]]:
+    """Return `share_of` each dataset's videos, as (dataset, video)."""
+    datasets: dict[tuple[str, bool], dict[str, tuple[str, ...]]] = {}
     for s in samples:
-        if s.sources:
-            draws[s.dataset, s.video] = max(draw(f"{seed}//{source}") for source in s.sources)
-    if fraction == 0 or len(draws) < 2:
-        return set()
-    held_out = {video for video, value in draws.items() if value < fraction}
-    held_out = held_out or {min(draws, key=draws.__getitem__)}
-    for name in {dataset for dataset, _ in draws}:
-        own = {video for video in draws if video[0] == name}
-        if own <= held_out:  # a small dataset must not vanish from training
-            held_out.discard(max(own, key=draws.__getitem__))
-    return held_out
+        datasets.setdefault((s.dataset, s.picture), {})[s.video] = s.sources
+    return {
+        (name, video)
+        for (name, pictures), videos in datasets.items()
+        for video in share_of(videos, "" if pictures else name, fraction, seed)
+    }
 
 
 def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> list[Sample]:
@@ -192,10 +194,12 @@ def _load_features(path: Path) -> dict[str, SentenceFeatures]:
 
 
 def training_fingerprint(params: Params, root: Path, code: str) -> str:
-    """Return 16 hex digits that name a training's folder in scratch/train.
+    """Return 16 hex digits of `training_inputs`: they name a training's folder in scratch/train."""
+    return fingerprint(training_inputs(params, root, code))
 
-    They change with the parameters that the stage train depends on, the data, the contents of
-    the files and models that parameters name, and the versions of libraries.
+
+def training_inputs(params: Params, root: Path, code: str) -> dict[str, Any]:
+    """Return all that decides a training's result, by the name that a user knows it by.
 
     Args:
         params: all parameters.
@@ -216,7 +220,13 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
     inputs = root / "inputs" / "train.json"
     checked = read_json(inputs, "dvc repro check") if inputs.is_file() else {}
     files += sorted(mark for part in ("files", "models") for mark in checked.get(part, {}).values())
-    return fingerprint(code, values, data, sorted(set(files)), library_versions(*LIBRARIES))
+    return {
+        "parameters": values,
+        "data": data,
+        "weights to start from": sorted(set(files)),
+        "code": code,
+        "versions of libraries": library_versions(*LIBRARIES),
+    }
 
 
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")

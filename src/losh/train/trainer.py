@@ -34,6 +34,8 @@ from losh.train.optimizers import make_optimizer
 
 SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
+LEAST_SCALE = 2.0**-8
+"""Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
 
 
 class StopRequest:
@@ -162,7 +164,8 @@ class Trainer:
 
         Raises:
             SystemExit: 128 + the signal's number, where one asked for it; the state is saved.
-            UserError: the loss is not finite and train.on_error is `stop`.
+            UserError: the loss is not finite and train.on_error is `stop`; or it is `skip`, and
+                all steps of this epoch or most of the training were skipped.
         """
         self.model.train()
         progress = self.progress
@@ -180,7 +183,16 @@ class Trainer:
                 bar.update()
                 self._save_if_due()
         self._read_losses()
-        done = max(1, progress.step - int(progress.sums.pop("skipped_steps", 0)))
+        done = progress.step - int(progress.sums.pop("skipped_steps", 0))
+        if not done or progress.skipped > steps / 2:
+            of_epoch = f"all {progress.step} step(s) of epoch {progress.epoch + 1}"
+            which = f"{progress.skipped} of {steps} steps" if done else of_epoch
+            raise UserError(
+                f"the training diverged: {which} were skipped, because their loss or gradient was "
+                "not finite",
+                "Lower train.learning_rate"
+                + (", or set train.precision to fp32" if self.scaled else ""),
+            )
         means = {name: value / done for name, value in progress.sums.items()}
         progress.epoch, progress.step, progress.sums = progress.epoch + 1, 0, {}
         return means
@@ -247,6 +259,9 @@ class Trainer:
         names = sorted(totals)
         values = self.processes.sum(torch.stack([totals[name] for name in names]))
         norm = update_weights(self.optimizer, self.scaler, self.params.clip_norm, self.scaled)
+        if self.scaled:  # an overflow only means a smaller scale, as long as that can help
+            scale = self.scaler.scale(torch.ones_like(norm))
+            norm = torch.where(scale > LEAST_SCALE, norm.nan_to_num(0.0, 0.0), norm)
         where = f"epoch {self.progress.epoch + 1}, step {self.progress.step + 1}; "
         where += self.task.describe(loaded)
         return names, read_later(torch.cat([values, norm[None]])), where
@@ -264,8 +279,7 @@ class Trainer:
         (names, read, where), self._unread = self._unread, None
         *losses, norm = read()
         terms = dict(zip(names, losses, strict=True))
-        # Under fp16 an infinite gradient only means a smaller scale.
-        if not math.isfinite(terms["total"] + (0.0 if self.scaled else norm)):
+        if not math.isfinite(terms["total"] + norm):
             shown = ", ".join(f"{name} {value:.4g}" for name, value in terms.items())
             where = "; ".join(self.processes.gather(where))
             what = f"the loss is not finite ({shown}, gradient {norm:.4g}) in {where}"
@@ -309,6 +323,11 @@ def update_weights(
     return norm
 
 
+def warmup_steps(steps: int, params: TrainParams) -> int:
+    """Return `warmup_steps`, or a quarter of the training if they would take more than half."""
+    return params.warmup_steps if params.warmup_steps <= steps / 2 else steps // 4
+
+
 def rate_factor(step: int, epoch: int, steps: int, params: TrainParams) -> float:
     """Return the factor of all rates: a linear warm-up times the fall that `schedule` names.
 
@@ -322,7 +341,7 @@ def rate_factor(step: int, epoch: int, steps: int, params: TrainParams) -> float
         steps: optimiser steps of the whole training.
         params: the section `train`.
     """
-    warmup = min(1.0, (step + 1) / params.warmup_steps) if params.warmup_steps else 1.0
+    warmup = min(1.0, (step + 1) / max(1, warmup_steps(steps, params)))
     if params.schedule == "cosine":
         return warmup * (1 + math.cos(math.pi * step / steps)) / 2
     return warmup * params.gamma ** sum(epoch >= milestone for milestone in params.milestones)

@@ -1,7 +1,7 @@
 """Stage train: from data/train_data.json and params.yaml to data/model and metrics/train."""
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import asdict
 from functools import partial
@@ -17,11 +17,13 @@ from losh.core.params import Params, TrainParams
 from losh.core.runtime.distributed import Processes, require_shared_folder, start, stop
 from losh.core.runtime.files import link, resolve_in_repo, write_json
 from losh.core.runtime.machine import whole_number
+from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, keep_newest, locked, prune, stage_digest
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches
-from losh.data.clips.samples import Sample, group_samples, without_copies
+from losh.data.clips.samples import Sample, group_samples, read_expressions, without_copies
+from losh.data.validation import valid_videos
 from losh.errors import UserError
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.overlap import Overlap
@@ -31,19 +33,23 @@ from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.curves import draw_curves, write_curves
 from losh.train.inputs import (
     load_train_samples,
+    load_validation,
     read_sentences,
     start_from,
     take_model,
     training_fingerprint,
-    validation_videos,
+    training_inputs,
     without_held_out,
 )
-from losh.train.trainer import Trainer
+from losh.train.stopped import LAST, STATE, note_start
+from losh.train.trainer import Trainer, warmup_steps
 
-LAST = "last.safetensors"
-"""A training that has it is finished."""
 KEPT = 4
 """Folders of finished trainings that stay in scratch/train: those that changed last."""
+NAMED = 10
+"""Held-out videos of a dataset that are printed; train.json has all of them."""
+HeldOut = dict[str, dict[str, list[str]]]
+"""Dataset -> split -> the videos that validation uses."""
 
 
 def train(
@@ -85,23 +91,27 @@ def train(
             if processes.is_main and not reuse and (work / LAST).exists():
                 prune(work, keep={LAST})
                 (work / LAST).unlink()  # last: after a kill the old state must not be resumed
+            if processes.is_main:
+                note_start(work, training_inputs(params, root, code))
             processes.wait()
             run = _train if params.pipeline.reads_frames else _train_own
-            trainer = run(params, root, work, processes)
+            with tf32_products(params.train.tf32):
+                trainer, held_out = run(params, root, work, processes)
             if not processes.is_main:
                 return {}
-            summary = _write_outputs(trainer, work, out, metrics)
+            summary = _write_outputs(trainer, held_out, work, out, metrics)
     finally:
         stop()
     return summary
 
 
-def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trainer:
+def _train(params: Params, root: Path, work: Path, processes: Processes) -> tuple[Trainer, HeldOut]:
     """Train to the end; the best and the last weights are then in `work`."""
     options = params.train
     samples, left_out = load_train_samples(options.datasets, root)
-    held_out = validation_videos(samples, options.validation_fraction, options.seed)
-    validation = [without_copies(s) for s in samples if (s.dataset, s.video) in held_out]
+    validation = [without_copies(s) for s in load_validation(params, samples, root)]
+    held_out = {(s.dataset, s.video) for s in validation}
+    named = _by_split(held_out, root)
     drawn = samples
     if options.augmentation.clips == "sparse":
         drawn, left_out = load_train_samples(options.datasets, root, sparse=True)
@@ -113,6 +123,8 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
             f"{processes.world} process(es) on {processes.device.type}"
             + "".join(f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
         )
+        for note in _validation_notes(named, params, root):
+            print(f"train: {note}")
         if options.batch_size > len(groups):
             print(
                 f"train.batch_size is {options.batch_size}, but there are only {len(groups)} "
@@ -129,13 +141,13 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
     model.base.backbone.freeze_stages(options.backbone_frozen_stages)
     size = InputSize(options.short_side, options.long_side, options.resize_filter)
     cached = open_features(model, size, root, options.datasets)
-    texts = read_sentences(model, params, samples, root, work, processes)
+    texts = read_sentences(model, params, samples + validation, root, work, processes)
     has_flow = options.losses.consistency > 0
     dataset = AugmentedClips(
         root, groups, size, options.flip, options.augmentation, has_flow, cached
     )
     batches = _batches([group[0].dataset for group in groups], options, processes)
-    trainer = Trainer(model, texts, dataset, batches, options, processes, work / "state.pt")
+    trainer = Trainer(model, texts, dataset, batches, options, processes, work / STATE)
     config = {
         "model": params.model.model_dump(),
         "pipeline": params.pipeline.model_dump(),
@@ -147,10 +159,40 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> Trai
     scored = partial(validate, predictor, validation, root, processes) if validation else None
     with trainer.stop.noted():
         _run_epochs(trainer, work, scored, partial(save_model, model=model, config=config))
-    return trainer
+    return trainer, named
 
 
-def _train_own(params: Params, root: Path, work: Path, processes: Processes) -> Trainer:
+def _by_split(videos: set[tuple[str, str]], root: Path) -> HeldOut:
+    stores = {name: FrameStore(root / "frames" / name) for name in {name for name, _ in videos}}
+    named: HeldOut = {}
+    for name, video in sorted(videos):
+        split = stores[name].videos[video]["split"]
+        named.setdefault(name, {}).setdefault(split, []).append(video)
+    return named
+
+
+def _validation_notes(held_out: HeldOut, params: Params, root: Path) -> Iterator[str]:
+    """Say which videos choose the epoch, and why none does where a user would expect it."""
+    asked = params.train.validation_fraction > 0
+    for name in params.train.datasets:
+        for split, videos in held_out.get(name, {}).items():
+            what = "videos held out of train" if split == "train" else f"the split {split}"
+            more = len(videos) - NAMED
+            rest = f" and {more} more (see metrics/train.json)" if more > 0 else ""
+            yield f"the epoch is chosen on {what} of {name}: {', '.join(videos[:NAMED])}{rest}"
+        table = root / "short_text" / f"{name}.csv"
+        if not asked and valid_videos(name, read_expressions(table), params):
+            yield (
+                f"the split valid of {name} does not choose the epoch, and the last one is kept. "
+                "To use it, set train.validation_fraction above 0"
+            )
+    if asked and not held_out:
+        yield "no video with masks can be held out for validation, so the last epoch is kept"
+
+
+def _train_own(
+    params: Params, root: Path, work: Path, processes: Processes
+) -> tuple[Trainer, HeldOut]:
     """As `_train`, for a base that brings its own items."""
     options = params.train
     torch.manual_seed(options.seed)
@@ -158,11 +200,11 @@ def _train_own(params: Params, root: Path, work: Path, processes: Processes) -> 
     if processes.is_main:
         print(f"train: {own.summary}, {processes.world} process(es) on {processes.device.type}")
     batches = _batches(own.sources, options, processes)
-    trainer = Trainer(own.model, None, own, batches, options, processes, work / "state.pt", own)
+    trainer = Trainer(own.model, None, own, batches, options, processes, work / STATE, own)
     scored = partial(own.validate, processes) if own.held_out else None
     with trainer.stop.noted():
         _run_epochs(trainer, work, scored, own.save)
-    return trainer
+    return trainer, {}
 
 
 def _batches(sources: list[str], options: TrainParams, processes: Processes) -> GlobalBatches:
@@ -195,10 +237,13 @@ def _run_epochs(
         )
     if is_main and progress.epoch == options.epochs:
         print(f"train: reused the finished training in {work}; LOSH_REUSE=0 trains again")
-    done = progress.epoch * steps + progress.step
-    with Progress(
-        total=options.epochs * steps, initial=done, desc="train", unit="step", disable=not is_main
-    ) as bar:
+    total, done = options.epochs * steps, progress.epoch * steps + progress.step
+    if is_main and (warmup := warmup_steps(total, options)) < options.warmup_steps:
+        print(
+            f"train: train.warmup_steps is {options.warmup_steps}, but the training has only "
+            f"{total} step(s): it warms up for {warmup}"
+        )
+    with Progress(total=total, initial=done, desc="train", unit="step", disable=not is_main) as bar:
         while progress.epoch < options.epochs:
             bar.set_description(f"train epoch {progress.epoch + 1}/{options.epochs}")
             means = trainer.run_epoch(bar)
@@ -254,7 +299,9 @@ def validate(
     return total.scores()
 
 
-def _write_outputs(trainer: Trainer, work: Path, out: Path, metrics: Path) -> dict[str, Any]:
+def _write_outputs(
+    trainer: Trainer, held_out: HeldOut, work: Path, out: Path, metrics: Path
+) -> dict[str, Any]:
     history, progress = trainer.progress.history, trainer.progress
     link(work / "best.safetensors", out / "model.safetensors")
     link(work / LAST, out / LAST)
@@ -269,9 +316,11 @@ def _write_outputs(trainer: Trainer, work: Path, out: Path, metrics: Path) -> di
     summary = {
         "best_epoch": progress.best_epoch,
         "epochs": progress.epoch,
+        "steps": progress.epoch * trainer.batches.steps,
         "skipped_steps": progress.skipped,
         "loss": section(history[-1], "loss"),
         "validation": section(history[progress.best_epoch - 1], "validation"),
+        **({"held_out": held_out} if held_out else {}),
     }
     write_json(metrics / "train.json", summary)
     return summary

@@ -23,6 +23,8 @@ class EvaluateParams(Section):
     masks (ours). Published: null"""
     precision: Precision
     """As train.precision. Published: fp32"""
+    tf32: bool = False
+    """As train.tf32. Published: true (MTTR, SgMg, LoSh), false (ReferFormer)"""
     batch_size: BatchSize
     """Clips per batch. Published: 3"""
     order: Literal["window", "file"]

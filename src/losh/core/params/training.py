@@ -198,7 +198,8 @@ class TrainParams(Section):
     clip_norm: Positive
     """Largest norm of the gradient. Published: 0.1"""
     warmup_steps: int = Field(ge=0)
-    """Steps in which the rates rise from 0 (ours). Published: 0"""
+    """Steps in which the rates rise from 0 (ours). If that is more than half of the training, they
+    rise in a quarter of it. Published: 0"""
     schedule: Literal["milestones", "cosine"]
     """cosine: the rates fall to 0 at the end (ours). Published: milestones"""
     milestones: list[Epochs]
@@ -207,6 +208,9 @@ class TrainParams(Section):
     """Factor at each milestone. Published: 0.4"""
     precision: Precision
     """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
+    tf32: bool = False
+    """Let NVIDIA GPUs since Ampere multiply fp32 matrices in TF32, with a mantissa of 10 bits.
+    Published: true (MTTR, SgMg, LoSh), false (ReferFormer)"""
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
     cache_precision: Literal["fp32", "bf16", "auto"] = "fp32"
@@ -218,12 +222,13 @@ class TrainParams(Section):
     seed: Seed
     """Seed of weights, order, augmentation and dropout."""
     validation_fraction: float = Field(ge=0, le=0.5)
-    """Share of the training videos held out to choose the best epoch; 0: keep the last epoch.
-    Published: 0"""
+    """Share of the training videos held out to choose the best epoch; your own folder's split valid
+    is taken instead if it has one. 0: keep the last epoch. Published: 0"""
     validation_every: Epochs
     """Epochs between validations; the last epoch always has one."""
     on_error: OnError
-    """What to do when a loss is not finite. Skipped steps are counted."""
+    """What to do when a loss is not finite. Skipped steps are counted; training fails if they are
+    a whole epoch, or most of all steps."""
     losses: LossParams
     """Weights of LoSh's losses; 0 switches a loss off."""
     consistency: ConsistencyParams

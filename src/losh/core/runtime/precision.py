@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -21,3 +23,22 @@ def pick_precision(precision: str, device: torch.device) -> torch.dtype:
         has_bf16 = torch.cuda.is_bf16_supported(including_emulation=False)
         precision = "bf16" if has_bf16 else "fp16"
     return {"fp32": torch.float32, "bf16": torch.bfloat16, "fp16": torch.float16}[precision]
+
+
+@contextmanager
+def tf32_products(allowed: bool) -> Iterator[None]:
+    """If `allowed`, let CUDA multiply fp32 matrices in TF32 during the block.
+
+    That was PyTorch's default up to 1.11, and still is for convolutions. A CPU is not affected.
+    """
+    import torch
+
+    products = torch.backends.cuda.matmul
+    if not allowed or products.fp32_precision == "tf32":
+        yield
+        return
+    products.allow_tf32 = True  # sets fp32_precision too; libraries read either
+    try:
+        yield
+    finally:
+        products.allow_tf32 = False

@@ -81,12 +81,13 @@ def wanted_frames(index: dict[str, Any]) -> dict[str, Wanted]:
     of losses computes nothing. Videos that are scored whole are encoded while they are tracked.
     """
     wanted, protocol = {}, index["protocol"]
+    in_training = ("train", "valid") if index.get("kind") == "folder" else ("train",)
     for video, row in index["videos"].items():
         frames = set(row["annotated"])
         if row["split"] == "train" and protocol == "a2d":
             window = min(3, index["window"])
             frames = {t for a in frames for t in window_around(a, window, row["usable_frames"])}
-        elif row["split"] != "train" and protocol not in ("a2d", "refcoco"):
+        elif row["split"] not in in_training and protocol not in ("a2d", "refcoco"):
             continue
         if frames:
             wanted[video] = {t: t in row["annotated"] for t in sorted(frames)}

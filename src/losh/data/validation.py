@@ -1,0 +1,76 @@
+"""Which videos are held out of training, to choose the best epoch on."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from losh.core.runtime.stage import draw
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from losh.core.params import Params
+
+VALID = "valid"
+
+
+def held_out_videos(
+    name: str, expressions: pd.DataFrame, params: Params, index: Mapping[str, Any] | None = None
+) -> set[str]:
+    """Return the videos of a dataset on which training validates.
+
+    They are the split `valid` of a user's folder that has one, else `train.validation_fraction` of
+    the training videos. A published dataset's `valid` is never taken: it is often the test set.
+    There are none if the fraction is 0, or if the dataset is not in `train.datasets`.
+
+    Args:
+        name: of the dataset.
+        expressions: its table, with the columns `video` and `split`.
+        index: of its stored frames. It tells which videos were skipped, and which were cut from one
+            recording, as JHMDB's are; other datasets give the same videos without it.
+    """
+    options = params.train
+    if options.validation_fraction == 0 or name not in options.datasets:
+        return set()
+    stored = index["videos"] if index else {}
+    if index:
+        expressions = expressions[expressions["video"].isin(stored)]
+    if valid := valid_videos(name, expressions, params):
+        return valid
+    videos = expressions["video"][expressions["split"] == "train"]
+    sources = {video: stored.get(video, {}).get("sources", ()) for video in videos}
+    pictures = (index["protocol"] if index else params.datasets[name].kind).startswith("refcoco")
+    return share_of(sources, "" if pictures else name, options.validation_fraction, options.seed)
+
+
+def valid_videos(name: str, expressions: pd.DataFrame, params: Params) -> set[str]:
+    """Return the videos of the split `valid`, if the dataset is a user's folder."""
+    is_own = params.datasets[name].kind == "folder"
+    return set(expressions["video"][expressions["split"] == VALID]) if is_own else set()
+
+
+def share_of(
+    videos: Mapping[str, Sequence[str]], dataset: str, fraction: float, seed: int
+) -> set[str]:
+    """Draw about `fraction` of a dataset's videos: at least one, and never all.
+
+    A digest of the seed and the video's name decides, so adding a video hardly moves another.
+
+    Args:
+        videos: name -> the recordings that it was cut from, where videos share them. Clips of one
+            recording are drawn together; a video of several recordings only if all of them are.
+        dataset: its name, or "" for pictures: datasets share them, and must draw the same.
+    """
+    if fraction == 0 or len(videos) < 2:
+        return set()
+    draws = {
+        video: max(
+            (draw(f"{seed}//{source}") for source in sources),
+            default=draw(f"{seed}/{dataset}/{video}"),
+        )
+        for video, sources in videos.items()
+    }
+    order = sorted(draws, key=draws.__getitem__)
+    count = sum(value < fraction for value in draws.values())
+    return set(order[: min(max(count, 1), len(order) - 1)])

@@ -1,0 +1,40 @@
+"""Which videos are held out of training."""
+
+import pandas as pd
+import pytest
+from fixtures.tiny_training import tiny_raw
+
+from losh.core.params import check_params
+from losh.data.validation import held_out_videos
+
+TRAIN = {f"v{i}": "train" for i in range(40)}
+
+
+def held_out(splits, kind="folder", fraction=0.25, name="tiny", index=None):
+    datasets = {"tiny": {"kind": kind}, "other": {"kind": kind}}
+    params = check_params(tiny_raw(datasets, train__validation_fraction=fraction))
+    table = pd.DataFrame(splits.items(), columns=["video", "split"])
+    return held_out_videos(name, table, params, index)
+
+
+def test_a_folders_valid_is_taken_if_validation_is_asked_for():
+    splits = TRAIN | {"a": "valid", "b": "valid", "c": "test"}
+    assert held_out(splits) == {"a", "b"}
+    assert held_out(splits, fraction=0.0) == held_out(splits, name="other") == set()
+
+
+@pytest.mark.parametrize("kind", ["refer_youtube_vos", "refer_davis17", "mevis"])
+def test_a_published_valid_never_chooses_the_epoch(kind):
+    videos = held_out(TRAIN | {"a": "valid"}, kind)
+    assert videos == held_out(TRAIN) and videos < TRAIN.keys() and 3 < len(videos) < 20
+
+
+def test_one_video_is_held_out_at_least_and_one_is_kept():
+    assert len(held_out(TRAIN, fraction=1e-9)) == 1
+    assert held_out({"v0": "train", "a": "test"}, fraction=0.5) == set()
+    assert len(held_out(dict.fromkeys(held_out(TRAIN), "train"))) == len(held_out(TRAIN)) - 1
+
+
+def test_a_valid_video_that_was_skipped_gives_way_to_a_share():
+    index = {"protocol": "a2d", "videos": {video: {} for video in TRAIN}}
+    assert held_out(TRAIN | {"a": "valid"}, index=index) == held_out(TRAIN)
