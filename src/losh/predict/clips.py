@@ -7,7 +7,7 @@ import math
 from abc import ABC, abstractmethod
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from itertools import accumulate, islice
 from pathlib import Path
@@ -36,8 +36,8 @@ from losh.core.media.resizing import resize_frame
 from losh.core.media.videos import frames_from
 from losh.errors import UserError, reason
 from losh.predict.ranges import Bound, Range
-from losh.predict.seeking import FrameIndex
-from losh.predict.timecodes import Timecode
+from losh.predict.seeking import NO_RATE, FrameIndex
+from losh.predict.timecodes import Clock, Timecode, track_rate
 
 FOLDER_RATE = 10.0
 """Frames per second of a folder of images for which no rate is given."""
@@ -109,6 +109,11 @@ class Clip(ABC):
     def stored_size(self) -> tuple[int, int]:
         """(H, W) of a frame that is upright but not stretched, as FFmpeg extracts it."""
         return self.size
+
+    @property
+    def clock(self) -> Clock:
+        """The timecodes of the whole clip."""
+        return Clock(self.rate, self.timecode)
 
     @abstractmethod
     def frames(self, start: int = 0) -> Iterator[Frame]:
@@ -319,7 +324,10 @@ class VideoFile(Clip):
             decoder = VideoDecoder(path, PLAYABLE)
             self.path, self.start = decoder.path, decoder.start
             self.time_base, self.timecode = decoder.time_base, Timecode.parse(decoder.timecode)
-            part = part.counted(decoder.rate, self.timecode)
+            own_rate = track_rate(self.path) if self.timecode else None
+            rate = own_rate or decoder.usual_rate
+            self._clock = Clock(rate, self.timecode, decoder.first_seconds(), decoder.usual_rate)
+            part = part.timed(self._clock)
             with decoder.open() as stream:
                 self.sound = self.path if sound_track(stream.container) else None
                 if (videos := len(video_streams(stream.container))) > 1:
@@ -335,6 +343,8 @@ class VideoFile(Clip):
         except (av.error.FFmpegError, OSError, ValueError) as error:
             raise UserError(f"{path} is not a video ({reason(error)})", PLAYABLE) from None
         self.rate, self.is_steady = self._index.rate()
+        if decoder.rate >= NO_RATE:
+            self._clock = replace(self._clock, rate=own_rate or self.rate, frame_rate=self.rate)
         if path.suffix.lower() in IMAGES:
             with suppress(UserError):  # FFmpeg reads more than Pillow
                 self.profile = _profile(path)
@@ -377,7 +387,16 @@ class VideoFile(Clip):
 
     def _measure(self, frame: av.VideoFrame) -> None:
         decoder, self.colours = self._index.decoder, Colours.of(frame)
-        height, width = decoder.as_shown(frame).shape[:2]
+        try:
+            height, width = decoder.as_shown(frame).shape[:2]
+        except MemoryError:  # PyAV's is an FFmpegError too
+            raise
+        except av.error.FFmpegError as error:
+            raise UserError(
+                f"{self.name} decodes, but its pixels ({frame.format.name}) cannot be converted to "
+                f"RGB ({reason(error)})",
+                "Export it again as H.264 or ProRes",
+            ) from None
         rows, columns = decoder.as_shown(frame, square=False).shape[:2]
         self.size, self._stored_size = (height, width), (rows, columns)
         if self.size != self._stored_size:
@@ -387,6 +406,11 @@ class VideoFile(Clip):
     def stored_size(self) -> tuple[int, int]:
         """See Clip."""
         return self._stored_size
+
+    @property
+    def clock(self) -> Clock:
+        """See Clip."""
+        return self._clock
 
     def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
         """See Clip. Y, Cb and Cr are the file's own, with all their bits."""
@@ -417,7 +441,7 @@ class ClipPart(Clip):
         Raises:
             UserError: there is none.
         """
-        times, part = list(clip.times()), part.counted(clip.rate, clip.timecode)
+        times, part = list(clip.times()), part.timed(clip.clock)
         moments = [(t, pts * clip.time_base) for t, pts in enumerate(times, clip.first)]
         begun = [moment for moment in moments if part.has_begun(*moment)]
         if not begun:
@@ -436,6 +460,11 @@ class ClipPart(Clip):
     def stored_size(self) -> tuple[int, int]:
         """See Clip."""
         return self.whole.stored_size
+
+    @property
+    def clock(self) -> Clock:
+        """See Clip."""
+        return self.whole.clock
 
     def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
         """See Clip."""

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 
 from losh.errors import UserError
-from losh.predict.timecodes import Timecode
+from losh.predict.timecodes import Clock, Timecode
 
 Bound = int | str | None
 """A frame's number from 0, or text: "12" is a frame; "1.5s", "1.5" and "1:02.5" are times;
@@ -30,6 +30,15 @@ class Range:
         """
         first = 0 if start is None else _parse("--start", start)
         return cls(first, None if end is None else _parse("--end", end))
+
+    def timed(self, clock: Clock) -> "Range":
+        """Return it with seconds for timecodes; see `counted`."""
+        numbers, start, end = self.counted(clock.rate, clock.first), self.start, self.end
+        if isinstance(start, Timecode) and isinstance(numbers.start, int):
+            start = clock.seconds(numbers.start)
+        if isinstance(end, Timecode) and isinstance(numbers.end, int):
+            end = clock.seconds(numbers.end)
+        return Range(start, end)
 
     def counted(self, rate: Fraction, first: Timecode | None) -> "Range":
         """Return it with frames' numbers for timecodes, in a clip that begins at `first`.
@@ -77,7 +86,7 @@ class Range:
 
 
 def _has_reached(bound: int | Fraction | Timecode, number: int, seconds: Fraction) -> bool:
-    assert not isinstance(bound, Timecode), "see Range.counted"
+    assert not isinstance(bound, Timecode), "see Range.timed"
     return (seconds if isinstance(bound, Fraction) else number) >= bound
 
 

@@ -27,6 +27,8 @@ REORDERED = 32
 """Packets at most by which a frame is stored out of order; H.264 and HEVC allow 16."""
 COUNTABLE = {"h264", "hevc", "vp9", "av1", "mpeg2video", "mpeg4", "mjpeg", "prores", "dnxhd"}
 """Codecs with one packet for each progressive frame."""
+NO_RATE = 1000
+"""Frames a second from which a header may give its clock's rate, for lack of another."""
 JITTER = 0.00101
 """Seconds by which times may miss a constant rate: Matroska and FLV round them to milliseconds."""
 
@@ -126,7 +128,7 @@ class FrameIndex:
 
         if steps and miss(rate) < 1e-9:
             return rate, True
-        if steps and rate >= 1000:  # a file without a rate gives its clock's
+        if steps and rate >= NO_RATE:
             rate = (steps / tick / (self.times[-1] - self.times[0])).limit_denominator(1001)
         usual = Fraction(round(rate)), round(rate * Fraction("1.001")) / Fraction("1.001")
         for one in *sorted(usual, key=lambda one: abs(one - rate)), rate:

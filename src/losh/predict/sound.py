@@ -1,8 +1,8 @@
 """Copy a clip's sound tracks into a video that is being written, exact to the sample."""
 
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Iterator
 from fractions import Fraction
-from itertools import chain, dropwhile
+from itertools import chain, dropwhile, groupby
 from pathlib import Path
 from typing import Any
 
@@ -10,15 +10,13 @@ import av
 import numpy as np
 from av.stream import Discard
 
-from losh.errors import reason
-
 PCM = "pcm_s16le"
 GAP = Fraction(1, 20)
 """Seconds from which a jump in a track's times is silence, and not their rounding (our choice)."""
 
 
 class SoundTrack:
-    """Encodes one track step by step. Damage ends the track, not the work.
+    """Encodes one track step by step. What does not decode becomes silence.
 
     PCM keeps the channels, and 24 bits where the source has more than 16. Other codecs are for
     browsers, and get one or two channels.
@@ -46,6 +44,8 @@ class SoundTrack:
         stream.disposition = track.disposition
         stream.metadata.update({k: v for k, v in track.metadata.items() if k == "language"})
         self.container, self.stream, self.notes = container, stream, notes
+        self.number = [*track.container.streams.audio].index(track) + 1
+        self.is_damaged = False
         self.pieces = self._read(Path(track.container.name), track.index, begin)
         self.waiting, self.written = np.empty((0, 0), np.int32), 0
 
@@ -65,7 +65,6 @@ class SoundTrack:
     def _read(self, path: Path, index: int, begin: Fraction) -> Generator[np.ndarray]:
         """Yield int32 [samples, channels] from `begin` on; gaps become silence."""
         layout, rate, done = self.stream.layout, self.rate, 0
-        resampler = av.AudioResampler("s32", layout, rate)
         with av.open(str(path), metadata_errors="ignore") as source:
             for stream in source.streams:
                 stream.discard = Discard.default if stream.index == index else Discard.all
@@ -74,19 +73,63 @@ class SoundTrack:
                 lambda packet: packet.pts is not None and packet.pts * packet.time_base < begin - 1,
                 source.demux(source.streams[index]),
             )
-            decoded: Iterable[Any] = chain(
-                (frame for packet in packets for frame in packet.decode()), [None]
-            )
-            try:
-                for frame in chain.from_iterable(map(resampler.resample, decoded)):
+            # A resampler takes one format, and broadcasts switch between stereo and 5.1.
+            for form, run in groupby(self._decoded(packets, begin), _format_of):
+                for place, frame in enumerate(self._resampled(run, begin) if form else ()):
                     gap = 0
                     if frame.pts is not None and frame.time_base is not None:
                         gap = round((frame.pts * frame.time_base - begin) * rate) - done
-                    gap = 0 if done and gap < GAP * rate else gap
+                    # One lost packet is shorter than GAP, and all later sound would come early.
+                    gap = 0 if done and gap < (GAP * rate if place else 0) else gap
                     for left in range(gap, 0, -rate):
                         yield np.zeros((min(left, rate), layout.nb_channels), np.int32)
                     if frame.samples + gap > 0:
                         yield frame.to_ndarray().reshape(frame.samples, -1)[max(0, -gap) :]
                         done += frame.samples + gap
-            except (av.error.FFmpegError, ValueError) as error:
-                self.notes.append(f"the sound is damaged ({reason(error)}): it ends early")
+
+    def _decoded(
+        self, packets: Iterator[av.Packet], begin: Fraction
+    ) -> Iterator[av.AudioFrame | None]:
+        """Yield the packets' frames, and None where something is lost."""
+        while True:
+            packet = None
+            try:
+                if (packet := next(packets, None)) is None:
+                    return
+                frames: Any = packet.decode()
+                yield from frames
+                if not packet.is_corrupt:
+                    continue
+            except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
+                raise
+            except av.error.FFmpegError:
+                pass
+            self._note_damage(packet, begin)
+            yield None
+
+    def _resampled(self, frames: Iterable[Any], begin: Fraction) -> Iterator[av.AudioFrame]:
+        """Yield frames of one format in the track's; a damaged header can name an impossible one."""
+        resampler, frame = av.AudioResampler("s32", self.stream.layout, self.rate), None
+        try:
+            for frame in chain(frames, [None]):
+                yield from resampler.resample(frame)
+        except MemoryError:
+            raise
+        except (av.error.FFmpegError, ValueError):
+            self._note_damage(frame, begin)
+
+    def _note_damage(self, part: av.Packet | av.AudioFrame | None, begin: Fraction) -> None:
+        """Tell of the first damage from `begin` on."""
+        seconds = Fraction(self.written, self.rate)
+        if part is not None and part.pts is not None and part.time_base is not None:
+            seconds = part.pts * part.time_base - begin
+        if seconds >= 0 and not self.is_damaged:
+            self.is_damaged = True
+            self.notes.append(
+                f"sound track {self.number} is damaged, first at {float(seconds):.1f} s: what does "
+                "not decode is silent"
+            )
+
+
+def _format_of(frame: av.AudioFrame | None) -> tuple[str, str, int] | None:
+    return frame and (frame.format.name, frame.layout.name, frame.sample_rate)

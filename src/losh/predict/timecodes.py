@@ -1,12 +1,21 @@
 """Timecodes, by which editors name frames: 10:00:00:05, or 10:00:00;05 with dropped numbers."""
 
+import math
 import re
+import struct
+from collections.abc import Iterator
+from dataclasses import dataclass
 from fractions import Fraction
-from typing import NamedTuple
+from pathlib import Path
+from typing import BinaryIO, NamedTuple
 
-PATTERN = re.compile(r"([0-9]{1,2})[:;]([0-9]{2})[:;]([0-9]{2})([:;])([0-9]{2,3})")
+PATTERN = re.compile(r"([0-9]{1,2})[:;]([0-9]{2})[:;]([0-9]{2})([:;])([0-9]{1,5})")
 DAY = 24 * 60
 """Minutes after which a timecode begins again."""
+TRACK_RATES = range(1, 256)
+"""The frames in a second that the timecode track of a .mov or .mp4 can count."""
+TRACK = (b"moov", b"trak", b"mdia", b"minf", b"stbl", b"stsd", b"tmcd")
+"""The atoms around that track's description (QuickTime File Format)."""
 
 
 class Timecode(NamedTuple):
@@ -53,5 +62,62 @@ class Timecode(NamedTuple):
 
     def _counting(self, rate: Fraction) -> tuple[int, int]:
         """Return the numbers in a second, and those that a minute skips."""
-        whole = max(1, round(rate))
+        whole = max(1, whole_rate(rate))
         return whole, whole // 15 if self.drops and whole % 30 == 0 else 0
+
+
+@dataclass(frozen=True)
+class Clock:
+    """A clip's timecodes. They run with time, so they also count the frames that it lacks."""
+
+    rate: Fraction
+    """Timecodes a second."""
+    first: Timecode | None = None
+    begin: Fraction = Fraction(0)
+    """Seconds of the clip at which its first frame is shown."""
+    frame_rate: Fraction = Fraction(0)
+    """That of the video, which may be higher."""
+
+    @property
+    def _slack(self) -> Fraction:
+        """Half a frame, by which times may be rounded or uneven."""
+        return 1 / max(self.rate, self.frame_rate) / 2
+
+    def seconds(self, number: int) -> Fraction:
+        """Return the time from which frames have the timecode `number` after the first."""
+        return max(Fraction(0), self.begin + number / self.rate - self._slack)
+
+    def at(self, seconds: Fraction, rate: Fraction) -> Timecode:
+        """Return the timecode of the frame at a time, with its frames counted at `rate`."""
+        number, rest = divmod(max(0, seconds - self.begin + self._slack) * self.rate, 1)
+        code, whole = (self.first or Timecode()).later(int(number), self.rate), whole_rate(rate)
+        frames = math.floor((code.frames + rest) * whole / max(1, whole_rate(self.rate)))
+        return code._replace(frames=frames, drops=code.drops and whole % 30 == 0)
+
+
+def whole_rate(rate: Fraction) -> int:
+    """Return the frames in a second of timecode; FFmpeg rounds a half up."""
+    return math.floor(rate + Fraction(1, 2))
+
+
+def track_rate(path: Path) -> Fraction | None:
+    """Return the rate of a .mov's or .mp4's timecode track, which PyAV does not tell; or None."""
+    with path.open("rb") as file:
+        for _ in _atoms(file, path.stat().st_size, TRACK):
+            scale, duration = struct.unpack(">16x2I", file.read(24).ljust(24, b"\0"))
+            if scale and duration:
+                return Fraction(scale, duration)
+    return None
+
+
+def _atoms(file: BinaryIO, end: int, names: tuple[bytes, ...]) -> Iterator[None]:
+    """Move to the contents of each atom at a path of names, before the byte `end`."""
+    while (start := file.tell()) + 8 <= end:
+        size, name = struct.unpack(">I4s", file.read(8))
+        size = int.from_bytes(file.read(8), "big") if size == 1 else size or end - start
+        if not 8 <= size <= end - start:
+            return
+        if name == names[0]:
+            file.seek(8 * (name == b"stsd"), 1)  # its version and its number of entries
+            yield from _atoms(file, start + size, names[1:]) if names[1:] else [None]
+        file.seek(start + size)

@@ -3,6 +3,7 @@
 import math
 import re
 import struct
+import tempfile
 import textwrap
 import zlib
 from collections.abc import Iterator, Sequence
@@ -23,6 +24,7 @@ from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.predict.clips import Clip, Frame
 from losh.predict.sound import PCM, SoundTrack
+from losh.predict.timecodes import TRACK_RATES, whole_rate
 
 X264 = {"crf": "18", "preset": "veryfast", "bf": "0"}
 """Close to the source, and fast. Without B-frames packets are in the order of their times, and the
@@ -121,8 +123,10 @@ class VideoWriter:
         has_tags = colours.primaries in AW_PRIMARIES and colours.transfer in AW_TRANSFERS
         if codec == "prores_aw" and (clip.stored_size[1] % 2 or not has_tags):  # even widths only
             codec = "prores_ks"
-        stream = container.add_stream(codec, rate=clip.rate, options=encoding.options)
+        rate, tags = self._timecode(encoding)
+        stream = container.add_stream(codec, rate=rate, options=encoding.options)
         assert isinstance(stream, av.VideoStream)
+        stream.metadata.update(tags)
         self.stream, self.encoding, self.tick = stream, encoding, clip.time_base
         if clip.is_steady and (1 / clip.rate) % self.tick:
             self.tick = Fraction(1, clip.rate.numerator * math.ceil(1000 / clip.rate.numerator))
@@ -130,13 +134,27 @@ class VideoWriter:
         context.pix_fmt, context.time_base = encoding.pixels, self.tick
         context.colorspace, context.color_primaries, context.color_trc = colours
         context.color_range = ColorRange.MPEG
-        if clip.timecode:
-            stream.metadata["timecode"] = str(clip.timecode.later(clip.first, clip.rate))
         self.durations: dict[int, int] = {}
         self.is_part, self.origin, self.first, self.end = is_part, 0, 0, 0
         """The clip's `pts` at which the video begins and of its first frame; its ticks so far."""
         self.tracks: list[SoundTrack] = []
         self.planes = clip.stored(as_rgb=False)
+
+    def _timecode(self, encoding: Encoding) -> tuple[Fraction, dict[str, str]]:
+        """Return the stream's rate, at which FFmpeg counts its timecode, and the tag of that."""
+        clip, clock = self.clip, self.clip.clock
+        if not clip.timecode:
+            return clip.rate, {}
+        # One frame alone is steady at any rate.
+        for rate in [clip.rate] * (clip.is_steady and clip.count > 1) + [clock.rate]:
+            if encoding.container == "webm" or whole_rate(rate) in TRACK_RATES:
+                seconds = next(iter(clip.times())) * clip.time_base
+                return rate, {"timecode": str(clock.at(seconds, rate))}
+        self.notes.append(
+            f"a .{encoding.container} holds no timecode at {float(clock.rate):.5g} frames a "
+            "second: it is left out"
+        )
+        return clip.rate, {}
 
     def write(self, picture: np.ndarray, frame: Frame) -> None:
         """Write uint8 [H, W, 3] RGB or [H, W, 4] RGBA at the frame's time; all have one size."""
@@ -253,6 +271,28 @@ def encoded(
     file.close()
     if has_room:
         _shape_pixels(path, clip)
+
+
+def rehearse(what: str, clip: Clip, encoding: Encoding) -> None:
+    """Write one small frame with the clip's rate, tags and sound, and throw it away.
+
+    Raises:
+        UserError: FFmpeg refuses them; it begins with `what`.
+    """
+    frame = Frame(np.zeros((16, 16, 3), np.uint8), next(iter(clip.times())), 0)
+    try:
+        with tempfile.TemporaryDirectory() as folder:
+            with encoded(Path(folder, "trial"), clip, encoding, is_part=True) as writer:
+                writer.write(frame.image, frame)
+    except MemoryError:  # PyAV's is an FFmpegError too
+        raise
+    except OSError:  # of the temporary folder, which says nothing of the output
+        pass
+    except av.error.FFmpegError as error:
+        raise UserError(
+            f"{what} cannot hold the frame rate or the sound of {clip.name} ({reason(error)})",
+            "Name a file of another ending, or write PNGs instead",
+        ) from None
 
 
 def _shape_pixels(path: Path, clip: Clip) -> None:

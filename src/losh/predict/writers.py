@@ -31,6 +31,7 @@ from losh.predict.video import (
     colour_chunk,
     encoded,
     legend,
+    rehearse,
 )
 
 UNCALIBRATED = (
@@ -51,13 +52,14 @@ class Unwritable(UserError):
 
 
 def check_sizes(clip: Clip, sentences: Sequence[str], files: OutputPaths) -> None:
-    """Raise a UserError if an output's format cannot hold the clip's frames."""
+    """Raise a UserError if an output's format cannot hold the clip's frames, rate or sound."""
     for option, path in files.requested().items():
         (height, width), ending = clip.size if option in SQUARE else clip.stored_size, path.suffix
         if option == "-o":
             height += len(legend(sentences, height, width))
         if encoding := VIDEOS.get(option, {}).get(ending.lower()):
             encoding.check(f"{option} {path}", height, width)
+            rehearse(f"{option} {path}", clip, encoding)
         is_jpeg = option == "--yolo" or (option == "-o" and ending.lower() != ".png")
         if is_jpeg and max(height, width) > JPEG_SIDE:
             what = f"{option} {path} would be {width} x {height}"

@@ -36,6 +36,15 @@ HDR_NOTE = (
     "it to SDR for those. A cut-out stays HDR"
 )
 BT709, BT601, BT2020 = 1, 6, 9
+YCGCO = 8
+SCALED = (0, 1, 2, 3, 4, 5, 6, 7, 9)
+"""The matrices that FFmpeg's scaler converts, or has a default for."""
+FROM_YCGCO = np.array([[1, -1, 1], [1, 1, 0], [1, -1, -1]])
+"""To RGB (ITU-T H.273)."""
+MATRIX_NOTE = (
+    "has a colour matrix that FFmpeg cannot convert (number {} of H.273). It is read with the "
+    "nearest usual one, so its colours may be off"
+)
 UNTAGGED = (0, 2, 3)
 """Colour tags that are reserved or unspecified; as a matrix, 0 is RGB."""
 INTERLACED_NOTE = (
@@ -78,7 +87,7 @@ class Colours(NamedTuple):
 
         Without a tag they take BT.709 from 1280 pixels wide or above 576 high, and else BT.601.
         """
-        matrix = int(frame.colorspace)
+        matrix = _usual_matrix(frame)
         if matrix in UNTAGGED and not frame.format.is_rgb and not frame.format.has_palette:
             matrix = BT709 if frame.width >= 1280 or frame.height > 576 else BT601
         matrix = {5: BT601, BT601: BT601, BT2020: BT2020}.get(matrix, BT709)
@@ -134,11 +143,14 @@ def video_notes(path: Path) -> list[str]:
         stream = shown_stream(container)
         if stream is None or (frame := next(container.decode(stream), None)) is None:
             return notes
+        if frame.colorspace not in (*SCALED, YCGCO) and not frame.format.is_rgb:
+            notes.append(MATRIX_NOTE.format(frame.colorspace))
         if frame.interlaced_frame:
             notes.append(INTERLACED_NOTE)
         # WebM keeps alpha beside the picture; a GIF has the channel even where it is opaque.
         beside = {key.lower(): value for key, value in stream.metadata.items()}.get("alpha_mode")
         inside = frame.format.has_palette or any(c.is_alpha for c in frame.format.components)
+        frame.colorspace = _usual_matrix(frame)
         if beside == "1" or (inside and frame.to_ndarray(format="rgba")[..., 3].min() < 255):
             notes.append(TRANSPARENT_NOTE)
     return notes
@@ -186,6 +198,7 @@ class VideoDecoder:
 
     Attributes:
         rate: frames per second by the header, the mean where there is no fixed rate.
+        usual_rate: that of most frames, where some are missing or late.
         time_base: seconds of one unit of a frame's `pts`.
         start: seconds of the file's clock at which it begins to play; `start_pts` in `time_base`.
         promised: the frames that the header counts, with those that an edit list hides; or 0.
@@ -205,6 +218,8 @@ class VideoDecoder:
             self.codec = stream.codec_context.codec.canonical_name
             self.container = stream.container.format.name
             self.rate = Fraction(stream.average_rate or stream.guessed_rate or DEFAULT_RATE)
+            usual = Fraction(stream.guessed_rate or 0)  # of uneven times, a multiple of the rate
+            self.usual_rate = usual if 0.99 < usual / self.rate < 1.5 else self.rate
             self.time_base = Fraction(stream.time_base or 1 / self.rate)
             self.start = Fraction(stream.container.start_time or 0, av.time_base)
             self.start_pts = round(self.start / self.time_base)
@@ -243,6 +258,15 @@ class VideoDecoder:
                 self.matrix, self._has_matrix = display_matrix(frames[0]), True
             yield from frames
 
+    def first_seconds(self) -> Fraction:
+        """Return when the first frame that decodes is shown, from `start`: sound may be earlier."""
+        with self.open() as stream:
+            for frame in self.decode(stream.container.demux(stream)):
+                if isinstance(frame, av.VideoFrame):
+                    pts = 0 if frame.pts is None else frame.pts - self.start_pts
+                    return max(0, pts) * self.time_base
+        return Fraction(0)
+
     def as_shown(self, frame: av.VideoFrame, square: bool = True) -> np.ndarray:
         """Return a frame as players show it: uint8 [H, W, 3] RGB, upright, with `square` pixels."""
         is_stretched = square and self.aspect and self.aspect > 0
@@ -259,7 +283,29 @@ def _tagged(frame: av.VideoFrame) -> av.VideoFrame:
     """Give a frame without a matrix the one that players take; FFmpeg would take BT.601."""
     if frame.colorspace in UNTAGGED[1:] and not frame.format.is_rgb:
         frame.colorspace = Colours.of(frame).matrix
-    return frame
+    return _convertible(frame)
+
+
+def _usual_matrix(frame: av.VideoFrame) -> int:
+    """Return a frame's matrix, or for one that is not `SCALED` the nearest that is."""
+    if frame.colorspace in SCALED:
+        return int(frame.colorspace)
+    if frame.colorspace in (10, 14):  # BT.2020's constant luminance, and ICtCp
+        return BT2020
+    return {5: BT601, 6: BT601, BT2020: BT2020}.get(int(frame.color_primaries), BT709)
+
+
+def _convertible(frame: av.VideoFrame) -> av.VideoFrame:
+    """Return a frame that FFmpeg's scaler takes. No usual matrix is near YCgCo: it becomes RGB."""
+    is_ycgco = frame.colorspace == YCGCO and not frame.format.is_rgb
+    frame.colorspace = _usual_matrix(frame)
+    if not is_ycgco:
+        return frame
+    planes = frame.reformat(format=PLANES, dst_color_range=ColorRange.MPEG).to_ndarray()
+    frame.colorspace = YCGCO
+    values = (planes / np.float32(256) - (16, 128, 128)) / 219 * 255
+    image = (values @ FROM_YCGCO.T).round().clip(0, 255).astype(np.uint8)
+    return av.VideoFrame.from_ndarray(image)
 
 
 def decode_video(path: Path, as_shown: bool = False, square: bool = True) -> Iterator[np.ndarray]:
@@ -291,7 +337,7 @@ def decode_video(path: Path, as_shown: bool = False, square: bool = True) -> Ite
                 if as_shown:
                     yield decoder.as_shown(frame, square)
                 else:
-                    yield np.ascontiguousarray(frame.to_ndarray(format="rgb24"))
+                    yield np.ascontiguousarray(_convertible(frame).to_ndarray(format="rgb24"))
     except MemoryError:
         raise
     except (av.error.FFmpegError, OSError, ValueError) as error:
