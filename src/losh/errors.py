@@ -3,7 +3,8 @@
 import functools
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import ParamSpec, TypeVar
 
 P = ParamSpec("P")
@@ -14,6 +15,7 @@ OUT_OF_MEMORY = re.compile(
     re.IGNORECASE,
 )
 """How PyTorch, OpenCV and the system say it: they raise no MemoryError."""
+LESS_MEMORY = "Lower the frames' size, --chunk (evaluate.chunk), the batch size or LOSH_WORKERS"
 
 
 class UserError(Exception):
@@ -38,6 +40,22 @@ def reason(error: BaseException) -> str:
     return getattr(error, "strerror", None) or first_line(error)
 
 
+def is_out_of_memory(error: BaseException) -> bool:
+    """Whether an error of any library says that memory ran out."""
+    return isinstance(error, MemoryError) or bool(OUT_OF_MEMORY.search(str(error)))
+
+
+@contextmanager
+def memory_advice(of_gpu: str, of_host: str) -> Iterator[None]:
+    """Add to a lack of memory in the block what helps there, as a note that `friendly` shows."""
+    try:
+        yield
+    except Exception as error:
+        if is_out_of_memory(error):
+            error.add_note(of_gpu if re.match("CUDA|HIP|MPS", str(error)) else of_host)
+        raise
+
+
 def friendly(main: Callable[P, R]) -> Callable[P, R]:
     """Decorate an entry point: a UserError or lack of memory becomes one line and exit code 1."""
 
@@ -49,11 +67,11 @@ def friendly(main: Callable[P, R]) -> Callable[P, R]:
             print(f"error: {error}", file=sys.stderr)
             raise SystemExit(1) from None
         except Exception as error:
-            if not (isinstance(error, MemoryError) or OUT_OF_MEMORY.search(str(error))):
+            if not is_out_of_memory(error):
                 raise
+            advice = getattr(error, "__notes__", [LESS_MEMORY])[-1]
             print(
-                f"error: memory ran out ({first_line(error)[:200]}). Lower the frames' size, "
-                "--chunk (evaluate.chunk), the batch size or LOSH_WORKERS; see docs/limits.md",
+                f"error: memory ran out ({first_line(error)[:200]}). {advice}; see docs/limits.md",
                 file=sys.stderr,
             )
             raise SystemExit(1) from None

@@ -100,12 +100,12 @@ def test_a_timecode_runs_with_time_where_frames_are_missing(command, clip, kept)
         assert open_clip(Path("c.mov")).clock.rate == pytest.approx(30, abs=0.02)
 
 
-def test_a_timecode_begins_with_the_picture_not_with_the_sound():
-    from losh.predict.timecodes import Clock, Timecode
-
-    clock = Clock(Fraction(25), Timecode(10), begin=Fraction(2))
-    assert 2.04 < clock.seconds(2) < 2.08
-    assert str(clock.at(Fraction("2.08"), Fraction(25))) == "10:00:00:02"
+def test_a_timecode_begins_with_the_picture_not_with_the_sound(command):
+    sounds = [("mono", np.zeros((9600, 1), np.int32))]
+    clip = source("in.mkv", code="10:00:00:00", times=[3, 4, 6, 7, 8], sounds=sounds)
+    assert open_clip(clip, start="10:00:00:03").first == 2
+    command("in.mkv box --start 2 --matte m.mov")
+    assert timecode_of("m.mov") == "10:00:00:03"
 
 
 def test_a_timecode_track_may_be_slower_than_the_video(command):

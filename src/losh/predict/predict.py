@@ -17,7 +17,7 @@ import numpy as np
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.memory import check_memory
 from losh.core.runtime.progress import Progress
-from losh.errors import UserError
+from losh.errors import UserError, memory_advice
 from losh.masking.zero_shot import MODELS
 from losh.networks.losh.header import is_zero_shot_file
 from losh.networks.pretrained.prompts import Prompt
@@ -120,7 +120,21 @@ class Session:
         Raises:
             UserError: an input cannot be used, or an output cannot be written; nothing is left.
         """
-        request = as_entry(request)
+        with memory_advice(*self._less_memory()):
+            return self._predict(as_entry(request))
+
+    def _less_memory(self) -> tuple[str, str]:
+        """Return what lowers this model's need of memory: on a GPU, and on the host."""
+        is_other = str(self.model) in MODELS.keys() - {str(READY_MODEL)}
+        follows = not is_other if self.is_zero_shot else self.settings.refine
+        lower = [] if self.is_zero_shot else ["lower --chunk"]
+        fast = ["give --quality fast"] * bool(follows and self.settings.quality != "fast")
+        part = ["mask a part with --start and --end"] * self.is_zero_shot
+        of_gpu = [*lower, *fast, "set LOSH_DEVICE=cpu"]
+        of_host = [*lower, *fast * (self.settings.quality == "best"), *part, "shrink the video"]
+        return f"To need less, {', or '.join(of_gpu)}", f"To need less, {', or '.join(of_host)}"
+
+    def _predict(self, request: Request) -> Summary:
         clip, files = self._open(request), request.files
         subjects = Subjects.of(request.sentences, request.invert, self.is_zero_shot)
         corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
@@ -250,14 +264,13 @@ def predict(
 
 
 def introduce(model: Model, say: Callable[[str], None], search: bool = True) -> None:
-    """Say what the weights are, and how much of them is still to be downloaded.
-
-    Raises:
-        UserError: weights are missing and the hub cannot be reached.
-    """
+    """Say what the weights are, and how much of them is still to be downloaded."""
     say(f"weights: {model.trained_on}")
-    if size := model.segmenter.download_size(search):
-        say(f"the first use downloads {size / 1e6:,.0f} MB from the Hugging Face hub")
+    try:
+        if size := model.segmenter.download_size(search):
+            say(f"the first use downloads {size / 1e6:,.0f} MB from the Hugging Face hub")
+    except UserError:  # the question is asked once, but the download is tried again
+        say("the first use downloads weights from the Hugging Face hub")
 
 
 def warnings_about(sentences: Sequence[str], model: Model) -> list[str]:

@@ -108,7 +108,7 @@ class SoundTrack:
             yield None
 
     def _resampled(self, frames: Iterable[Any], begin: Fraction) -> Iterator[av.AudioFrame]:
-        """Yield frames of one format in the track's; a damaged header can name an impossible one."""
+        """Yield frames of one format in the track's; a damaged header can name a wrong one."""
         resampler, frame = av.AudioResampler("s32", self.stream.layout, self.rate), None
         try:
             for frame in chain(frames, [None]):

@@ -281,9 +281,11 @@ def rehearse(what: str, clip: Clip, encoding: Encoding) -> None:
     """
     frame = Frame(np.zeros((16, 16, 3), np.uint8), next(iter(clip.times())), 0)
     try:
-        with tempfile.TemporaryDirectory() as folder:
-            with encoded(Path(folder, "trial"), clip, encoding, is_part=True) as writer:
-                writer.write(frame.image, frame)
+        with (
+            tempfile.TemporaryDirectory() as folder,
+            encoded(Path(folder, "trial"), clip, encoding, is_part=True) as writer,
+        ):
+            writer.write(frame.image, frame)
     except MemoryError:  # PyAV's is an FFmpegError too
         raise
     except OSError:  # of the temporary folder, which says nothing of the output

@@ -1,6 +1,7 @@
 """Files of the Hugging Face hub, fetched by name."""
 
 import re
+import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
@@ -33,10 +34,9 @@ def explained(name: str) -> Iterator[None]:
     """Turn the hub's errors into one line.
 
     Raises:
-        UserError: there is no such repository or file, no network, or its licence is not accepted.
+        UserError: whatever kept the block from its files, with the remedy.
     """
-    from huggingface_hub.errors import EntryNotFoundError, GatedRepoError
-    from huggingface_hub.utils import httpx
+    from huggingface_hub.errors import GatedRepoError
 
     try:
         yield
@@ -46,11 +46,30 @@ def explained(name: str) -> Iterator[None]:
             f"{repository} requires accepting its licence",
             f"Accept it at https://huggingface.co/{repository}, then run `hf auth login`",
         ) from None
-    except (OSError, ValueError, EntryNotFoundError, httpx.HTTPError) as error:
-        raise UserError(
-            f"{name} cannot be fetched ({first_line(error)})",
-            "Check the name and the network, or name a folder or file that you have",
-        ) from None
+    except (UserError, MemoryError):
+        raise
+    except Exception as error:  # Xet's are plain RuntimeErrors
+        what = f"{name} cannot be fetched ({first_line(error)[:300]})"
+        raise UserError(what, _remedy(error)) from None
+
+
+def _remedy(error: BaseException) -> str:
+    """Return what to do about a failed download. The client wraps its first error in others."""
+    from huggingface_hub import constants
+
+    if re.search("no space left|quota exceeded|read-only file|permission denied", str(error), re.I):
+        return f"Make room in {constants.HF_HUB_CACHE}, or set HF_HOME to a writable folder"
+    if constants.HF_HUB_OFFLINE:
+        return "Unset HF_HUB_OFFLINE, or name a folder or file that you have"
+    if any("xet" in frame.f_code.co_name for frame, _ in traceback.walk_tb(error.__traceback__)):
+        return "Try again, or set HF_HUB_DISABLE_XET=1 to download without the hub's Xet storage"
+    answers = (getattr(one, "response", None) for one in (error, error.__cause__))
+    status = max(getattr(answer, "status_code", 0) for answer in answers)
+    if status == 429:
+        return "The hub limits requests: wait a few minutes, or run `hf auth login`"
+    if status >= 500:
+        return "The hub is failing: try again later"
+    return "Check the name and the network, or name a folder or file that you have"
 
 
 def fetch(name: str, file: str) -> Path:

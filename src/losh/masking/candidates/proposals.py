@@ -44,6 +44,8 @@ WHOLE = 0.85
 """IoU above which the region of a garment is the whole person."""
 GRID = 7
 """Points along each side of a frame that prompt class-free regions."""
+ON_DEVICE = 16
+"""Key frames whose features stay on a GPU, 21 MB each at 1024 px. Others wait on the host."""
 
 
 class Proposer:
@@ -211,8 +213,10 @@ class Proposer:
         if t not in self.encoded:
             new = [n for n in dict.fromkeys([t, *later]) if n not in self.encoded][: self.sam.batch]
             images = [self.frames[n].image for n in new]
-            self.encoded.update(zip(new, self.sam.encode_all(images), strict=True))
-        return self.encoded[t]
+            for n, frame in zip(new, self.sam.encode_all(images), strict=True):
+                stays = len(self.encoded) < ON_DEVICE
+                self.encoded[n] = frame if stays else frame.to(torch.device("cpu"))
+        return self.encoded[t].to(self.device)
 
     def _outline_all(self, boxes: list[tuple[int, Box]]) -> None:
         """Add the masks of boxes, each with its frame's number, to `outlines`."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache, partial
 from typing import Any
 
@@ -23,7 +23,11 @@ FAST_SIDE, DETAIL_SIDE = 448, 672
 """The encoder's attention windows divide both, so that no work goes into padding."""
 FAST_MEMORY = 2
 BATCH = 8
-"""Frames that a GPU encodes at once. It outlines four times as many boxes at once."""
+"""Most frames that a GPU encodes at once. It outlines four times as many boxes at once."""
+PEAK = 80
+"""Numbers per pixel of its input that the encoder holds at once: 0.33 GB at 1024 px in float32."""
+RESERVED = 2.5e9
+"""Bytes of a GPU that a batch leaves to the weights of all networks and to kept features."""
 LOOK_BACK = 16
 """Frames whose object pointers the trackers of SAM 2 and SAM 3 read."""
 POINT, CORNERS = [1], [2, 3]
@@ -49,6 +53,11 @@ class Encoded:
     positions: Tensor
     """Position encoding of the last level."""
 
+    def to(self, device: torch.device) -> "Encoded":
+        """Return the features on a device; they are not copied if they are there."""
+        levels = [level.to(device) for level in self.levels]
+        return replace(self, levels=levels, positions=self.positions.to(device))
+
     def paste(self, logits: Tensor) -> Rle | None:
         """Turn the window's logits [h, w] into a mask of the whole frame."""
         return paste(logits, self.window, self.size)
@@ -69,6 +78,14 @@ def paste_all(logits: Iterable[Tensor], window: Window, size: Size) -> list[Rle 
         mask[top:bottom, left:right] = inside[0]
         masks.append(encode(mask))
     return masks
+
+
+def batch_for(device: torch.device, side: int, dtype: torch.dtype) -> int:
+    """Return how many frames to encode at once: on CUDA, those that fit its free memory."""
+    if device.type != "cuda":
+        return 1 if device.type == "cpu" else BATCH
+    room = torch.cuda.mem_get_info(device)[0] - RESERVED
+    return int(np.clip(room // (PEAK * side**2 * dtype.itemsize), 1, BATCH))
 
 
 class Sam2:
@@ -96,7 +113,7 @@ class Sam2:
         levels = [[self.side // n] * 2 for n in (4, 8, 16)]
         set_existing(config.vision_config, backbone_feature_sizes=levels)
         self.device, self.dtype = device, dtype
-        self.batch = 1 if device.type == "cpu" else BATCH
+        self.batch = self._fitting = batch_for(device, self.side, dtype)
         self.model = weights.network(transformers.Sam2VideoModel, device, config=config)
         for layer in self.model.modules():
             if isinstance(layer, torch.nn.Linear | torch.nn.Conv2d):
@@ -132,11 +149,25 @@ class Sam2:
         """Encode a frame, uint8 [H, W, 3] RGB, or a window of it."""
         return self.encode_all([image], window)[0]
 
-    @torch.inference_mode()
     def encode_all(
         self, images: Sequence[np.ndarray], window: Window | None = None
     ) -> list[Encoded]:
-        """Encode frames of one size in one pass; give at most `batch` of them."""
+        """Encode frames of one size in one pass; give at most `batch` of them.
+
+        Once a GPU's memory has run out, as another program may cause, the passes are smaller.
+        """
+        encoded: list[Encoded] = []
+        while len(some := images[len(encoded) : len(encoded) + self._fitting]):
+            try:
+                encoded += self._encode(some, window)
+            except torch.OutOfMemoryError:
+                if len(some) == 1:
+                    raise
+                self._fitting = len(some) // 2
+        return encoded
+
+    @torch.inference_mode()
+    def _encode(self, images: Sequence[np.ndarray], window: Window | None) -> list[Encoded]:
         height, width = images[0].shape[:2]
         left, top, right, bottom = window = window or (0, 0, width, height)
         pixels = self.processor.image_processor(
