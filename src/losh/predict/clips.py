@@ -5,15 +5,18 @@ A clip can be read more than once, frame by frame.
 
 import math
 from abc import ABC, abstractmethod
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from functools import cached_property
 from itertools import accumulate, islice
 from pathlib import Path
+from typing import Any
 
 import av
 import numpy as np
+from av.video.reformatter import VideoReformatter
 from PIL import ExifTags, Image, ImageOps, ImageSequence
 from PIL.TiffImagePlugin import IMAGELENGTH, IMAGEWIDTH, TiffImageFile
 
@@ -33,7 +36,7 @@ from losh.core.media.decoding import (
 )
 from losh.core.media.decoding import DEFAULT_RATE as DEFAULT_RATE
 from losh.core.media.resizing import resize_frame
-from losh.core.media.videos import frames_from
+from losh.core.media.videos import frames_from, read_ahead
 from losh.errors import UserError, reason
 from losh.predict.ranges import Bound, Range
 from losh.predict.seeking import NO_RATE, FrameIndex
@@ -49,6 +52,10 @@ SLACK = 2
 """Pixels by which a frame's sides may differ from the first frame's (our choice): some tools round
 an odd side for some frames and not for others.
 """
+AHEAD, AHEAD_BYTES = 8, 50 << 20
+"""Most frames of a video that are decoded before they are asked for: a GPU's next batch."""
+Watch = Callable[[np.ndarray], None]
+"""Takes a `Frame.image`."""
 
 
 def sound_track(container: av.container.InputContainer) -> av.AudioStream | None:
@@ -114,6 +121,11 @@ class Clip(ABC):
     def clock(self) -> Clock:
         """The timecodes of the whole clip."""
         return Clock(self.rate, self.timecode)
+
+    @cached_property
+    def measures(self) -> dict[type, Any]:
+        """See `losh.core.media.videos.measures_of`."""
+        return {}
 
     @abstractmethod
     def frames(self, start: int = 0) -> Iterator[Frame]:
@@ -307,13 +319,16 @@ def _opened(file: Path) -> Iterator[Image.Image]:
 class VideoFile(Clip):
     """The video of a file as players show it: upright, with square pixels, each frame's time."""
 
-    def __init__(self, path: Path, longest: float = math.inf, part: Range = WHOLE) -> None:
+    def __init__(
+        self, path: Path, longest: float = math.inf, part: Range = WHOLE, watch: Watch | None = None
+    ) -> None:
         """Decode the file, or a part of it, once: headers do not always count its frames.
 
         Frames that do not decode at all are left out; `notes` tells of damage.
 
         Args:
             longest: seconds that the clip may have.
+            watch: sees each frame of that pass.
 
         Raises:
             UserError: no frame decodes, the picture's size changes, the clip is too long, or the
@@ -337,7 +352,7 @@ class VideoFile(Clip):
                     )
             self.notes += [f"{path} {note}" for note in video_notes(self.path)]
             self._index = FrameIndex(decoder, part)
-            has_ended = self._scan(part, longest)
+            has_ended = self._scan(part, longest, watch)
         except MemoryError:  # PyAV's is an FFmpegError too, but no fault of the file
             raise
         except (av.error.FFmpegError, OSError, ValueError) as error:
@@ -357,9 +372,9 @@ class VideoFile(Clip):
             at = spans(sorted(self.damage) or [end])
             self.notes = [*self.notes, f"{path} is damaged at frame {at}{frames}"]
 
-    def _scan(self, part: Range, longest: float) -> bool:
+    def _scan(self, part: Range, longest: float, watch: Watch | None) -> bool:
         """Count and measure the part's frames; return whether the file ends with it."""
-        stored, last = None, None
+        stored, last, scaler = None, None, VideoReformatter()
         for number, seconds, frame in self._index.scan():
             last = number, seconds
             if not part.has_begun(number, seconds):
@@ -378,6 +393,8 @@ class VideoFile(Clip):
                 )
             if float(seconds) >= longest:
                 raise UserError(f"{self.name} is longer than {longest:g} s", "Trim it first")
+            if watch:
+                watch(self._index.decoder.as_shown(frame, scaler=scaler))
             self.count += 1
         if last is None:
             raise UserError(f"{self.name} holds no frame that decodes", PLAYABLE)
@@ -422,10 +439,15 @@ class VideoFile(Clip):
 
     def frames(self, start: int = 0) -> Iterator[Frame]:
         """See Clip. Decoding begins at the key frame before `start`."""
-        index = self._index
+        fit = AHEAD_BYTES // (3 * self.size[0] * self.size[1])
+        return read_ahead(self._frames(start), min(AHEAD, max(1, fit)))
+
+    def _frames(self, start: int) -> Iterator[Frame]:
+        index, scaler = self._index, VideoReformatter()
         frames = index.frames(self.first + start, self.first + self.count)
         for t, frame in enumerate(frames, self.first + start - index.first):
-            yield Frame(index.decoder.as_shown(frame), index.times[t], index.durations[t])
+            image = index.decoder.as_shown(frame, scaler=scaler)
+            yield Frame(image, index.times[t], index.durations[t])
 
     def times(self) -> Iterable[int]:
         """See Clip."""
@@ -514,13 +536,18 @@ def rate_of(rate: float) -> Fraction:
 
 
 def open_clip(
-    path: Path, rate: float | None = None, start: Bound = None, end: Bound = None
+    path: Path,
+    rate: float | None = None,
+    start: Bound = None,
+    end: Bound = None,
+    watch: Watch | None = None,
 ) -> Clip:
     """Open a video file, or a folder of images in natural order.
 
     Args:
         rate: frames per second of a folder; None: FOLDER_RATE. A video has its own.
         start: see `cut`; of a video file only that part is decoded.
+        watch: sees the frames of a video file, which is decoded here to count them.
 
     Raises:
         UserError: the path does not exist or does not open, a video is given a rate, or the
@@ -545,4 +572,4 @@ def open_clip(
         )
     if _is_animated_webp(path):
         return cut(AnimatedWebP(path), start, end)
-    return VideoFile(path, part=part)
+    return VideoFile(path, part=part, watch=watch)

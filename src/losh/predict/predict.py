@@ -18,6 +18,7 @@ from losh.core.runtime.files import atomic_write
 from losh.core.runtime.memory import check_memory
 from losh.core.runtime.progress import Progress
 from losh.errors import UserError, memory_advice
+from losh.masking.tracking.cuts import ChangeMeter
 from losh.masking.zero_shot import MODELS
 from losh.networks.losh.header import is_zero_shot_file
 from losh.networks.pretrained.prompts import Prompt
@@ -170,7 +171,10 @@ class Session:
         check_sentences(request.sentences)
         request.files.check(request.path, request.sentences)
         check_model_file(self.model)
-        clip = open_clip(request.path, request.rate, request.start, request.end)
+        meter = ChangeMeter()
+        watch = meter.add if self.is_zero_shot else None  # which spares the model one pass
+        clip = open_clip(request.path, request.rate, request.start, request.end, watch)
+        meter.leave_with(clip)
         request.files.check_count(clip.count)
         check_sizes(clip, request.sentences, request.files)
         if request.files.dataset:
@@ -305,7 +309,7 @@ def write_stream(
             found, "write masks", total=clip.count, unit="frame", smoothing=0.1, leave=False
         )
         for t, masked in enumerate(bar, clip.first):
-            covered.append(masked.masks.mean((1, 2)))
+            covered.append([np.count_nonzero(mask) / mask.size for mask in masked.masks])
             yield t, masked
             if watch:
                 watch(t, masked, job.seconds(masked.frame))

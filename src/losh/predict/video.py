@@ -160,7 +160,7 @@ class VideoWriter:
         """Write uint8 [H, W, 3] RGB or [H, W, 4] RGBA at the frame's time; all have one size."""
         odd = (picture.shape[0] % 2, picture.shape[1] % 2)
         context = self.stream.codec_context
-        if self.encoding.pad:
+        if any(odd) and self.encoding.pad:
             picture = np.pad(picture, ((0, odd[0]), (0, odd[1]), (0, 0)), "edge")
         elif any(odd) and self.encoding.codec == "libx264" and not context.is_open:
             context.pix_fmt = "yuv444p"
@@ -169,7 +169,7 @@ class VideoWriter:
                 "read; a .mov has no such limit"
             )
         form = "rgba" if picture.shape[2] == 4 else "rgb24"
-        self._encode(av.VideoFrame.from_ndarray(np.ascontiguousarray(picture), format=form), frame)
+        self._encode(av.VideoFrame.from_numpy_buffer(np.ascontiguousarray(picture), form), frame)
 
     def cut_out(self, alpha: np.ndarray, frame: Frame) -> None:
         """Write the clip's next frame with its own values, and uint8 [H, W] of the stored size.

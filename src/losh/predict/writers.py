@@ -11,7 +11,7 @@ import av
 import cv2
 import numpy as np
 
-from losh.core.media.drawing import overlay, shade
+from losh.core.media.drawing import paint, shade
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.predict.clips import Clip
@@ -153,11 +153,11 @@ def _write_overlay(path: Path, job: Job) -> AbstractContextManager[Write]:
     strip = legend(job.sentences, *job.clip.size)
 
     def draw(masked: MaskedFrame) -> np.ndarray:
-        picture = masked.frame.image
+        picture = np.ascontiguousarray(np.concatenate([masked.frame.image, strip]))
         for one in masked.instances:
             colour = shade(COLOURS[one.sentence % len(COLOURS)], one.number)
-            picture = overlay(picture, one.mask, colour)
-        return np.concatenate([picture, strip])
+            paint(picture[: len(one.mask)], one.mask, colour)
+        return picture
 
     return _pictures(path, job, draw, VIDEOS["-o"])
 

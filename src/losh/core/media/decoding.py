@@ -18,7 +18,7 @@ import cv2
 import numpy as np
 from av.sidedata.sidedata import Type as SideDataType
 from av.stream import Disposition
-from av.video.reformatter import ColorRange
+from av.video.reformatter import ColorRange, VideoReformatter
 from PIL import Image
 
 from losh.core.media.masks import encode_mask as encode_mask
@@ -267,11 +267,18 @@ class VideoDecoder:
                     return max(0, pts) * self.time_base
         return Fraction(0)
 
-    def as_shown(self, frame: av.VideoFrame, square: bool = True) -> np.ndarray:
-        """Return a frame as players show it: uint8 [H, W, 3] RGB, upright, with `square` pixels."""
+    def as_shown(
+        self, frame: av.VideoFrame, square: bool = True, scaler: VideoReformatter | None = None
+    ) -> np.ndarray:
+        """Return a frame as players show it: uint8 [H, W, 3] RGB, upright, with `square` pixels.
+
+        Args:
+            scaler: one for all frames of a pass; to set it up takes longer than to use it.
+        """
         is_stretched = square and self.aspect and self.aspect > 0
         width = max(1, round(frame.width * self.aspect)) if is_stretched else frame.width
-        image = _tagged(frame).to_ndarray(format="rgb24", width=width)
+        scaler = scaler or VideoReformatter()
+        image = scaler.reformat(_tagged(frame), width, format="rgb24").to_ndarray()
         return np.ascontiguousarray(upright(image, self.matrix))
 
     def as_stored(self, frame: av.VideoFrame, colours: Colours) -> np.ndarray:

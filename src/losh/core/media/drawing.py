@@ -5,18 +5,32 @@ import numpy as np
 
 COLOUR = (255, 64, 64)
 """Red in RGB: visible on most footage."""
+OPACITY = 0.45
 
 
 def overlay(
     frame: np.ndarray,
     mask: np.ndarray,
     colour: tuple[int, int, int] = COLOUR,
-    opacity: float = 0.45,
+    opacity: float = OPACITY,
 ) -> np.ndarray:
     """Tint a mask and draw its outline: uint8 [H, W, 3], bool [H, W] -> uint8 [H, W, 3]."""
     tinted = frame.copy()
-    tinted[mask] = ((1 - opacity) * frame[mask] + opacity * np.array(colour)).astype(np.uint8)
-    return outline(tinted, mask, colour)
+    paint(tinted, mask, colour, opacity)
+    return tinted
+
+
+def paint(
+    frame: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int], opacity: float = OPACITY
+) -> None:
+    """Do what `overlay` does in the frame itself, which must be contiguous."""
+    pixels = np.ascontiguousarray(mask, bool).view(np.uint8)
+    left, top, width, height = cv2.boundingRect(pixels)
+    if width:
+        box = np.s_[top : top + height, left : left + width]
+        levels = (1 - opacity) * np.arange(256)[:, None, None] + opacity * np.array(colour)
+        cv2.copyTo(cv2.LUT(frame[box], levels.astype(np.uint8)), pixels[box], frame[box])
+        _draw_outline(frame, pixels, colour)
 
 
 def shade(colour: tuple[int, int, int], number: int) -> tuple[int, int, int]:
@@ -29,9 +43,13 @@ def shade(colour: tuple[int, int, int], number: int) -> tuple[int, int, int]:
 def outline(frame: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int]) -> np.ndarray:
     """Draw the mask's outline: uint8 [H, W, 3] and bool [H, W] -> uint8 [H, W, 3]."""
     drawn = frame.copy()
-    lines, _ = cv2.findContours(mask.astype(np.uint8), cv2.RETR_EXTERNAL, cv2.CHAIN_APPROX_NONE)
-    cv2.drawContours(drawn, lines, -1, colour, max(1, min(frame.shape[:2]) // 200))
+    _draw_outline(drawn, mask.astype(np.uint8), colour)
     return drawn
+
+
+def _draw_outline(frame: np.ndarray, pixels: np.ndarray, colour: tuple[int, int, int]) -> None:
+    lines, _ = cv2.findContours(pixels, cv2.RETR_EXTERNAL, cv2.CHAIN_APPROX_NONE)
+    cv2.drawContours(frame, lines, -1, colour, max(1, min(frame.shape[:2]) // 200))
 
 
 def caption(frame: np.ndarray, text: str) -> np.ndarray:

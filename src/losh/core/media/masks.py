@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
+import cv2
 import numpy as np
 from numpy.typing import ArrayLike
 from pycocotools import mask as coco_mask
@@ -17,6 +18,8 @@ Areas = tuple[int, int]
 
 def encode_mask(mask: np.ndarray) -> Rle:
     """Encode a mask, bool [H, W]."""
+    if mask.dtype == bool and mask.flags.c_contiguous and mask.size:
+        mask = cv2.transpose(mask.view(np.uint8)).T  # COCO runs down the columns; NumPy is slower
     return _as_text(coco_mask.encode(np.asfortranarray(mask, np.uint8)))
 
 
@@ -27,7 +30,7 @@ def encode(mask: np.ndarray) -> Rle | None:
 
 def decode(mask: Rle) -> np.ndarray:
     """Decode a mask to bool [H, W]."""
-    return coco_mask.decode(mask).astype(bool)
+    return cv2.transpose(coco_mask.decode(mask).T).view(bool)
 
 
 def union(masks: Sequence[Rle]) -> Rle:

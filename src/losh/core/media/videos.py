@@ -1,8 +1,10 @@
 """Videos that are read frame by frame: their interface, and those of a stored dataset."""
 
 import inspect
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections import deque
+from collections.abc import Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Protocol, TypeVar
 
@@ -51,6 +53,30 @@ def frames_from(video: Video[F], start: int) -> Iterator[F]:
     return islice(frames(), start, None)
 
 
+def measures_of(video: Video) -> dict[type, Any]:
+    """Return what has been measured of a video, by its type, so that no pass is made twice.
+
+    A source without the attribute `measures` keeps nothing.
+    """
+    return getattr(video, "measures", {})
+
+
+def read_ahead(frames: Iterator[F], most: int) -> Generator[F]:
+    """Yield frames, while a thread reads up to `most` later ones; its errors come in their turn.
+
+    A caller that wants only the first frame starts no thread.
+    """
+    yield from islice(frames, 1)
+    reader = ThreadPoolExecutor(1)
+    try:
+        waiting = deque(reader.submit(next, frames, None) for _ in range(most))
+        while (frame := waiting.popleft().result()) is not None:
+            waiting.append(reader.submit(next, frames, None))
+            yield frame
+    finally:
+        reader.shutdown(wait=False, cancel_futures=True)  # the garbage collector may be in it
+
+
 @dataclass(frozen=True)
 class StoredFrame:
     """A frame of a stored video."""
@@ -65,6 +91,8 @@ class StoredVideo:
 
     store: FrameStore
     name: str
+    measures: dict[type, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
+    """See `measures_of`."""
 
     @property
     def indices(self) -> list[int]:

@@ -9,10 +9,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
 
-import cv2
 import numpy as np
 
 from losh.core.media.masks import Rle, area, decode, union
+from losh.core.media.resizing import resize_mask
 from losh.core.media.videos import Size
 from losh.errors import UserError
 from losh.networks.pretrained.prompts import Prompt, Sighting
@@ -196,8 +196,7 @@ class FoundObject:
         """Return the mask at any size: bool [H, W]."""
         if not self.rles:
             return np.zeros(size, bool)
-        mask = decode(union(self.rles)).view(np.uint8)
-        return cv2.resize(mask, size[::-1], interpolation=cv2.INTER_NEAREST).astype(bool)
+        return resize_mask(decode(union(self.rles)), size)
 
     def probability(self, size: Size) -> np.ndarray:
         """Return 0 outside and above 0.5 inside: where objects overlap, the higher score wins."""

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from losh.core.media.videos import Video
+from losh.core.media.videos import Video, measures_of
 from losh.masking.tracking.pictures import warp
 
 SIZE = (128, 72)
@@ -34,12 +34,37 @@ class Change(NamedTuple):
     """The mean difference that those leave, in levels of 255."""
 
 
+class ChangeMeter:
+    """Measures the changes of frames that are given in order."""
+
+    def __init__(self) -> None:
+        self.changes: list[Change] = []
+        self._last: np.ndarray | None = None
+        self._estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_ULTRAFAST)
+        self._estimator.setFinestScale(1)
+
+    def add(self, image: np.ndarray) -> None:
+        """Take the next frame, uint8 [H, W, 3] RGB."""
+        small = cv2.resize(image, SIZE, interpolation=cv2.INTER_AREA)
+        if self._last is not None:
+            self.changes.append(_change(self._estimator, self._last, small))
+        self._last = small
+
+    def leave_with(self, video: Video) -> None:
+        """Keep the changes for `measure_changes`, if all of the video's frames were given."""
+        if len(self.changes) + 1 == video.count:
+            measures_of(video)[Change] = self.changes
+
+
 def measure_changes(video: Video) -> list[Change]:
-    """Return the change from each frame to the next."""
-    estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_ULTRAFAST)
-    estimator.setFinestScale(1)
-    small = (cv2.resize(one.image, SIZE, interpolation=cv2.INTER_AREA) for one in video.frames())
-    return [_change(estimator, *pair) for pair in pairwise(small)]
+    """Return the change from each frame to the next; see `measures_of`."""
+    if Change in measures_of(video):
+        return measures_of(video)[Change]
+    meter = ChangeMeter()
+    for frame in video.frames():
+        meter.add(frame.image)
+    meter.leave_with(video)
+    return meter.changes
 
 
 def find_shots(video: Video, changes: Sequence[Change] | None = None) -> list[range]:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import cv2
 import numpy as np
 
-from losh.core.media.masks import Box, Rle, decode
+from losh.core.media.masks import Box, Rle, box_of, decode
 from losh.core.media.videos import Size
 
 Window = tuple[int, int, int, int]
@@ -41,8 +41,9 @@ def reaches_edge(box: Box, window: Window, size: Size) -> bool:
 
 def colours_under(image: np.ndarray, mask: Rle) -> np.ndarray:
     """Return the square root of the colour histogram under a mask: a unit vector."""
-    pixels = decode(mask).astype(np.uint8, order="C")
-    counts = cv2.calcHist([image], [0, 1, 2], pixels, [8] * 3, [0, 256] * 3).ravel()
+    left, top, right, bottom = map(int, box_of(mask))
+    box, pixels = np.s_[top : bottom + 1, left : right + 1], decode(mask).view(np.uint8)
+    counts = cv2.calcHist([image[box]], [0, 1, 2], pixels[box], [8] * 3, [0, 256] * 3).ravel()
     return np.sqrt(counts / counts.sum())
 
 

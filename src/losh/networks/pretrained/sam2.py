@@ -11,6 +11,7 @@ import torch
 import transformers
 from torch import Tensor
 from torch.nn.functional import adaptive_avg_pool2d, interpolate
+from transformers.image_utils import SizeDict
 
 from losh.core.media.masks import Box, Rle, box_of, decode, encode, mask_iou
 from losh.core.media.videos import Size
@@ -170,14 +171,23 @@ class Sam2:
     def _encode(self, images: Sequence[np.ndarray], window: Window | None) -> list[Encoded]:
         height, width = images[0].shape[:2]
         left, top, right, bottom = window = window or (0, 0, width, height)
-        pixels = self.processor.image_processor(
-            [image[top:bottom, left:right].copy() for image in images],
-            size={"height": self.side, "width": self.side},
-            input_data_format="channels_last",
-            return_tensors="pt",
-        )["pixel_values"]
+        processor, shape = self.processor.image_processor, SizeDict(self.side, self.side)
+        # The processor's own steps, but with the channels last and in 8 bits until the device.
+        crops = (
+            torch.from_numpy(image[top:bottom, left:right].copy()).permute(2, 0, 1)
+            for image in images
+        )
+        resized = [processor.resize(crop, shape, processor.resample) for crop in crops]
+        pixels = processor.rescale_and_normalize(
+            torch.stack(resized).to(self.device).contiguous(),
+            processor.do_rescale,
+            processor.rescale_factor,
+            processor.do_normalize,
+            processor.image_mean,
+            processor.image_std,
+        )
         with self.computing():
-            output = self.model.get_image_features(pixels.to(self.device), return_dict=True)
+            output = self.model.get_image_features(pixels, return_dict=True)
         maps = [*output.fpn_hidden_states, output.fpn_position_encoding[-1]]
         return [
             Encoded((height, width), window, levels, positions)
