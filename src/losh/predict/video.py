@@ -30,6 +30,8 @@ X264 = {"crf": "18", "preset": "veryfast", "bf": "0"}
 """Close to the source, and fast. Without B-frames packets are in the order of their times, and the
 last one's duration ends the video.
 """
+QUICK = {"crf": "19", "preset": "superfast"}
+"""About as close in half the time, for a file that may be half as large again."""
 VP9 = {"b": "0", "deadline": "good", "cpu-used": "5", "row-mt": "1", "lag-in-frames": "0"}
 PRORES = {"profile": "4", "vendor": "apl0"}
 """ProRes 4444. The encoder prores_aw takes a third of the time of prores_ks."""
@@ -87,7 +89,7 @@ class Encoding:
             )
 
 
-OVERLAY = Encoding("mp4", "libx264", "yuv420p", X264, "aac", pad=True)
+OVERLAY = Encoding("mp4", "libx264", "yuv420p", X264 | QUICK, "aac", pad=True)
 """Plays everywhere."""
 _Matte = partial(Encoding, is_stored=True, colours=Colours())
 _Cutout = partial(Encoding, is_stored=True)

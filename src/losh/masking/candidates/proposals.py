@@ -214,9 +214,9 @@ class Proposer:
             new = [n for n in dict.fromkeys([t, *later]) if n not in self.encoded][: self.sam.batch]
             images = [self.frames[n].image for n in new]
             for n, frame in zip(new, self.sam.encode_all(images), strict=True):
-                stays = len(self.encoded) < ON_DEVICE
+                stays = self.device.type == "cpu" or len(self.encoded) < ON_DEVICE
                 self.encoded[n] = frame if stays else frame.to(torch.device("cpu"))
-        return self.encoded[t].to(self.device)
+        return self.encoded[t] if self.device.type == "cpu" else self.encoded[t].to(self.device)
 
     def _outline_all(self, boxes: list[tuple[int, Box]]) -> None:
         """Add the masks of boxes, each with its frame's number, to `outlines`."""
