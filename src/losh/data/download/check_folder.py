@@ -9,6 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
 from losh.core.media.decoding import NOTHING, video_notes
 from losh.core.runtime.limits import MAX_CHARACTERS
 from losh.core.runtime.parallel import map_items
@@ -16,6 +18,7 @@ from losh.core.runtime.progress import Progress
 from losh.core.tables import read_typed_table, tidy
 from losh.data.datasets.folder import DENSE, MASKS, SPARSE, VIDEOS
 from losh.data.datasets.reader import Expression
+from losh.data.download.doubles import doubles, thumbnail
 from losh.data.download.folder_media import Fault, Inspected, inspect, visible
 from losh.errors import UserError
 
@@ -113,18 +116,35 @@ def check_folder(root: Path) -> Checked:
         media.setdefault(path.name if path.is_dir() else path.stem, []).append(path.name)
     named = _find_videos(rows, media, checked)
     jobs = [(video, f"{VIDEOS}/{media[video][0]}") for video in checked.splits]
-    broken = set()
-    with map_items(partial(inspect, root), jobs) as results:
+    broken, thumbnails = set(), {}
+    with map_items(partial(_inspect, root), jobs) as results:
         bar = Progress(results, total=len(jobs), desc=f"check {root.name}", unit="video")
-        for (video, _), (inspected, faults) in zip(jobs, bar, strict=True):
-            checked.videos[video] = inspected
+        for (video, _), (inspected, faults, small) in zip(jobs, bar, strict=True):
+            checked.videos[video], thumbnails[video] = inspected, small
             checked.faults += faults
             broken |= {video} if faults else set()
     _find_objects([(row, video) for row, video in named if video not in broken], checked)
     if not checked.faults:
+        checked.notes += _in_two_splits(thumbnails, checked)
         checked.notes += [*_notes(root, media, checked), *_model_made(rows)]
     checked.faults.sort(key=lambda fault: (fault.file != TABLE, fault))
     return checked
+
+
+def _inspect(root: Path, video: tuple[str, str]) -> tuple[Inspected, list[Fault], np.ndarray]:
+    """Return what `inspect` does, and the thumbnails of the frames."""
+    small: list[np.ndarray] = []
+    inspected, faults = inspect(root, video, lambda frame: small.append(thumbnail(frame)))
+    return inspected, faults, np.array(small)
+
+
+def _in_two_splits(thumbnails: dict[str, np.ndarray], checked: Checked) -> Iterator[Fault]:
+    for one, other in doubles(thumbnails, checked.splits):
+        what = (
+            f"({checked.splits[one]}) shows the same footage as {checked.videos[other].media} "
+            f"({checked.splits[other]}), so scores will be too good; put both in one split"
+        )
+        yield Fault(checked.videos[one].media, 0, what)
 
 
 def read_table(root: Path) -> tuple[list[Row], list[Fault]]:

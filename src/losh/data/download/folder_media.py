@@ -1,7 +1,7 @@
 """Look through one video of a user's folder: decode its frames and masks, and name their faults."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -91,13 +91,19 @@ def visible(folder: Path) -> list[Path]:
     return sorted(paths, key=lambda path: natural(path.name))
 
 
-def inspect(root: Path, video: tuple[str, str]) -> tuple[Inspected, list[Fault]]:
-    """Look through one video, (name, path relative to `root`); it is usable without a fault."""
+def inspect(
+    root: Path, video: tuple[str, str], look: Callable[[np.ndarray], object] = id
+) -> tuple[Inspected, list[Fault]]:
+    """Look through one video, (name, path relative to `root`); it is usable without a fault.
+
+    Args:
+        look: is given each frame, uint8 [H, W, 3].
+    """
     name, media = video
     images = (path for path in visible(root / media) if path.suffix.lower() in IMAGES)
     frames = [path.name for path in in_frame_order(images)]
     inspected = Inspected(media, frames)
-    faults = list(_measure(root, inspected))
+    faults = list(_measure(root, inspected, look))
     if faults:
         return inspected, faults
     measured = deepcopy(inspected)
@@ -127,7 +133,9 @@ def _fault(error: UserError, root: Path, file: str) -> Fault:
     return Fault(file, 0, error.what.replace(f"{root / file}", "", 1).strip(" ,:"))
 
 
-def _measure(root: Path, inspected: Inspected) -> Iterator[Fault]:
+def _measure(
+    root: Path, inspected: Inspected, look: Callable[[np.ndarray], object]
+) -> Iterator[Fault]:
     """Decode a whole video for its length and size; yield why it cannot be used."""
     media, names = inspected.media, inspected.frames
     if (root / media).is_dir() and not names:
@@ -146,6 +154,7 @@ def _measure(root: Path, inspected: Inspected) -> Iterator[Fault]:
                 yield Fault(media, 0, f"frame {names[t] if names else t} {fault}")
                 return
             inspected.num_frames = t + 1
+            look(picture)
     except UserError as error:
         yield _fault(error, root, f"{media}/{names[inspected.num_frames]}" if names else media)
 
