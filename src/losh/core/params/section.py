@@ -2,7 +2,7 @@
 
 import difflib
 from collections.abc import Iterator
-from typing import Annotated, Literal
+from typing import Annotated, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, PlainValidator, ValidationError
 
@@ -68,12 +68,27 @@ def explain(error: ValidationError, section: str = "") -> str:
         return f"{name} is not a parameter. {_nearest(str(keys[-1]))}"
     if fault["type"] == "missing":
         return f"{name} is missing. Add it (docs/parameters.md says what it takes)"
+    if fault["loc"][:1] == ("datasets",) and len(fault["loc"]) == 2:
+        return _no_kind(name, fault["input"])
     message = fault["msg"].removeprefix("Value error, ")
     if fault["type"] == "value_error":
         return f"{name}: {message}" if keys else message
     value = fault.get("input")
     shown = "" if isinstance(value, dict) else f", not {value!r}"
     return f"{name}: {message[:1].lower() + message[1:]}{shown}"
+
+
+def _no_kind(name: str, entry: object) -> str:
+    """Describe an entry of `datasets` that is of none of the kinds."""
+    fields = (model.model_fields.get("kind") for model in _sections(Section))
+    kinds = sorted({kind for one in fields if one for kind in get_args(one.annotation)})
+    published = ", ".join(kind for kind in kinds if kind != "folder")
+    advice = f"Write `kind: folder` below it for your own videos, or take one of {published}"
+    if not isinstance(entry, dict) or entry.get("kind") is None:
+        return f"{name}.kind is missing. {advice}"
+    close = difflib.get_close_matches(str(entry["kind"]).lower(), kinds, n=1)
+    hint = f" ({close[0]}?)" if close else ""
+    return f"{name}.kind is {entry['kind']!r}, which is no kind of dataset{hint}. {advice}"
 
 
 def _nearest(key: str) -> str:
