@@ -54,3 +54,13 @@ def test_a_strip_shows_frames_truth_and_each_stream(copied_data, tmp_path, untra
     }
     qualities = sorted(path.name[:5] for path in (out / "pictures").glob("*.jpg"))
     assert qualities == sorted(f"{case['quality']:.3f}" for case in written)
+
+
+def test_the_groups_are_in_order_with_few_videos():
+    for videos in ("aaaaaabbb", "abbbbbbbbbbb", "aabbcccccccccc", "abab", "ab", "a"):
+        rows = [row(video, i / 20) for i, video in enumerate(videos)]
+        for count in (2, 6, 9):
+            cases = chosen(rows, count)
+            assert len(set(cases)) == min(count, len(rows))
+            ranked = [group for group, _, _ in sorted(cases, key=lambda case: -case[2])]
+            assert ranked == sorted(ranked)  # best, median, worst

@@ -94,23 +94,22 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
 def choose(rows: list[ExpressionRow], count: int) -> list[tuple[str, ExpressionRow]]:
     """Pick a third best, a third median and a third worst rows, each with its group's name.
 
-    No row is in two groups. Within a group each row is of another video, as far as there are
-    videos: the frames of one clip fail alike.
+    Each group comes from its third of the rows, so the groups are in order. Within a group each row
+    is of another video, as far as that third has videos: the frames of one clip fail alike.
 
     Args:
         rows: worst first.
         count: how many at most.
     """
+    low, high = (len(rows) + 2) // 3, len(rows) - (len(rows) + 1) // 3
     middle = (len(rows) - 1) / 2
-    median_first = [rows[i] for i in sorted(range(len(rows)), key=lambda i: (abs(i - middle), i))]
-    orders = {"worst": rows, "best": rows[::-1], "median": median_first}
-    taken: set[tuple] = set()
-    groups: dict[str, list[ExpressionRow]] = {}
-    for i, (name, order) in enumerate(orders.items()):
-        free = [row for row in order if row.key not in taken]
-        groups[name] = _of_many_videos(free, (count + 2 - i) // 3)
-        taken |= {row.key for row in groups[name]}
-    return [(name, row) for name in ("best", "median", "worst") for row in groups[name]]
+    median = [rows[i] for i in sorted(range(low, high), key=lambda i: (abs(i - middle), i))]
+    thirds = {"best": (rows[high:][::-1], 1), "median": (median, 0), "worst": (rows[:low], 2)}
+    return [
+        (name, row)
+        for name, (third, extra) in thirds.items()
+        for row in _of_many_videos(third, (count + extra) // 3)
+    ]
 
 
 def _of_many_videos(rows: list[ExpressionRow], count: int) -> list[ExpressionRow]:
