@@ -287,6 +287,7 @@ stages:
       - src/losh/core/runtime/distributed.py
       - src/losh/core/runtime/precision.py
       - src/losh/data/clips
+      - src/losh/data/identity.py
       - src/losh/data/validation.py
       - src/losh/legacy/model_files.py
       - src/losh/legacy/parameters.py
@@ -345,6 +346,7 @@ stages:
         - src/losh/data/clips/dataset.py
         - src/losh/data/clips/samples.py
         - src/losh/data/clips/transform.py
+        - src/losh/data/identity.py
         - src/losh/data/moving_shapes/scene.py
         - src/losh/data/moving_shapes/truth.py
         - src/losh/evaluate/annotated_frames.py

@@ -83,6 +83,9 @@ def test_it_says_so_if_valid_chooses_nothing(data, tmp_path, capsys):
     summary = run(tmp_path, data, train__validation_fraction=0.0)
     assert summary["validation"] == {} and "held_out" not in summary
     assert "split valid of tiny does not choose the epoch" in capsys.readouterr().out
+    assert summary["training_data"]["tiny"].startswith("2 expressions of 1 video, ")
+    curve = tmp_path / "metrics/train/plots/metrics/validation/mean_iou.tsv"
+    assert curve.read_text() == "step\tmean_iou\n", "`dvc plots` fails without it"
 
 
 def test_a_short_training_reaches_its_rate(data, tmp_path, capsys):

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import sys
 import textwrap
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -13,9 +13,11 @@ from tabulate import tabulate
 
 from losh.errors import UserError
 from losh.evaluate.report.earlier import git
-from losh.evaluate.report.scores import as_text, flat
+from losh.evaluate.report.likeness import RunData
+from losh.evaluate.report.scores import as_text, flat, splits_of
 
 EVAL = "metrics/eval/"
+TRAINING = "metrics/train.json"
 SCORES = {
     "mean_iou": "mIoU",
     "overall_iou": "oIoU",
@@ -55,20 +57,43 @@ class Experiment:
     """Its own commit, or `workspace`."""
     start: str = ""
     """The commit that it was started from; its own for a commit."""
+    data: dict[str, RunData] = field(default_factory=dict)
+    """Dataset -> what its scores rest on."""
 
 
 def compare(everything: bool = False) -> None:
     """Print a row per experiment and dataset.
 
     A row has its name, what differs from the commit that it was started from, and its scores.
+    It says so if its scored samples or training data are not those of the current commit.
 
     Args:
         everything: also the experiments of other commits.
     """
     experiments = read_experiments(everything)
     print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
+    for entry in experiments:
+        notes = (_unlike(entry, part, experiments) for part in entry.scores)
+        for line in dict.fromkeys(line for lines in notes for line in lines.values()):
+            print(f"\n{line}")
     if note := _baseline_note(experiments):
         print(f"\n{note}")
+
+
+def _unlike(entry: Experiment, part: str, experiments: list[Experiment]) -> dict[str, str]:
+    """Return how the data of a row differ, each with a line that says from whose and how.
+
+    All rows of a dataset are held against one: the current commit's, else the next that has scores.
+    """
+    dataset, _, split = part.partition(" ")
+    scored = (one for one in experiments if dataset in one.data)
+    other = min(scored, key=lambda one: one.name == "workspace", default=None)
+    if other is None or dataset not in entry.data:
+        return {}
+    return {
+        what: f"{entry.name}, {dataset}: {what} from those of {other.name} ({both})"
+        for what, both in entry.data[dataset].unlike(other.data[dataset], split).items()
+    }
 
 
 def _baseline_note(experiments: list[Experiment]) -> str:
@@ -94,7 +119,10 @@ def _experiment_table(experiments: list[Experiment], width: int) -> str:
     rows = []
     for entry in experiments:
         start = current if entry.name == "workspace" else commits.get(entry.baseline, current)
-        rows += _rows(entry, _changes(entry, start))
+        for row in _rows(entry, _changes(entry, start)):
+            if caveat := " and ".join(_unlike(entry, row["dataset"], experiments)):
+                row["changed"] = f"{row['changed']} ({caveat})".strip()
+            rows.append(row)
     scores = [key for key in SCORES if any(key in row["scores"] for row in rows)]
     several = len({row["dataset"] for row in rows if row["dataset"]}) > 1
     head = ["experiment", "changed", *(["dataset"] if several else [])]
@@ -204,18 +232,23 @@ def _experiment(
     data = entry.get("data") or {}
     params = ((data.get("params") or {}).get("params.yaml") or {}).get("data") or {}
     scores: dict[str, dict[str, float]] = {}
-    for path, content in (data.get("metrics") or {}).items() if state == "success" else ():
-        if path.startswith(EVAL) and Path(path).stem in (params.get("datasets") or {}):
-            scores |= _by_split(Path(path).stem, content.get("data") or {})
-    return Experiment(name, state, baseline, flat(params), scores, entry["rev"], start)
+    files = (data.get("metrics") or {}) if state == "success" else {}
+    metrics = {path: content.get("data") or {} for path, content in files.items()}
+    of_runs = {}
+    for path, content in metrics.items():
+        if path.startswith(EVAL) and (dataset := Path(path).stem) in (params.get("datasets") or {}):
+            scores |= _by_split(dataset, content)
+            if content:
+                of_runs[dataset] = RunData.of(content, metrics.get(TRAINING, {}))
+    return Experiment(name, state, baseline, flat(params), scores, entry["rev"], start, of_runs)
 
 
 def _by_split(dataset: str, scores: dict[str, Any]) -> dict[str, dict[str, float]]:
     """Return a dataset's scores under its name, or those of each split under `DATASET SPLIT`."""
     splits = {
         f"{dataset} {key}": flat(part)
-        for key, part in scores.items()
-        if isinstance(part, dict) and SCORES.keys() & part
+        for key, part in splits_of(scores).items()
+        if SCORES.keys() & part
     }
     return splits or {dataset: flat(scores)}
 

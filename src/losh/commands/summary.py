@@ -5,9 +5,21 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any
 
+from tabulate import tabulate
+
 from losh.commands.ablation.results import MAIN_SCORES, params_digest
-from losh.core.params import load_params
-from losh.evaluate.report.scores import KINDS, flat, kind_score, numbers
+from losh.core.params import Params, load_params
+from losh.evaluate.report.dataset import Workspace
+from losh.evaluate.report.likeness import RunData, caveat_among
+from losh.evaluate.report.scores import (
+    KINDS,
+    UNTRAINED,
+    flat,
+    kind_score,
+    numbers,
+    skipped_steps,
+    splits_of,
+)
 
 SHOWN = (
     "mean_iou",
@@ -23,7 +35,6 @@ NEXT = {
     "data/evaluate/*/pictures/": "cases (green: truth, red: prediction)",
     "data/evaluate/*/expressions.csv": "the scores of every expression",
     "metrics/train/curves.png": "the training's curves (or `dvc plots show`)",
-    "dvc exp run -S train.epochs=20": "change a parameter; then `losh compare`",
 }
 
 
@@ -49,30 +60,54 @@ def print_summary(brief: bool = False) -> None:
     name = params.zero_shot_model or ("LoSh" if params.model.short_stream else base)
     recorded = Path("metrics/losh_effect.json")
     effects = json.loads(recorded.read_text(encoding="utf-8")) if recorded.is_file() else {}
+    training = Workspace().training()
     for dataset, scores in recorded_scores().items():
         print(
             f"\n{dataset}: {scores['samples']} samples"
             + (f", {scores['skipped']} skipped" if scores["skipped"] else "")
         )
-        (_print_main_scores if brief else _print_scores)(scores, name)
-        if "mean_iou_interval" in scores:
-            print(f"\nmean_iou {_with_interval(scores)}: 95 % interval, bootstrap over clips")
-        if "kinds" in scores and not brief:
-            _print_kinds(scores["kinds"], name)
+        splits = splits_of(scores)
+        if brief:
+            _print_main_scores(scores, name)
+        elif splits:
+            _print_splits(scores)
+        else:
+            _print_scores(scores, name)
+        for split, part in (splits or {"": scores}).items():
+            if "mean_iou_interval" in part:
+                score = f"{split} mean_iou {_with_interval(part)}".strip()
+                print(f"\n{score}: 95 % interval, bootstrap over clips")
+            if "kinds" in part and not brief:
+                _print_kinds(part["kinds"], split or name)
+        if "valid" in training.get("held_out", {}).get(dataset, {}):
+            print("\nThe split valid chose the epoch, so its scores are too good.")
         alone = effects.get(dataset, {}).get(base)
         if alone and scores["samples"] and name == "LoSh" and alone["settings"] == digest:
-            _print_effect(base, alone, scores)
+            _print_effect(base, alone, scores, RunData.of(scores, training))
+    if note := skipped_steps(training):
+        print(f"\n{note}")
     print("\nlook next:")
     if brief:
         print(f"  {'losh summary':33}all scores")
-    for where, what in NEXT.items():
-        print(f"  {where:33}{what}")
+    experiment = {f"dvc exp run -S {_change(params)}": "change a parameter; then `losh compare`"}
+    for where, what in (NEXT | experiment).items():
+        print(f"  {where:32} {what}")
     page = Path("metrics/report/index.html")
     if page.is_file():
         print(f"\nthe whole report, to open in a browser: {page}")
 
 
-def _print_effect(base: str, alone: dict[str, Any], scores: dict[str, Any]) -> None:
+def _change(params: Params) -> str:
+    """Suggest another value for a parameter that acts on this run."""
+    if params.train.epochs:
+        return f"train.epochs={2 * params.train.epochs}"
+    if params.zero_shot_model:
+        rule = "long_short" if params.evaluate.candidates == "best" else "best"
+        return f"evaluate.candidates={rule}"
+    return f"evaluate.threshold={0.4 if params.evaluate.threshold == 0.5 else 0.5}"
+
+
+def _print_effect(base: str, alone: dict[str, Any], scores: dict[str, Any], data: RunData) -> None:
     """Print the recorded scores of the base pipeline alone beside those of this run."""
     print(f"\nwhat LoSh adds ({base} alone: mean of {len(alone['base'])} recorded trainings)")
     values = flat(scores)
@@ -82,15 +117,15 @@ def _print_effect(base: str, alone: dict[str, Any], scores: dict[str, Any]) -> N
         rows["sentences that mislead"] = (alone["misleading"], values["kinds.misleading.mean_iou"])
     for name, (without, ours) in rows.items():
         print(f"  {name:24}{base} {fmean(without['base']):.3f}, LoSh {ours:.3f}")
+    if caveat := alone.get("caveat") or caveat_among([alone.get("data", {}), data.names()]):
+        print(f"  not like with like: {caveat}")
 
 
 def _print_main_scores(scores: dict[str, Any], model: str) -> None:
     """Print three scores each of the model, of its splits or sets, and of trivial predictors."""
     trivial = {name: row for name, row in scores.get("trivial", {}).items() if name != ORACLE}
-    # DAVIS's parts hold their mean over the expression sets.
-    parts = {name: row.get("mean", row) for name, row in scores.items() if isinstance(row, dict)}
-    others = parts | scores.get("sets", {}) | trivial
-    rows = {model: scores} | {_label(name): row for name, row in others.items()}
+    rows = _with_untrained(_parts(scores), _parts(scores.get(UNTRAINED, {})), model)
+    rows |= {_label(name): row for name, row in trivial.items()}
     keys = [key for key in BRIEF if any(key in row for row in rows.values())][:3]
     table = {"": keys} | {
         label: [f"{row[key]:.3f}" if key in row else "-" for key in keys]
@@ -101,18 +136,55 @@ def _print_main_scores(scores: dict[str, Any], model: str) -> None:
         print(f"{label:>30}" + "".join(f"{cell:>16}" for cell in cells))
 
 
+def _parts(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the scores of all samples under "", and those of each split or set."""
+    # DAVIS's parts hold their mean over the expression sets.
+    parts = {name: row.get("mean", row) for name, row in scores.items() if isinstance(row, dict)}
+    parts.pop(UNTRAINED, None)
+    return {"": scores} | parts | scores.get("sets", {})
+
+
+def _with_untrained(
+    parts: dict[str, dict[str, Any]], before: dict[str, dict[str, Any]], model: str = ""
+) -> dict[str, dict[str, Any]]:
+    """Label the scores of each part, "" as `model`; those of `before` follow in their own rows."""
+    rows = {}
+    for name, part in parts.items():
+        rows[_label(name) or model] = part
+        if before.get(name):
+            rows[f"{_label(name)}, before training".removeprefix(", ")] = before[name]
+    return rows
+
+
+def _print_splits(scores: dict[str, Any]) -> None:
+    """Print a table of the usual scores with a row per split, and one of the others."""
+    parts = _with_untrained(splits_of(scores), splits_of(scores.get(UNTRAINED, {})))
+    rows = {label: numbers(part) for label, part in parts.items()}
+    keys = list(dict.fromkeys(key for row in rows.values() for key in row))
+    usual = [key for key in dict.fromkeys(("j_and_f", *BRIEF)) if key in keys]
+    table = [[label, *map(row.get, usual)] for label, row in rows.items()]
+    print(tabulate(table, ["", *usual], "plain", ".3f", missingval="-"))
+    others = [[key, *(row.get(key) for row in rows.values())] for key in keys if key not in usual]
+    if others:
+        print("\n" + tabulate(others, ["", *rows], "plain", ".3f", missingval="-"))
+
+
 def _print_scores(scores: dict[str, Any], model: str) -> None:
     """Print all scores but those of kinds: the usual ones as a table, the others a line each."""
-    keys = [key for key in SHOWN if key in scores]
+    before = scores.get(UNTRAINED, {})
+    keys = [key for key in ("j_and_f", *SHOWN) if key in scores]
     if keys:
         trivial = scores.get("trivial", {})
         _print_row("", keys)
-        rows = {model: scores} | {_label(name): trivial[name] for name in _last(trivial)}
+        rows = _with_untrained({"": scores}, {"": before}, model)
+        rows |= {_label(name): trivial[name] for name in _last(trivial)}
         for label, row in rows.items():
             _print_row(label, [f"{row[key]:.3f}" if key in row else "-" for key in keys])
+    earlier = numbers(before)
     for name, value in numbers(scores).items():
-        if name not in SHOWN:
-            print(f"{name:>48} {value:.3f}")
+        if name not in keys:
+            beside = f"   before training {earlier[name]:.3f}" if name in earlier else ""
+            print(f"{name:>48} {value:.3f}{beside}")
 
 
 def _print_row(name: str, cells: list[str]) -> None:

@@ -16,6 +16,7 @@ from losh.core.runtime.files import write_csv, write_json
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.spreadsheets import write_table
 from losh.data.clips.samples import read_expressions
+from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
 from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
@@ -84,6 +85,7 @@ def _write(setup: EvaluationSetup, result: Result, name: str, metrics: Path) -> 
         print(f"skipped: {why}")
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
+    scores["scored_samples"] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)
     intervals = {
@@ -108,6 +110,16 @@ def _write(setup: EvaluationSetup, result: Result, name: str, metrics: Path) -> 
     summary = rounded(scores)
     write_json(metrics / "eval" / f"{name}.json", summary)
     return summary
+
+
+def _name_scored(store: FrameStore, rows: Iterable[ExpressionRow]) -> dict[str, str]:
+    """Return split -> the name of its scored samples."""
+    splits: dict[str, list[tuple[str, ...]]] = {}
+    for row in rows:
+        if row.overlap is not None:
+            sample = row.video, row.expression_set, row.instance, row.text, str(row.frame)
+            splits.setdefault(row.split or store.videos[row.video]["split"], []).append(sample)
+    return {split: name_samples(store, samples, "sample") for split, samples in splits.items()}
 
 
 def rounded(value: Any) -> Any:

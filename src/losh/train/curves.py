@@ -4,6 +4,9 @@ from pathlib import Path
 
 from losh.core.runtime.files import atomic_write
 
+PLOTTED = ("loss/total", "validation/mean_iou")
+"""The curves that dvc.yaml names."""
+
 
 def write_curves(history: list[dict[str, float]], out: Path) -> None:
     """Write the whole history through DVCLive to `out`, one row per epoch counted from 1.
@@ -25,6 +28,16 @@ def write_curves(history: list[dict[str, float]], out: Path) -> None:
             live.next_step()
     # DVCLive's summary; ours is metrics/train.json.
     (out / "metrics.json").unlink(missing_ok=True)
+    write_empty_curves(out)
+
+
+def write_empty_curves(out: Path) -> None:
+    """Write those of PLOTTED that `out` lacks, empty: `dvc plots` fails at a missing one."""
+    for name in PLOTTED:
+        path = out / "plots" / "metrics" / f"{name}.tsv"
+        if not path.exists():
+            with atomic_write(path) as part:
+                part.write_text(f"step\t{path.stem}\n", encoding="utf-8")
 
 
 def draw_curves(history: list[dict[str, float]], out: Path) -> None:

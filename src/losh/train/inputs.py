@@ -40,7 +40,7 @@ from losh.networks.losh.checkpoint import (
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import SentenceFeatures
 from losh.short_text.sides import mirror_words
-from losh.train.curves import draw_curves
+from losh.train.curves import draw_curves, write_empty_curves
 
 BATCH = 64
 """Sentences encoded at once. The last bits of a sentence's features depend on its batch, so the
@@ -316,7 +316,7 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
             config = {"format": FORMAT, "zero_shot_model": params.zero_shot_model}
             save_file({}, part, {METADATA: json.dumps(config)})
     link(out / "model.safetensors", out / "last.safetensors")
-    (metrics / "train" / "plots").mkdir(parents=True, exist_ok=True)  # outputs of the stage
+    write_empty_curves(metrics / "train")
     draw_curves([], metrics / "train" / "curves.png")
     summary: dict[str, Any] = {"epochs": 0, "loss": {}, "validation": {}}
     summary |= {

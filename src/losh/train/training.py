@@ -23,7 +23,8 @@ from losh.core.runtime.stage import SCRATCH, keep_newest, locked, prune, stage_d
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches
 from losh.data.clips.samples import Sample, group_samples, read_expressions, without_copies
-from losh.data.validation import valid_videos
+from losh.data.identity import name_training_data
+from losh.data.validation import VALID, valid_videos
 from losh.errors import UserError
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.overlap import Overlap
@@ -99,7 +100,7 @@ def train(
                 trainer, held_out = run(params, root, work, processes)
             if not processes.is_main:
                 return {}
-            summary = _write_outputs(trainer, held_out, work, out, metrics)
+            summary = _write_outputs(trainer, held_out, root, work, out, metrics)
     finally:
         stop()
     return summary
@@ -300,7 +301,7 @@ def validate(
 
 
 def _write_outputs(
-    trainer: Trainer, held_out: HeldOut, work: Path, out: Path, metrics: Path
+    trainer: Trainer, held_out: HeldOut, root: Path, work: Path, out: Path, metrics: Path
 ) -> dict[str, Any]:
     history, progress = trainer.progress.history, trainer.progress
     link(work / "best.safetensors", out / "model.safetensors")
@@ -320,6 +321,10 @@ def _write_outputs(
         "skipped_steps": progress.skipped,
         "loss": section(history[-1], "loss"),
         "validation": section(history[progress.best_epoch - 1], "validation"),
+        "training_data": {
+            name: name_training_data(name, root, held_out.get(name, {}).get(VALID, ()))
+            for name in trainer.params.datasets
+        },
         **({"held_out": held_out} if held_out else {}),
     }
     write_json(metrics / "train.json", summary)

@@ -15,6 +15,7 @@ from losh.commands.ablation.rows import BASE, PREFIX, ROWS, RULE, SEED, SWITCHES
 from losh.commands.experiments import Experiment, cached_output
 from losh.core.runtime.stage import fingerprint
 from losh.errors import UserError
+from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
 from losh.evaluate.report.scores import as_text, flat
 
 GROUP = ["base", "row", "changes", "weights", "dataset"]
@@ -33,6 +34,8 @@ SCORES = [
     *(f"{key}_interval.{end}" for key in ("mean_iou", "j_and_f") for end in ("low", "high")),
 ]
 """Columns of the CSV after those, as far as a run has them."""
+DATA = [SCORED, TRAINED]
+"""The last columns of the CSV, as far as runs have them: `RunData.names`."""
 MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f", "val_true_boxes.box_accuracy")
 """The rows of a dataset are compared by the first of these that it has."""
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values()}
@@ -46,8 +49,8 @@ OF_FROZEN_ENCODERS = {
 def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
     """Return a line per ablation experiment and dataset, failed and waiting ones included.
 
-    Columns: COLUMNS, `rev` (the experiment's own commit) and SCORES, NaN where a run has none.
-    `dataset` is "" before a run has scores.
+    Columns: COLUMNS, `rev` (the experiment's own commit), SCORES and DATA, NaN where a run has
+    none. `dataset` is "" before a run has scores.
     """
     starts = {run.name: run.params for run in experiments if run.name == run.baseline}
     runs = [(run, _row_of(run)) for run in experiments if run.name.startswith(f"{PREFIX}-")]
@@ -68,8 +71,10 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
             "rev": run.rev,
         }
         for dataset, scores in run.scores.items() or [("", {})]:
-            lines.append(line | {"dataset": dataset} | scores)
-    return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *SCORES])
+            name, _, split = dataset.partition(" ")
+            names = run.data.get(name, RunData()).names(split)
+            lines.append(line | {"dataset": dataset} | scores | names)
+    return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *SCORES, *DATA])
 
 
 def read_table(path: Path) -> pd.DataFrame:
@@ -83,12 +88,19 @@ def read_table(path: Path) -> pd.DataFrame:
     try:
         table = pd.read_csv(path, dtype=str, keep_default_na=False)
         scores = table.reindex(columns=SCORES).apply(pd.to_numeric)
-        table = table[COLUMNS].assign(seed=table["seed"].astype(int), rev="").join(scores)
+        data = table.reindex(columns=DATA)
+        table = table[COLUMNS].assign(seed=table["seed"].astype(int), rev="")
+        table = table.join([scores, data.mask(data == "")])
     except (KeyError, ValueError):
         raise UserError(
             f"{path} is not a table of `losh ablation show`", "Restore it from Git, or remove it"
         ) from None
     return table[table["state"] == "success"].reset_index(drop=True)
+
+
+def names_of(runs: pd.DataFrame) -> list[dict[str, str]]:
+    """Return the `RunData.names` of each run."""
+    return [row.dropna().to_dict() for _, row in runs.reindex(columns=DATA).iterrows()]
 
 
 def newest(runs: pd.DataFrame) -> pd.DataFrame:

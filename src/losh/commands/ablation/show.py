@@ -12,12 +12,13 @@ import pandas as pd
 from scipy import stats
 
 from losh.commands.ablation import results
-from losh.commands.ablation.results import COLUMNS, GROUP, MAIN_SCORES, SCORES
+from losh.commands.ablation.results import COLUMNS, DATA, GROUP, MAIN_SCORES, SCORES, names_of
 from losh.commands.ablation.rows import ROWS
 from losh.commands.experiments import cached_output, read_experiments
 from losh.core.runtime.files import atomic_write, write_json
 from losh.errors import UserError
 from losh.evaluate import bootstrap
+from losh.evaluate.report.likeness import caveat_among
 
 Samples = Callable[[str, str], pd.DataFrame | None]
 """(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""
@@ -49,7 +50,7 @@ def show() -> None:
         key=lambda column: column.map([*ROWS, "other"].index) if column.name == "row" else column,
         ignore_index=True,
     )
-    runs = runs.drop(columns=[key for key in SCORES if runs[key].isna().all()])
+    runs = runs.drop(columns=[key for key in (*SCORES, *DATA) if runs[key].isna().all()])
     by_score = _by_main_score(runs)
     texts = {score: markdown(part, score, read_samples) for score, part in by_score.items()}
     print("\n\n".join(texts.values()))
@@ -57,7 +58,7 @@ def show() -> None:
         print(f"\nno experiment is here: these are the runs of {path}; no file was written")
         return
     with atomic_write(path) as part:
-        table = runs[[*COLUMNS, *(key for key in SCORES if key in runs)]]
+        table = runs[[*COLUMNS, *(key for key in (*SCORES, *DATA) if key in runs)]]
         table.to_csv(part, index=False, lineterminator="\n")
     effects: dict[str, Any] = {}
     for score, part in by_score.items():
@@ -115,8 +116,21 @@ def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
             by_kind.dropna(thresh=len(GROUP) + 1),
         ]
     scores = [key for key in SCORES if key in runs and "_interval" not in key]
-    every = runs[[*COLUMNS[:6], *scores, "start", "state"]].replace({"state": {"success": ""}})
-    return "\n\n".join([*(_github(t) for t in tables if len(t)), "Every run:", _github(every)])
+    notes = _caveats(runs)
+    data = [key for key in DATA if notes and key in runs]
+    every = runs[[*COLUMNS[:6], *scores, *data, "start", "state"]]
+    every = every.replace({"state": {"success": ""}})
+    shown = [_github(table) for table in tables if len(table)]
+    return "\n\n".join([*notes, *shown, "Every run:", _github(every)])
+
+
+def _caveats(runs: pd.DataFrame) -> list[str]:
+    """Return a sentence for each dataset whose runs are not all of the same data."""
+    return [
+        f"Not like with like: among the runs of {dataset}, {caveat}."
+        for dataset, part in runs.groupby("dataset", sort=False)
+        if (caveat := caveat_among(names_of(part)))
+    ]
 
 
 @cache
@@ -161,13 +175,15 @@ def differences(
     Columns: GROUP, `against`, `text` (the difference with both tests), `mine`, `theirs` (the scores
     by seed), `difference`, and its 95 % interval `low`, `high` over seeds and clips: the widths of
     both intervals, Student's t over seeds and the bootstrap over clips, added as squares.
+    `caveat` says if the data of the runs differ; `text` then has it instead of the tests.
     """
     scored = runs.dropna(subset=[score])
     lines = []
     for key, ours in scored.groupby(GROUP, sort=False):
         group = dict(zip(GROUP, key, strict=True))
         other = against.get(group["row"], group["row"])
-        pairs = ours.merge(_runs_of_row(scored, group, other), on="seed", suffixes=("", "_other"))
+        theirs = _runs_of_row(scored, group, other)
+        pairs = ours.merge(theirs, on="seed", suffixes=("", "_other"))
         if pairs.empty or other == group["row"]:
             continue
         gains = pairs[score] - pairs[f"{score}_other"]
@@ -184,14 +200,17 @@ def differences(
             interval = bootstrap.paired_intervals(mine, others, [score]).get(score)
             covered = f" of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
         text = gain_text(gains.mean(), p_value, interval, covered)
+        compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
+        if caveat := caveat_among(names_of(compared)):  # the tests would credit the row with that
+            text = f"{gains.mean():+.3f} ({caveat})"
         by_seed = stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
         low, high = interval or (math.nan, math.nan)
         half = math.hypot(by_seed, (high - low) / 2)
         mean = gains.mean()
         scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]
-        lines.append([*key, other, text, *scores, mean, mean - half, mean + half])
+        lines.append([*key, other, text, *scores, mean, mean - half, mean + half, caveat])
     numbers = ["mine", "theirs", "difference", "low", "high"]
-    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers])
+    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, "caveat"])
 
 
 def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[str, Any]]:
@@ -201,6 +220,7 @@ def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[s
         Dataset, with the changes to params.yaml if any -> base pipeline -> `base` and `losh` (the
         scores by seed), `difference`, `low` and `high` (`differences`; null where unknown), the
         same of misleading sentences in `misleading`, and `settings` (`results.params_digest_at`).
+        Where they are known also `data` (`RunData.names`), or `caveat` if the runs' data differ.
     """
     runs = runs[runs["weights"] == ""]
     table: dict[str, dict[str, Any]] = {}
@@ -215,6 +235,9 @@ def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[s
                 same = (runs["base"] == row.base) & (runs["changes"] == row.changes)
                 start = runs.loc[same, "start"].iloc[0]
                 place[row.base] = entry | {"settings": results.params_digest_at(start, row.base)}
+                used = runs[same & (runs["dataset"] == row.dataset) & (runs["row"] == "base")]
+                about = {"caveat": row.caveat} if row.caveat else {"data": names_of(used)[0]}
+                place[row.base] |= {name: value for name, value in about.items() if value}
             elif row.base in place:
                 place[row.base]["misleading"] = entry
     return table
@@ -276,6 +299,7 @@ def draw(runs: pd.DataFrame, score: str, out: Path) -> None:
     several = runs.merge(rows[rows["seeds"] > 1].assign(name=names), on=GROUP)
     axis.plot(several[score], several["name"], "o", color="#08519c")
     axis.invert_yaxis()
+    axis.set_title("\n".join(fill(note, 70) for note in _caveats(runs)), fontsize=9)
     axis.set_xlabel(f"{score} (95 % interval over seeds, of a single seed over clips; dots: seeds)")
     with atomic_write(out) as part:
         figure.savefig(part, format="png", dpi=100, metadata={"Software": None})

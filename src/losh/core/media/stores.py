@@ -1,5 +1,6 @@
 """Read what extract_frames and compute_flow wrote: frames, masks and flow, by video and frame."""
 
+import hashlib
 import json
 import zipfile
 from pathlib import Path
@@ -73,6 +74,15 @@ class FrameStore(_Store):
         Instances without a pixel are included; void is not an instance.
         """
         return self._masks(video, t, void=False)
+
+    def masks_digest(self, video: str) -> str:
+        """Return a digest of a video's masks, from the checksums in its zip."""
+        try:
+            members = self._files.get(self._path(video)).infolist()
+        except UNREADABLE:  # reading a mask says so
+            return ""
+        sums = [(one.filename, one.CRC) for one in members if one.filename.startswith("masks/")]
+        return hashlib.sha256(json.dumps(sums).encode()).hexdigest()
 
     def void(self, video: str, t: int) -> np.ndarray | None:
         """Return the pixels of the annotated frame `t` that are not scored (DAVIS), bool [H, W].

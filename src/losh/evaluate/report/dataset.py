@@ -1,7 +1,7 @@
 """What the page says of one dataset, read from what its stages wrote."""
 
 import base64
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
 from typing import Any
@@ -12,8 +12,10 @@ from markupsafe import Markup
 from losh.core.runtime.files import read_json
 from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
 from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
+from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
 from losh.evaluate.report.scores import (
     KINDS,
+    UNTRAINED,
     Intervals,
     ScoreRow,
     changed_params,
@@ -21,7 +23,9 @@ from losh.evaluate.report.scores import (
     kind_predictors,
     kind_rows,
     kind_score,
+    numbers,
     score_rows,
+    splits_of,
 )
 
 HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
@@ -44,6 +48,11 @@ class Workspace:
     def scores_of(self, name: str) -> Path:
         """metrics/eval/D.json, relative to `root`."""
         return self.metrics / "eval" / f"{name}.json"
+
+    def training(self) -> dict[str, Any]:
+        """Read metrics/train.json; empty where there is none."""
+        path = self.root / self.metrics / "train.json"
+        return read_json(path, "dvc repro train") if path.is_file() else {}
 
 
 @dataclass(frozen=True)
@@ -89,12 +98,36 @@ class DatasetSection:
     earlier: Earlier | None
     changed: list[tuple[str, str, str]]
     """Parameters that differ from those of `earlier`: key, before, now."""
+    unlike: dict[str, str] = field(default_factory=dict)
+    """How the data of `earlier` differ (`RunData.unlike`)."""
+    splits: list[str] = field(default_factory=list)
+    """Those that are scored separately."""
+    one_clip: list[str] = field(default_factory=list)
+    """The splits that have a single clip; "" stands for all samples."""
+    untrained: dict[str, float] = field(default_factory=dict)
+    """Scores of the model that training started from, by the keys of `rows`."""
 
     @property
     def headline(self) -> ScoreRow | None:
         """The score at the top of the page: the first of HEADLINES, else the first score."""
         ends = [(end, row) for end in (*HEADLINES, "") for row in self.rows]
         return next((row for end, row in ends if row.key.endswith(end)), None)
+
+    @property
+    def headlines(self) -> list[ScoreRow]:
+        """The headline, and the same score of the other splits."""
+        if (first := self.headline) is None:
+            return []
+        keys = {f"{split}.{first.key.partition('.')[2]}" for split in self.splits} - {first.key}
+        return [first, *(row for row in self.rows if row.key in keys)]
+
+    @property
+    def unexplained(self) -> bool:
+        """Whether a score lacks an interval although it is no AP and not of a single clip."""
+        return "" not in self.one_clip and any(
+            not (row.interval or row.average_precision or _split_of(row) in self.one_clip)
+            for row in self.rows
+        )
 
 
 def dataset_section(
@@ -125,14 +158,17 @@ def dataset_section(
     if (evaluated / "intervals.json").is_file():
         bounds = read_json(evaluated / "intervals.json", command)
         intervals |= {key: (pair["low"], pair["high"]) for key, pair in bounds.items()}
-    kinds = kind_rows(scores, before, intervals, paired or {})
+    data = RunData.of(scores, places.training())
+    other = RunData.of(before, earlier.training if earlier else {})
+    kinds = _with_caveats(kind_rows(scores, before, intervals, paired or {}), data, other)
+    splits = list(splits_of(scores))
     measure = "J&F" if kind_score(scores.get("kinds", {})) == "j_and_f" else "Mean IoU"
     predictors, title = kind_predictors(scores), f"{measure}, 95 % intervals"
     return DatasetSection(
         name=name,
         samples=scores["samples"],
         skipped=scores["skipped"],
-        rows=score_rows(scores, before, intervals, paired or {}),
+        rows=_with_caveats(score_rows(scores, before, intervals, paired or {}), data, other),
         predictors=list(scores.get("trivial", {})),
         kinds=kinds,
         kind_predictors=predictors,
@@ -142,7 +178,34 @@ def dataset_section(
         steps=read_examples(places.root / places.data / "short_text" / f"{name}.csv"),
         earlier=earlier,
         changed=changed_params(earlier.params, params) if earlier and earlier.params else [],
+        unlike=data.unlike(other),
+        splits=splits,
+        one_clip=_of_one_clip(evaluated / "expressions.csv", splits),
+        untrained=numbers(scores.get(UNTRAINED, {})),
     )
+
+
+def _split_of(row: ScoreRow) -> str:
+    return row.key.partition(".")[0]
+
+
+def _with_caveats(rows: list[ScoreRow], data: RunData, other: RunData) -> list[ScoreRow]:
+    """Mark the rows whose earlier value is of other data. Samples that differ cannot be paired."""
+    caveats = ["" if row.earlier is None else data.caveat(other, _split_of(row)) for row in rows]
+    return [
+        replace(row, caveat=caveat, paired=None if OTHER_SAMPLES in caveat else row.paired)
+        for row, caveat in zip(rows, caveats, strict=True)
+    ]
+
+
+def _of_one_clip(path: Path, splits: list[str]) -> list[str]:
+    """Return `DatasetSection.one_clip`, by the table of samples."""
+    if not path.is_file():
+        return []
+    table = pd.read_csv(path, dtype=str, keep_default_na=False)
+    if not splits:
+        return [""] if table["video"].nunique() == 1 else []
+    return [split for split in splits if table["video"][table["split"] == split].nunique() == 1]
 
 
 def read_cases(folder: Path) -> dict[str, list[Case]]:

@@ -8,7 +8,7 @@ also those in DVC's temporary folders, have the commit from which they were star
 """
 
 import subprocess
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -45,6 +45,8 @@ class Earlier:
     """params.yaml of that commit; empty where it cannot be read."""
     chosen: ComparedRun | None = None
     """The user's choice; None: found in the history."""
+    training: dict[str, Any] = field(default_factory=dict)
+    """metrics/train.json of that commit."""
 
     @property
     def label(self) -> str:
@@ -66,7 +68,7 @@ def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earl
     for commit in (commits or "").split():
         scores = _scores_at(commit, path, root)
         if scores and scores != now:
-            return _earlier(commit, scores, root)
+            return _earlier(commit, scores, path, root)
     return None
 
 
@@ -79,7 +81,7 @@ def chosen_scores(path: Path, chosen: ComparedRun, root: Path = Path()) -> Earli
         root: the folder in which the workflow runs.
     """
     scores = _scores_at(chosen.commit, path, root)
-    return _earlier(chosen.commit, scores, root, chosen) if scores else None
+    return _earlier(chosen.commit, scores, path, root, chosen) if scores else None
 
 
 def _scores_at(commit: str, path: Path, root: Path) -> dict[str, Any]:
@@ -87,12 +89,13 @@ def _scores_at(commit: str, path: Path, root: Path) -> dict[str, Any]:
 
 
 def _earlier(
-    commit: str, scores: dict[str, Any], root: Path, chosen: ComparedRun | None = None
+    commit: str, scores: dict[str, Any], path: Path, root: Path, chosen: ComparedRun | None = None
 ) -> Earlier:
     about = git(root, "show", "--no-patch", "--format=%h%n%cs%n%s", commit) or ""
     short, date, subject = about.split("\n")[:3]  # the last is empty of a commit without a message
     params = _parsed(git(root, "show", f"{commit}:./params.yaml"))
-    return Earlier(short, date, subject, scores, params, chosen)
+    training = _scores_at(commit, path.parent.with_name("train.json"), root)
+    return Earlier(short, date, subject, scores, params, chosen, training)
 
 
 def _parsed(text: str | None) -> dict[str, Any]:

@@ -1,7 +1,7 @@
 """Stage report: the page metrics/report/index.html, one file that opens anywhere."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +16,7 @@ from losh.errors import UserError
 from losh.evaluate.report.charts import line_chart
 from losh.evaluate.report.dataset import Workspace, dataset_section, read_points
 from losh.evaluate.report.earlier import ComparedRun
-from losh.evaluate.report.scores import Intervals, numbers
+from losh.evaluate.report.scores import Intervals, numbers, skipped_steps
 from losh.train.curves import curve_panels
 
 LISTS = (
@@ -37,6 +37,10 @@ class TrainingSection:
     summary: dict[str, float]
     """metrics/train.json by dotted key."""
     charts: list[Markup]
+    held_out: dict[str, dict[str, list[str]]] = field(default_factory=dict)
+    """Dataset -> split -> the videos that chose the epoch."""
+    skipped: str = ""
+    """`skipped_steps`."""
 
 
 def write_report(
@@ -117,7 +121,7 @@ def evaluated_datasets(params: Params, places: Workspace = HERE) -> list[str]:
 def training_section(metrics: Path) -> TrainingSection:
     """Read the folder metrics/: a model may have been taken as it is, without curves."""
     path = metrics / "train.json"
-    summary = numbers(read_json(path, "dvc repro train")) if path.is_file() else {}
+    summary = read_json(path, "dvc repro train") if path.is_file() else {}
     folder = metrics / "train" / "plots" / "metrics"
     curves = {
         str(file.relative_to(folder).with_suffix("")): read_points(file, "\t")
@@ -128,7 +132,9 @@ def training_section(metrics: Path) -> TrainingSection:
         line_chart({name.split("/", 1)[1]: curves[name] for name in names}, title, "epoch")
         for title, names in panels.items()
     ]
-    return TrainingSection(summary, charts)
+    return TrainingSection(
+        numbers(summary), charts, summary.get("held_out", {}), skipped_steps(summary)
+    )
 
 
 def render(**content: Any) -> str:

@@ -4,6 +4,8 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
+from losh.evaluate.report.likeness import OTHER_SAMPLES, SCORED
+
 SCORES = {
     "mean_iou": "mean IoU",
     "overall_iou": "overall IoU",
@@ -42,7 +44,9 @@ KINDS = {
 """Samples of GROUPS and OUTCOMES (losh.evaluate.oracles) -> heading; indented within another."""
 INTERVAL = "_interval"
 """Suffix of the key next to a score that holds its 95 % interval."""
-NO_SCORES = ("samples", "skipped", "trivial", "kinds")
+UNTRAINED = "untrained"
+"""Section with the same scores of the model that training started from."""
+NO_SCORES = ("samples", "skipped", "trivial", "kinds", SCORED, UNTRAINED)
 """Keys of metrics/eval/D.json that are not scores of all samples."""
 ABSENT = "-"
 
@@ -67,6 +71,8 @@ class ScoreRow:
     """Where the row is of a part of the samples."""
     paired: tuple[float, float] | None = None
     """95 % interval of the difference to the earlier value, paired over the same samples."""
+    caveat: str = ""
+    """How the data of the earlier value differ (`RunData.caveat`)."""
 
     @property
     def difference(self) -> float | None:
@@ -78,8 +84,10 @@ class ScoreRow:
         """Whether the difference is significant over clips.
 
         The paired interval excludes 0; without one, the earlier value lies outside this run's
-        interval.
+        interval. Scores of different samples are not tested.
         """
+        if OTHER_SAMPLES in self.caveat:
+            return False
         if self.paired is not None:
             return self.paired[0] > 0 or self.paired[1] < 0
         if self.earlier is None or self.interval is None:
@@ -162,6 +170,17 @@ def kind_predictors(scores: dict[str, Any]) -> list[str]:
     return list(dict.fromkeys(name for kind in kinds for name in kind.get("trivial", {})))
 
 
+def splits_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return split -> its scores, where a dataset's splits are scored separately."""
+    return {
+        key: part
+        for key, part in scores.items()
+        if key not in (*NO_SCORES, "per_sentence")
+        and isinstance(part, dict)
+        and SCORES.keys() & part
+    }
+
+
 def numbers(values: dict[str, Any]) -> dict[str, float]:
     """Return the scores of all samples by dotted key."""
     scores = {key: value for key, value in values.items() if key not in NO_SCORES}
@@ -190,6 +209,17 @@ def heading(key: str) -> str:
     *sections, name = key.split(".")
     where = f" ({', '.join(sections).replace('_', ' ')})" if sections else ""
     return SCORES.get(name, name.replace("_", " ")) + where
+
+
+def skipped_steps(training: dict[str, Any]) -> str:
+    """Say how many steps a training skipped, by its metrics/train.json; "" if none."""
+    if not training.get("skipped_steps"):
+        return ""
+    of_all = f" of {training['steps']}" if "steps" in training else ""
+    return (
+        f"Training skipped {training['skipped_steps']}{of_all} step(s), because their loss or "
+        "gradient was not finite."
+    )
 
 
 def changed_params(before: dict[str, Any], now: dict[str, Any]) -> list[tuple[str, str, str]]:

@@ -1,0 +1,93 @@
+"""`losh summary` and the top of the report: splits, the untrained model, words that are true."""
+
+import json
+
+import pytest
+from evaluate.report.made_by_hand import Page, make_root, page_of, put
+
+from losh.commands.summary import print_summary
+
+COUNTS = {"samples": 3, "skipped": 0}
+
+
+def scores(value):
+    return {"j": value, "f": value, "j_and_f": value, "mean_iou": value, "precision_at_50": value}
+
+
+SPLITS = {"test": scores(0.8), "valid": scores(0.7)} | COUNTS
+UNTRAINED = {"untrained": {"test": scores(0.6), "valid": scores(0.5)}}
+
+
+@pytest.fixture
+def shown(tmp_path, monkeypatch, capsys):
+    """Give the lines of the summary as words, and the report's page."""
+    monkeypatch.chdir(tmp_path)
+
+    def of(values, brief=False, training=None, **changes):
+        params = make_root(tmp_path, {"folder": values}, **changes)
+        put(tmp_path / "metrics/train.json", json.dumps(training or {}))
+        print_summary(brief)
+        said = capsys.readouterr().out
+        return [" ".join(line.split()) for line in said.splitlines()], page_of(tmp_path, params)
+
+    return of
+
+
+def test_several_splits_are_a_table(shown):
+    lines, _ = shown(SPLITS)
+    assert lines[2:5] == ["j_and_f mean_iou j f", "test" + " 0.800" * 4, "valid" + " 0.700" * 4]
+    assert lines[6:8] == ["test valid", "precision_at_50 0.800 0.700"]
+
+
+@pytest.mark.parametrize("brief", [False, True])
+def test_the_scores_before_training_are_beside_each_split(brief, shown):
+    lines, page = shown(SPLITS | UNTRAINED, brief)
+    starts = ["test 0.8", "test, before training 0.6", "valid 0.7", "valid, before training 0.5"]
+    assert all(map(str.startswith, lines[3:7], starts)) and "untrained" not in str(lines)
+    top, below = page.split("</table>", 1)
+    cells = Page(top).text
+    assert cells[cells.index("J&F (test)") :] == [
+        *("J&F (test)", "0.8000", "-", "J&F (test), before training", "0.6000"),
+        *("J&F (valid)", "0.7000", "J&F (valid), before training", "0.5000"),
+    ]
+    assert top.count('rowspan="4"') == 3 and "untrained" not in below
+
+
+@pytest.mark.parametrize("brief", [False, True])
+def test_the_scores_before_training_are_beside_a_single_split(brief, shown):
+    lines, page = shown(scores(0.8) | COUNTS | {"untrained": scores(0.6)}, brief)
+    assert lines[3:5] == ["LoSh" + " 0.800" * 3, "before training" + " 0.600" * 3]
+    assert Page(page).cells["untrained.j_and_f"] == "0.6000"
+
+
+def test_skipped_steps_and_held_out_videos_are_told(shown):
+    training = {"steps": 40, "skipped_steps": 3, "held_out": {"folder": {"valid": ["<b>", "c"]}}}
+    lines, page = shown(SPLITS, brief=True, training=training)
+    for text in (str(lines), page.split("</header>")[0]):
+        assert "Training skipped 3 of 40 step(s)" in text
+    assert "valid chose the epoch" in str(lines) and "<b>, c" in Page(page).text
+    assert "Training skipped" not in str(shown(SPLITS, training={"skipped_steps": 0}))
+
+
+@pytest.mark.parametrize(
+    ("epochs", "start", "change"),
+    [
+        (20, None, "train.epochs=40"),
+        (0, "losh_sam2", "evaluate.candidates=best"),
+        (0, "a.safetensors", "evaluate.threshold=0.4"),
+    ],
+)
+def test_the_suggested_experiment_changes_something(epochs, start, change, shown):
+    lines, _ = shown(SPLITS, train__epochs=epochs, train__start_from=start)
+    assert f"dvc exp run -S {change} change" in str(lines)
+
+
+def test_an_interval_needs_two_clips(shown, tmp_path):
+    table = tmp_path / "data/evaluate/folder/expressions.csv"
+    put(table, "video,split\na,test\nb,test\nc,valid\nc,valid\n")
+    test = {"mean_iou": 0.5, "mean_iou_interval": {"low": 0.4, "high": 0.6}}
+    _, page = shown({"test": test, "valid": {"mean_iou": 0.5}} | COUNTS)
+    assert "An interval needs two clips, and there is only one in valid." in page
+    assert "Other scores without one" not in page
+    put(table, "video,split\na,test\n")
+    assert "two clips, and only one was scored" in shown({"mean_iou": 0.5} | COUNTS)[1]
