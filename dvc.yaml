@@ -21,7 +21,7 @@ plots:
 stages:
   check:
     desc: >-
-      Check all parameters, and write down for each stage the files and models that they name
+      Check all parameters, and write down for each stage the data, files and models that they name
     cmd: python stages/check.py
     always_changed: true
     deps:
@@ -29,6 +29,8 @@ stages:
       - src/losh/commands/check.py
     outs: # persist: a fault found here must cost nothing
       - data/inputs/download.json:
+          persist: true
+      - data/inputs/sources:
           persist: true
       - data/inputs/compute_flow.json:
           persist: true
@@ -62,6 +64,7 @@ stages:
         - src/losh/data/moving_shapes
         - src/losh/short_text/colours.py
         - data/inputs/download.json # it also makes `check` run first
+        - data/inputs/sources/${key}.json # the digest of the dataset's files
       outs:
         - data/raw/${key}
 

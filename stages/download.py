@@ -17,5 +17,6 @@ if __name__ == "__main__":
             Path("data/raw") / name,
             # A model that is given needs no training.
             for_training=name in params.train.datasets and params.train.epochs > 0,
+            watched=Path(f"data/inputs/sources/{name}.json"),
         )
     )

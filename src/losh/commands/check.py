@@ -1,4 +1,4 @@
-"""Stage check: refuse what is wrong, and write down the files and models that parameters name.
+"""Stage check: refuse what is wrong, and write down the data, files and models that are named.
 
 It runs first, before any output is touched.
 """
@@ -20,11 +20,11 @@ from losh.commands.models import (
     zero_shot_models,
 )
 from losh.core.configuration import read_yaml
-from losh.core.params import Params
+from losh.core.params import MovingShapesParams, Params
 from losh.core.runtime.files import content_digest, resolve_in_repo, write_json
 from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
-from losh.core.runtime.stage import missing_params, unnamed_code
+from losh.core.runtime.stage import missing_params, prune, unnamed_code
 from losh.core.runtime.tagger import tagger_digest
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -111,6 +111,23 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         if stage == "find_candidates":
             content["model"] = params.zero_shot_model
         write_json(out / f"{stage}.json", content)
+    watch_sources(params, out)
+
+
+def watch_sources(params: Params, out: Path) -> None:
+    """Write `out`/sources/<name>.json, the version of each dataset's files.
+
+    Raises:
+        UserError: files are missing that a stage with outputs must read again.
+    """
+    for name, dataset in params.datasets.items():
+        version = {}
+        if not isinstance(dataset, MovingShapesParams):
+            from losh.commands.sources import version_for_dvc  # imports OpenCV
+
+            version = version_for_dvc(name, dataset, out.parent)
+        write_json(out / "sources" / f"{name}.json", version)
+    prune(out / "sources", {f"{name}.json" for name in params.datasets})
 
 
 def fetch_models(params: Params) -> dict[str, dict[str, str]]:

@@ -26,6 +26,12 @@ COPIED = (
 RECORD = ".losh.json"
 """Digests of the files as `losh init` wrote them: they tell an upgrade from the user's edits."""
 HEADER = "# Written by `losh init`. data/code/ holds the digest of each stage's installed code.\n"
+DISPENSABLE = {
+    "data/inputs/download.json in the deps of extract_frames",
+    "data/inputs/sources in the outs of check",
+    "data/inputs/sources/${key}.json in the deps of download",
+}
+"""An earlier project runs without these, as it did with its own version."""
 
 
 def project_files() -> dict[str, bytes]:
@@ -111,8 +117,7 @@ def _links(graph: dict[str, Any]) -> set[str]:
             for item in entry.get("do", entry).get(kind, []):
                 path = item if isinstance(item, str) else next(iter(item))
                 found.add(f"{path} in the {kind} of {name}")
-    # The digest of that stage's installed code covers all readers.
-    return found - {"data/inputs/download.json in the deps of extract_frames"}
+    return found - DISPENSABLE
 
 
 def _our_graph() -> dict[str, Any]:

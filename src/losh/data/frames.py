@@ -1,5 +1,6 @@
 """Stage extract_frames: pack the frames that windows need, and all masks, in one zip per video."""
 
+import hashlib
 import json
 import zipfile
 from collections import deque
@@ -27,7 +28,7 @@ from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
 from losh.data.datasets.reader import DatasetReader, Video
-from losh.data.datasets.sources import downloaded_videos, open_reader
+from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
 from losh.errors import UserError
 
 SHOWN = 10
@@ -58,7 +59,8 @@ def extract_frames(
     skipped: list[tuple[str, str]] = []
     clamped: list[tuple[str, str]] = []
     work = partial(_pack_or_explain, raw, items, params, stage_digest("extract_frames"))
-    with map_items(work, videos) as results:
+    versions = video_versions(reader.root, videos, scratch)
+    with map_items(work, [(video, versions[video.video]) for video in videos]) as results:
         bar = Progress(results, f"frames {reader.name}", len(videos), unit="video")
         for video, (row, fault) in zip(videos, bar, strict=True):
             faults = [fault] if fault else row.pop("without_pixels")
@@ -114,15 +116,15 @@ def _notes(reader: DatasetReader, what: str, faults: list[tuple[str, str]]) -> l
 
 
 def _pack_or_explain(
-    raw: Path, items: Path, params: FramesParams, code: str, video: Video
+    raw: Path, items: Path, params: FramesParams, code: str, task: tuple[Video, str]
 ) -> tuple[dict[str, Any], str]:
     """Return (index row, fault); faults are returned, since this runs in a worker process."""
-    reader = open_reader(raw)
+    reader, (video, version) = open_reader(raw), task
     try:
         if video.lacking:
             raise UserError(video.lacking, video.advice)
         recipe = params.model_dump(exclude={"on_error"})
-        mark = fingerprint(code, recipe, reader.protocol, video, _versions(video))
+        mark = fingerprint(code, recipe, reader.protocol, video, version)
         target = items / f"{quoted(video.video)}.{mark}.zip"
         if not (target.exists() and _row_of(target).exists()):
             row = pack_video(reader, video, params, target) | {"scratch": target.name}
@@ -135,12 +137,6 @@ def _pack_or_explain(
 def _row_of(target: Path) -> Path:
     """Return where a zip's row of the index waits, written after it."""
     return target.with_suffix(".json")
-
-
-def _versions(video: Video) -> list[tuple[str, int, int]]:
-    """Return what tells versions of a video's files apart: names, sizes, times of change."""
-    files = [(path.name, path.stat()) for path in video.files if path.exists()]
-    return [(name, status.st_size, status.st_mtime_ns) for name, status in files]
 
 
 def pack_video(
@@ -166,6 +162,7 @@ def pack_video(
     stored = list(range(usable)) if whole else frames_of_windows(sources, usable, params.window)
     instances: dict[str, list[str]] = {}
     without_pixels: list[str] = []
+    pictures = [(t, hashlib.sha256(encoded[t]).hexdigest()) for t in stored]
     with atomic_write(target) as part, zipfile.ZipFile(part, "w") as archive:
         for t in stored:
             suffix = ".png" if encoded[t].startswith(PNG_SIGNATURE) else ".jpg"
@@ -196,6 +193,7 @@ def pack_video(
         "without_pixels": without_pixels,
         "clamped": clamped,
         "sha256": sha256_of(target),
+        "frames_digest": fingerprint(pictures),
         **({"unions": video.unions} if video.unions else {}),
         **({"sources": list(video.sources)} if video.sources else {}),
     }

@@ -59,6 +59,11 @@ class FrameStore(_Store):
         for row in self.videos.values():
             row.setdefault("usable_frames", row.get("num_frames"))  # format 1 lacks it
 
+    def frames_digest(self, video: str) -> str:
+        """Return a digest of a video's stored frames, which a change of its masks leaves alone."""
+        row = self.videos[video]
+        return row.get("frames_digest") or row["sha256"]  # earlier releases wrote only that
+
     def frame(self, video: str, t: int) -> np.ndarray:
         """Return frame `t` (0-based) as uint8 [H, W, 3] RGB.
 

@@ -31,6 +31,11 @@ CHECK_AGAIN = "Run `losh check-data` on the folder, and then the stage download 
 class Reader(DatasetReader):
     """A user's folder; `record` is `Checked.record` of it."""
 
+    @classmethod
+    def watched(cls) -> list[str]:
+        """Return the table, the videos and the masks."""
+        return ["expressions.csv", VIDEOS, MASKS]
+
     @property
     def protocol(self) -> str:
         """a2d, or youtube_vos where every frame has its mask."""
@@ -56,6 +61,7 @@ class Reader(DatasetReader):
                     masks_in_one_file=in_one_file,
                     unions={key: tuple(of) for key, of in row.get("groups", {}).items() if of},
                     advice=CHECK_AGAIN,
+                    details=row.get("groups"),
                 )
             )
         return sorted(videos, key=lambda video: (video.split, video.video))

@@ -58,6 +58,8 @@ class Video:
     counts as unreadable."""
     partial: str = ""
     """How its masks are fewer than expected, where that may be as published: only reported."""
+    details: Any = field(default=None, compare=False)
+    """Whatever decides its masks besides its files and the fields above."""
 
     @property
     def frame_files(self) -> tuple[Path, ...]:
@@ -176,6 +178,11 @@ class DatasetReader(ABC):
     def counts(self) -> Mapping[str, int]:
         """Published counts; a subset has fewer, which is not an error."""
         return {}
+
+    @classmethod
+    def watched(cls) -> list[str]:
+        """Return the files and folders below the source whose change makes download run again."""
+        return [path for paths in cls.layout.parts.values() for path in paths]
 
     @cached_property
     def parts(self) -> dict[str, Path]:

@@ -13,7 +13,9 @@ from pathlib import Path
 
 import yaml
 
+from losh.core.runtime.digests import remembered
 from losh.core.runtime.files import read_json, resolve_in_repo, write_json
+from losh.core.runtime.stage import SCRATCH
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
 from losh.errors import UserError
 
@@ -171,6 +173,12 @@ def downloaded_videos(raw: Path) -> list[Video]:
             video = replace(video, lacking=what, advice=f"Restore them, or run {again}")
         videos.append(video)
     return videos
+
+
+def video_versions(root: Path, videos: Iterable[Video], scratch: Path = SCRATCH) -> dict[str, str]:
+    """Return video -> the digest of the names and contents of its files, which lie in `root`."""
+    with remembered(root, scratch) as digests:
+        return {v.video: digests.of((path.name, path) for path in v.files) for v in videos}
 
 
 def list_files(raw: Path, root: Path, videos: Iterable[Video]) -> None:

@@ -14,25 +14,26 @@ from losh.core.params import (
     PairsParams,
     PublishedParams,
 )
-from losh.core.runtime.files import atomic_write, resolve_in_repo, sha256_of, write_csv, write_json
-from losh.core.runtime.stage import fingerprint, locked
+from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, write_csv, write_json
+from losh.core.runtime.stage import locked
 from losh.data.datasets.folder import Reader as FolderReader
 from losh.data.datasets.reader import DatasetReader, Expression, Video, reader_class
 from losh.data.datasets.sources import (
     HUB,
     SOURCES,
     archives_in,
-    configured_source,
     given_source,
     list_files,
     needs_unpacking,
     unpacked_folder,
     variable_of,
+    video_versions,
 )
 from losh.data.download.check_folder import check_folder
 from losh.data.download.copies import COPIES, fetch_copies
 from losh.data.download.fetch import fetch, fetch_repository, unpack_all
 from losh.data.download.validate import SHOWN, validate
+from losh.data.download.versions import SEEN, Version, files_of, version_of
 from losh.errors import UserError
 
 COLUMNS = tuple(field.name for field in fields(Expression))
@@ -45,11 +46,13 @@ def download(
     out: Path,
     sources: Path = SOURCES,
     for_training: bool = False,
+    watched: Path | None = None,
 ) -> dict[str, Any]:
     """Prepare `out`, data/raw/<name>, and return the contents of dataset.json.
 
     The dataset is generated, or found, unpacked and checked; a user's files stay where they are.
     `sources` is where users put datasets; `for_training`: it must have training videos.
+    `watched` is the file in which `check` has written the version of the dataset's files.
 
     Raises:
         UserError: files are still to be fetched by hand (which, from where, to where), an archive
@@ -59,9 +62,37 @@ def download(
     (out / "dataset.json").unlink(missing_ok=True)
     if isinstance(params, MovingShapesParams):
         return _generate(name, params, out)
+    version = version_of(name, params, sources)
+    checked = _checked(version, watched)
     if isinstance(params, FolderParams):
-        return _take_folder(name, params, out, sources)
-    owner, files = _files_of(name, params, sources)
+        dataset = _take_folder(name, params, out, sources)
+    else:
+        dataset = _take_published(name, params, out, sources, for_training)
+        version = version_of(name, params, sources)
+    write_json(out / SEEN, {"checked": checked, "read": version})
+    return dataset
+
+
+def _checked(version: Version, watched: Path | None) -> Version:
+    """Return the version by which DVC will know this run.
+
+    `dvc repro -s` leaves `check` out, whose file may then be of earlier data. DVC reads it again
+    when the stage ends, so it is corrected here.
+    """
+    if watched is None or not watched.is_file():
+        return version
+    checked = read_json(watched, "dvc repro check")
+    if all(checked.get(place, digest) == digest for place, digest in version.items()):
+        return checked
+    write_json(watched, version)
+    return version
+
+
+def _take_published(
+    name: str, params: PublishedParams | PairsParams, out: Path, sources: Path, for_training: bool
+) -> dict[str, Any]:
+    """Fetch, unpack and check a published dataset."""
+    owner, files = files_of(name, params, sources)
     # Experiments that run at once share the repository's folder of sources.
     with locked(unpacked_folder(owner, sources), wait=True):
         if (files.source or "").startswith(HUB) and not os.environ.get(variable_of(owner)):
@@ -76,21 +107,10 @@ def download(
             f"Put its train split there, or take {name} out of train.datasets",
         )
     print(report.text(), end="")
-    list_files(out, reader.root, (video for video, _ in report.videos))
+    videos = [video for video, _ in report.videos]
+    list_files(out, reader.root, videos)
     media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
-    return _write(out, reader, report.videos, media | report.as_json(), report.text())
-
-
-def _files_of(
-    name: str, params: PublishedParams | PairsParams, sources: Path
-) -> tuple[str, PublishedParams]:
-    """Return the published dataset whose files a dataset reads: pairs share their clips'."""
-    if isinstance(params, PublishedParams):
-        return name, params
-    kind = "jhmdb_sentences"
-    if params.source or given_source(name, None, sources):
-        return name, PublishedParams(kind=kind, source=params.source)
-    return kind, PublishedParams(kind=kind, source=configured_source(kind))
+    return _write(out, reader, videos, media | report.as_json(), report.text())
 
 
 def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> Path:
@@ -187,7 +207,7 @@ def _generate(name: str, params: MovingShapesParams, out: Path) -> dict[str, Any
     report = validate(reader, "names")
     report.expected = {"train videos": params.train_videos, "test videos": params.test_videos}
     dataset = {"media": "embedded"} | report.as_json()
-    return _write(out, reader, report.videos, dataset, report.text())
+    return _write(out, reader, [video for video, _ in report.videos], dataset, report.text())
 
 
 def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> dict[str, Any]:
@@ -221,35 +241,29 @@ def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> d
         "found": {"videos": len(checked.videos), "expressions": len(checked.expressions)},
         "faults": {},
     }
-    videos = []
-    for video in reader.videos():
-        frames = [video.media / name for name in checked.videos[video.video].frames]
-        files = (*(frames or [video.media]), *video.mask_files)
-        videos.append((video, fingerprint([sha256_of(path) for path in files])))
-    return _write(out, reader, videos, dataset, text)
+    return _write(out, reader, reader.videos(), dataset, text)
 
 
 def _write(
     out: Path,
     reader: DatasetReader,
-    videos: Sequence[tuple[Video, int | str]],
+    videos: Sequence[Video],
     dataset: dict[str, Any],
     report: str,
 ) -> dict[str, Any]:
     """Write report.txt, record.json, videos.csv, expressions.csv, boxes.json, then dataset.json.
 
-    `videos` are those that exist, each with the bytes of its files, or their digest in a user's
-    folder: a file that is replaced and checked again changes videos.csv, so that DVC extracts the
-    frames again.
+    `videos` are those that exist. videos.csv has the digest of each one's files.
     """
     with atomic_write(out / "report.txt") as part:
         part.write_text(report, encoding="utf-8")
     (out / "record.json").unlink(missing_ok=True)
     if reader.record is not None:
         write_json(out / "record.json", reader.record)
-    rows = [(video.split, video.video, size, len(list(video.files))) for video, size in videos]
+    versions = video_versions(reader.root, videos)
+    rows = [(v.split, v.video, versions[v.video], len(list(v.files))) for v in videos]
     write_csv(out / "videos.csv", rows, ("split", "video", "version", "files"))
-    names = {video.video for video, _ in videos}
+    names = {video.video for video in videos}
     expressions = [e for e in reader.expressions() if e.video in names or reader.keeps_missing]
     write_csv(
         out / "expressions.csv",

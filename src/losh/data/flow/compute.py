@@ -96,7 +96,7 @@ def compute_flow(
     code = stage_digest("compute_flow")
     tasks = []
     for video, pairs in pairs_of.items():
-        mark = fingerprint(code, recipe, frames.videos[video]["sha256"], pairs)
+        mark = fingerprint(code, recipe, frames.frames_digest(video), pairs)
         tasks.append(Task(video, pairs, items / f"{quoted(video)}.{mark}.h5"))
     # In an experiment's copy of the repository, the original may have finished flow.
     elsewhere = resolve_in_repo(items)

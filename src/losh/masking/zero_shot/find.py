@@ -78,7 +78,8 @@ def find_candidates(
     tasks = []
     for video, rows in table.groupby("video"):
         expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
-        mark = fingerprint(recipe, store.videos[video]["sha256"], expressions)
+        seen = skips and store.videos[video]["annotated"]
+        mark = fingerprint(recipe, store.frames_digest(video), seen, expressions)
         tasks.append(Task(video, expressions, items / f"{quoted(video)}.{mark}.json.gz"))
     missing = [task for task in tasks if not task.target.exists()]
     work = partial(_find_in_stored_video, store.root.absolute(), model, params, skips)

@@ -144,6 +144,12 @@ class Reader(DatasetReader):
             for image, found in sorted(objects.items())
         }
 
+    @classmethod
+    def watched(cls) -> list[str]:
+        """Return also the other two datasets' references, which decide what is held out."""
+        others = (reader_class(kind).layout.parts["refs"] for kind in KINDS)
+        return [*super().watched(), *(path for paths in others for path in paths)]
+
     def _scored_images(self) -> set[int]:
         """Return the images of any val or test split, also of the other datasets in this folder."""
         splits = [self.split_of]

@@ -1,0 +1,108 @@
+"""The part of the stage check that tells DVC whether a dataset's files have changed."""
+
+import json
+import os
+import shlex
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from losh.data.datasets.sources import HUB, SOURCES, variable_of
+from losh.data.download.versions import SEEN, Version, WithFiles, can_be_fetched, version_of
+from losh.errors import UserError
+
+READERS = {"download": "raw", "extract_frames": "frames"}
+"""The stages that read a dataset's own files -> their folders in data/."""
+
+
+def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
+    """Return what data/inputs/sources/<name>.json holds: it changes if download must run.
+
+    Files that download has fetched or unpacked are no change, and neither are missing ones: the
+    outputs stay, with a note.
+
+    Raises:
+        UserError: the files are missing, and DVC would delete outputs that are made of them.
+    """
+    now = version_of(name, params)
+    seen = _seen(data / "raw" / name / SEEN, may_pull=not now)
+    checked, read = seen.get("checked", {}), seen.get("read", {})
+    if not now:
+        if stage := _about_to_run(name, data):
+            if can_be_fetched(name, params):
+                return _anew(now)
+            raise UserError(
+                f"{_missing(name, params)}, and {stage} needs them to run again",
+                f"{_remedy(name, params)}, or undo the change; nothing was deleted",
+            )
+        if seen:
+            print(f"note: {_missing(name, params)}, so its outputs stay. {_remedy(name, params)}")
+        return checked
+    if now.items() <= read.items():
+        is_packed = "unpacked" in read.keys() - now.keys()
+        return _anew(now) if is_packed and _about_to_run(name, data) else checked
+    if read:
+        print(f"note: the files of {name} have changed{_sharing(name, params)}")
+    is_repacked = "unpacked" in now and now.get("given") != read.get("given")
+    return _anew(now) if seen and (is_repacked or now == checked) else now
+
+
+def _anew(version: Version) -> Version:
+    """Make download run, to fetch or unpack: DVC's cache has no run of this version."""
+    return version | {"asked": str(time.time_ns())}
+
+
+def _seen(path: Path, may_pull: bool) -> dict[str, Version]:
+    """Return what the last download wrote; empty if there was none, or one of an earlier release.
+
+    Args:
+        may_pull: from DVC's cache or remote, as `dvc repro --pull` will after `check`.
+    """
+    with suppress(OSError, ValueError):
+        return json.loads(path.read_bytes())
+    lock = Path("dvc.lock")
+    if may_pull and lock.is_file() and f"{path.parent}\n" in lock.read_text(encoding="utf-8"):
+        import dvc.api
+
+        with suppress(Exception):  # each kind of remote has errors of its own
+            return json.loads(dvc.api.read(str(path)))
+    return {}
+
+
+def _about_to_run(name: str, data: Path) -> str | None:
+    """Return a stage of READERS that has outputs, and whose code or parameters have changed."""
+    made = [f"{stage}@{name}" for stage, out in READERS.items() if (data / out / name).exists()]
+    if not made or not Path("dvc.lock").is_file():
+        return None
+    from dvc.repo import Repo  # takes a second
+
+    own = f"{data}/inputs/sources/{name}.json", f"{data}/raw/{name}"
+    with Repo() as repo:
+        for stage in (one for one in repo.index.stages if one.addressing in made):
+            deps = (dep for dep in stage.deps if dep.def_path not in own)
+            if not stage.frozen and (stage.changed_stage() or any(dep.status() for dep in deps)):
+                return stage.addressing
+    return None
+
+
+def _place(name: str, params: WithFiles) -> Path:
+    given = os.environ.get(variable_of(name)) or params.source
+    return Path(given) if given and not given.startswith(HUB) else SOURCES / name
+
+
+def _missing(name: str, params: WithFiles) -> str:
+    return f"the files of {name} are not in {_place(name, params)}"
+
+
+def _remedy(name: str, params: WithFiles) -> str:
+    if Path(f"{_place(name, params)}.dvc").is_file():
+        return "`dvc pull` fetches them"
+    return f"Put them there or name their folder in {variable_of(name)}"
+
+
+def _sharing(name: str, params: WithFiles) -> str:
+    """Remind of `dvc add`: no stage depends on the .dvc file, so `dvc repro` leaves it as it is."""
+    place = _place(name, params)
+    if not Path(f"{place}.dvc").is_file():
+        return ""
+    return f". Before you push, `dvc add {shlex.quote(str(place))}` must have recorded that"
