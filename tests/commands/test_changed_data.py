@@ -155,6 +155,18 @@ def test_archives_count_by_their_contents_and_so_does_what_was_unpacked(tmp_path
     assert len(set(versions)) == 5 and checked(DAVIS) == versions[-1]
 
 
+def test_a_video_that_a_new_archive_lacks_is_gone(tmp_path):
+    davis = make_refer_davis17(tmp_path / "disk")
+    shutil.make_archive(str(SOURCE / "all"), "zip", davis)
+    run(DAVIS)
+    video = next(davis.rglob("*.jpg")).parent
+    assert f",{video.name}," in (RAW / "videos.csv").read_text()
+    shutil.rmtree(video)
+    shutil.make_archive(str(SOURCE / "all"), "zip", davis)
+    run(DAVIS)
+    assert f",{video.name}," not in (RAW / "videos.csv").read_text()
+
+
 def test_a_download_without_check_is_recorded_with_the_files_that_it_read():
     make_own_folder(SOURCE)
     before = run(OWN)

@@ -9,12 +9,12 @@ import tarfile
 import time
 import zipfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
 
 from huggingface_hub import get_session, snapshot_download
 
-from losh.core.runtime.files import write_json
+from losh.core.runtime.files import atomic_write, write_json
 from losh.core.runtime.hub import explained
 from losh.core.runtime.limits import MAX_ARCHIVE_FILES, MAX_UNPACKED_BYTES
 from losh.core.runtime.progress import Progress
@@ -200,6 +200,7 @@ def unpack_all(archives: list[Path], loose: list[Path], target: Path) -> None:
     """Unpack archives into `target`, one after the other, and link `loose` files and folders in.
 
     An archive that was unpacked before and has not changed (size, modification time) is skipped.
+    Of one that has changed, the files that it no longer holds are removed.
 
     Raises:
         UserError: an archive is broken or unsafe; nothing of it is then in `target`.
@@ -212,10 +213,26 @@ def unpack_all(archives: list[Path], loose: list[Path], target: Path) -> None:
             continue
         # On the disk of `target`, which may be a link.
         with _unpacked(archive, target / f".part-{archive.name}") as part:
+            _remove_earlier(part, target, marks / f"{archive.name}.files")
             _move_in(part, target)
         mark.write_text(json.dumps(identity))
     for path in loose:
         _link_in(path, target / path.name)
+
+
+def _remove_earlier(part: Path, target: Path, listing: Path) -> None:
+    """Remove what only an archive's earlier version held; `listing` then names the new files."""
+    names = [str(path.relative_to(part)) for path in part.rglob("*") if path.is_file()]
+    gone = set(json.loads(listing.read_text())) - set(names) if listing.exists() else set()
+    for other in set(listing.parent.glob("*.files")) - {listing} if gone else ():
+        gone -= set(json.loads(other.read_text()))
+    for path in (target / name for name in gone):
+        if path.parent.resolve().is_relative_to(target.resolve()):  # not in a user's folder
+            path.unlink(missing_ok=True)
+            with suppress(OSError):
+                os.removedirs(path.parent)
+    with atomic_write(listing) as written:
+        written.write_text(json.dumps(names))
 
 
 def unpack(archive: Path, target: Path) -> None:
