@@ -71,6 +71,15 @@ def test_weights_in_a_folder_and_parameters_count(is_redone):
     assert is_redone("--masks m") and is_redone("--masks m --key-frames 9")
 
 
+@pytest.mark.parametrize(("option", "value"), [("--quality", "best"), ("--chooser", "rules")])
+def test_a_folder_with_the_name_of_a_value_holds_no_weights(is_redone, option, value):
+    Path(value).mkdir()
+    options = f"--masks {value} {option} {value}"
+    assert is_redone(options)
+    Path(value, "notes.txt").write_text("mine")
+    assert not is_redone(options)
+
+
 def test_every_field_of_a_request_and_the_code_count(monkeypatch):
     package = Path("package/__init__.py")
     package.parent.mkdir()

@@ -23,6 +23,8 @@ from losh.predict.outputs import OutputPaths
 from losh.predict.ownership import is_own, seal_of
 from losh.predict.predict import Request, Session
 
+WEIGHTS = {"chooser", *(key for keys in MODELS.values() for key in keys)}
+"""The keys of zero_shot that may name a file or a folder."""
 CORRECTED = "corrected"
 """In place of the model: the user has chosen the objects."""
 
@@ -121,10 +123,10 @@ class Receipts:
         model, settings, params = str(self.session.model), self.session.settings, {}
         if self.session.is_zero_shot or settings.refine:
             params = settled(settings.zero_shot_params(), pick_device()).model_dump()
-        for key, value in params.items():
-            if isinstance(value, str) and ("/" in value or os.path.exists(value)):
+        for key in WEIGHTS & params.keys():
+            if key != "chooser" or params[key] not in (None, "embedded", "rules"):
                 with suppress(UserError):  # if the model needs these weights, it will say so
-                    params[key] = value, model_identity(value)
+                    params[key] = params[key], model_identity(params[key])
         weights = model if model in MODELS else (self.session.model.name, model_identity(model))
         return _digest(weights, settings, params, content_digest(Path(losh.__file__).parent))
 
