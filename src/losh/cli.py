@@ -451,10 +451,10 @@ def recipe(
 
 @app.command()
 def upgrade(file: Annotated[Path, typer.Argument()] = Path("params.yaml")) -> None:
-    """Bring params.yaml to the current format; its values and comments stay."""
-    from losh.commands.upgrade import upgrade_params
+    """Bring params.yaml and a project's files up to date; your values and stages stay."""
+    from losh.commands.upgrade import upgrade as run
 
-    upgrade_params(file)
+    run(file)
 
 
 @app.command()

@@ -11,8 +11,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from losh.commands.experiments import COMMIT_BASELINE
+from losh.commands.merging import merged
 from losh.commands.project import RECORD, digests, output_paths, project_files, read_record
 from losh.commands.recipe import DEFAULT, use_recipe
+from losh.core.configuration import parse_yaml
 from losh.core.runtime.files import atomic_write, sha256_of, write_json
 from losh.core.runtime.layout import ROOT, SOURCE
 from losh.errors import UserError
@@ -46,18 +48,50 @@ def init_project(folder: Path, recipe: str | None = None) -> None:
             shutil.rmtree(path, ignore_errors=True)
             path.unlink(missing_ok=True)
         raise
-    print(f"made a project with the recipe {recipe or DEFAULT}. Next:")
-    print(f"  cd {shlex.quote(str(folder))} && dvc repro && losh summary")
+    steps = "\n".join(_first_steps(folder, files["params.yaml"]))
+    print(f"made a project with the recipe {recipe or DEFAULT}. {steps}")
     print("Then make that run the baseline that experiments are compared with:")
     print(f"  {COMMIT_BASELINE}")
     if not is_committed:
         print("Commit its files with git before `dvc exp run`.")
 
 
+def _first_steps(folder: Path, params: bytes) -> list[str]:
+    """Return the lines that lead to a first run; a recipe for own data needs the clips first."""
+    datasets = parse_yaml(params.decode())["datasets"]
+    own = [
+        dataset.get("source") or f"data/sources/{name}"
+        for name, dataset in datasets.items()
+        if dataset["kind"] == "folder"
+    ]
+    enter, run = f"cd {shlex.quote(str(folder))}", "dvc repro && losh summary"
+    if not own:
+        return ["Next:", f"  {enter} && {run}"]
+    places = " and ".join(str(folder / path) for path in own)
+    checks = (f"losh check-data {shlex.quote(path)}" for path in own)
+    return [
+        f"Put your clips into {places}: expressions.csv, videos/ and masks/ (docs/own_data.md).",
+        "Then check them, and run:",
+        f"  {' && '.join([enter, *checks])}",
+        f"  {run}",
+    ]
+
+
 def update_project(folder: Path) -> None:
     """Replace the files that the installed version has changed; params.yaml stays.
 
-    Of such a file that the user has edited too, a copy is kept as NAME.previous.
+    Raises:
+        UserError: the folder is not a project of `losh init`.
+    """
+    then = "Next: `losh upgrade` for params.yaml, a commit, and `dvc repro`"
+    print(then if update_files(folder) else "The project is up to date")
+
+
+def update_files(folder: Path) -> list[str]:
+    """Write the project's files that the installed version has changed; return their names.
+
+    Of such a file that the user has edited too, a copy is kept as NAME.previous. The user's own
+    stages stay in dvc.yaml, and their own lines in .gitignore and .dvcignore.
 
     Raises:
         UserError: the folder is not a project of `losh init`.
@@ -68,16 +102,19 @@ def update_project(folder: Path) -> None:
         name for name in now if now[name] != before.get(name) or not (folder / name).exists()
     ]
     for name in changed:
-        path, kept = folder / name, ""
+        path, content, kept = folder / name, files[name], ""
         if path.exists() and sha256_of(path) not in (before.get(name), now[name]):
             copies = (Path(f"{path}.previous{number or ''}") for number in count())
             copy = shutil.copyfile(path, next(copy for copy in copies if not copy.exists()))
             kept = f" (carry your edits over from {copy})"
-        _write(path, files[name])
+            if both := merged(name, path.read_bytes(), content):
+                content = both[0]
+                kept = f" (your own {both[1]} stay; carry edits of ours over from {copy})"
+        _write(path, content)
         print(f"wrote {path}{kept}")
-    write_json(folder / RECORD, now)
-    then = "Next: `losh upgrade` for params.yaml, a commit, and `dvc repro`"
-    print(then if changed else "The project is up to date")
+    if now != before:
+        write_json(folder / RECORD, now)
+    return changed
 
 
 def _params_of(recipe: str) -> bytes:

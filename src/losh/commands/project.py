@@ -16,7 +16,7 @@ from losh.core.configuration import read_yaml
 from losh.core.params import load_params
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import ROOT, SOURCE
-from losh.core.runtime.stage import stage_digest
+from losh.core.runtime.stage import STAGES, stage_digest
 from losh.errors import UserError, friendly
 
 COPIED = (
@@ -32,6 +32,7 @@ DISPENSABLE = {
     "data/inputs/sources/${key}.json in the deps of download",
 }
 """An earlier project runs without these, as it did with its own version."""
+UPGRADE = "`losh upgrade`, or `losh init . --update`, which leaves params.yaml alone"
 
 
 def project_files() -> dict[str, bytes]:
@@ -98,12 +99,14 @@ def write_code_digests() -> None:
     """
     before, now = read_record(Path()), digests(project_files())
     if any(before.get(n) != now[n] for n in now if n.startswith(("dvc.yaml", "stages/"))):
-        if lacking := _links(project_graph()) - _links(read_yaml(Path("dvc.yaml"))):
+        lacking = _links(project_graph()) - _links(read_yaml(Path("dvc.yaml")))
+        if lacking - DISPENSABLE:
             raise UserError(
-                f"dvc.yaml is of another version of losh, and lacks {min(lacking)}",
-                "Run `losh init . --update`",
+                f"dvc.yaml is of another version of losh, and lacks {min(lacking - DISPENSABLE)}",
+                f"Run {UPGRADE}",
             )
-        print("note: this project is of another version of losh; see `losh init . --update`")
+        risk = ", and DVC may miss changes of your data" if lacking else ""
+        print(f"note: this project is of another version of losh{risk}. Run {UPGRADE}")
     sections = load_params().model_dump()
     for name in _our_graph()["stages"]:
         write_json(Path(_digest_file(name)), {"code": stage_digest(name, **sections)})
@@ -115,13 +118,17 @@ def _links(graph: dict[str, Any]) -> set[str]:
     for name, entry in graph["stages"].items():
         for kind in ("params", "deps", "outs", "metrics", "plots"):
             for item in entry.get("do", entry).get(kind, []):
-                path = item if isinstance(item, str) else next(iter(item))
-                found.add(f"{path} in the {kind} of {name}")
-    return found - DISPENSABLE
+                paths = [item] if isinstance(item, str) else item
+                found |= {f"{path} in the {kind} of {name}" for path in paths}
+    return found
 
 
 def _our_graph() -> dict[str, Any]:
-    return yaml.safe_load((ROOT / "dvc.yaml").read_text(encoding="utf-8"))
+    """Return the dvc.yaml of the code, without the stages that a user has added to a clone."""
+    graph = read_yaml(ROOT / "dvc.yaml")
+    return graph | {
+        "stages": {name: one for name, one in graph["stages"].items() if name in STAGES}
+    }
 
 
 def _digest_file(stage: str) -> str:

@@ -1,4 +1,4 @@
-"""`losh upgrade`: bring params.yaml to the current format; its values and comments stay."""
+"""`losh upgrade`: bring params.yaml and a project's files to the installed version."""
 
 import copy
 from collections.abc import Iterator
@@ -9,11 +9,25 @@ import yaml
 from ruamel.yaml import YAMLError
 
 from losh import bases
+from losh.commands.init import update_files
+from losh.commands.project import RECORD
 from losh.commands.recipe import DEFAULT, PARAMS, RECIPES, keep_copy
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.legacy.parameters import translate
+
+
+def upgrade(path: Path = PARAMS) -> None:
+    """Upgrade a params.yaml, and first the project of `losh init` that it belongs to, if any.
+
+    Raises:
+        UserError: see `upgrade_params` and `update_files`.
+    """
+    is_project = path.name == PARAMS.name and path.with_name(RECORD).exists()
+    if is_project and update_files(path.parent):
+        print("Commit these files with git")
+    upgrade_params(path)
 
 
 def upgrade_params(path: Path = PARAMS, recipes: Path = RECIPES) -> None:

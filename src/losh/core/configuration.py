@@ -80,6 +80,8 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
         if isinstance(raw, dict):
             if "pipelines" in raw:
                 raise UserError(f"{where}: pipelines is not a parameter", "Remove it")
+            for name in users_sections(raw):
+                del sections[name]
             own = {name: sections.pop(name) for name in known if name in raw}
             sections["pipelines"] = {
                 name: check_pipeline(name, value, where) for name, value in own.items()
@@ -99,6 +101,22 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
         return Params.model_validate(sections)
     except ValidationError as error:
         raise UserError(f"{where}: {explain(error)}") from None
+
+
+def users_sections(values: dict[str, Any], graph: Path = Path("dvc.yaml")) -> list[str]:
+    """Return the sections of a params.yaml that are not ours, and that a stage of dvc.yaml names.
+
+    A stage names them under `params` or in `${...}`. Any other is most likely misspelt.
+    """
+    others = [name for name in values if name not in {*Params.model_fields, *bases.names()}]
+    if not others or not graph.is_file():
+        return []
+    keys = re.findall(r"\$\{\s*([^}\s]+)", read_text(graph))
+    for stage in read_yaml(graph).get("stages", {}).values():
+        for item in stage.get("do", stage).get("params", []):
+            keys += [item] if isinstance(item, str) else item.get("params.yaml") or []
+    named = {re.split(r"[.\[]", key)[0] for key in keys}
+    return [name for name in others if name in named]
 
 
 def check_pipeline(name: str, raw: Any, where: str) -> PipelineParams:

@@ -40,6 +40,11 @@ RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one
 """DVC removes a stage's outputs before it runs the stage; its cache or git still has them."""
 RECORDS = SCRATCH / "stages"
 ABSENT = object()
+STAGES = (
+    *("check", "download", "extract_frames", "compute_flow", "parse_text", "compute_features"),
+    *("find_candidates", "train_data", "train", "evaluate", "report"),
+)
+"""Ours. dvc.yaml may hold others, in any form that DVC accepts."""
 
 
 @friendly
@@ -246,12 +251,14 @@ def _digest(names: set[str]) -> str:
 def stage_params(stage: str, **sections: Any) -> dict[str, Any]:
     """Return the parameters that a stage depends on, by their dotted names in dvc.yaml."""
     keys = _of_stage(stage, "params", sections)
-    return {key: functools.reduce(dict.__getitem__, key.split("."), sections) for key in keys}
+    values = {key: _value(sections, key) for key in keys}
+    return {key: value for key, value in values.items() if value is not ABSENT}  # else the user's
 
 
 def missing_params(values: dict[str, Any]) -> list[str]:
     """Return the keys that stages depend on and the values of a params.yaml lack."""
-    keys = {key for stage in _stages() for key in _of_stage(stage, "params", values)}
+    ours = (stage for stage in _stages() if stage in STAGES)
+    keys = {key for stage in ours for key in _of_stage(stage, "params", values)}
     return sorted(key for key in keys if "${" not in key and _value(values, key) is ABSENT)
 
 
@@ -276,7 +283,11 @@ _parse = functools.lru_cache(maxsize=1)(yaml.safe_load)
 def _of_stage(stage: str, part: str, sections: dict[str, Any]) -> list[str]:
     entry = _stages()[stage]
     base = sections.get("model", {}).get("base", "")
-    return [text.replace("${model.base}", base) for text in entry.get("do", entry).get(part, [])]
+    items = entry.get("do", entry).get(part, [])
+    # A mapping names the keys of further files of parameters.
+    named = (key for one in items if isinstance(one, dict) for key in one.get(PARAMS.name) or ())
+    texts = [*(one for one in items if isinstance(one, str)), *named]
+    return [text.replace("${model.base}", base) for text in texts]
 
 
 def prune(folder: Path, keep: set[str]) -> None:
