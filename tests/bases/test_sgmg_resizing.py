@@ -27,3 +27,4 @@ def test_mixed_precision_does_not_round_it():
     with torch.autocast("cpu", torch.bfloat16):
         mixed = summed(levels)
     assert torch.equal(mixed, summed(levels))
+    assert summed([x.bfloat16() for x in levels]).dtype == torch.bfloat16

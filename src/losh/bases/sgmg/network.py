@@ -168,7 +168,7 @@ def summed(levels: Sequence[Tensor]) -> Tensor:
             x = level.to(dtype)
             rows, columns = _bicubic(x.shape[-2], height, x), _bicubic(x.shape[-1], width, x)
             total = total + rows @ (x @ columns.T)
-    return total
+    return total.to(levels[0].dtype)
 
 
 def _bicubic(old: int, new: int, like: Tensor) -> Tensor:
