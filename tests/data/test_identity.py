@@ -2,7 +2,7 @@
 
 import numpy as np
 import pytest
-from fixtures.dataset_fixtures import write_palette
+from fixtures.dataset_fixtures import write_palette, write_video
 from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_rows
 from fixtures.tiny_training import TINY_FRAMES, store_dataset, tiny_params
 from PIL import Image
@@ -41,3 +41,5 @@ def test_each_name_changes_with_its_own_data_alone(tmp_path, monkeypatch, untrai
     assert changed() == {"test"}
     write_rows(folder, *(row.replace("green disc", "green ball") for row in ROWS))
     assert changed() == {"train", "test"}
+    write_video(folder / "videos/jump.mp4", 255 - clip_of("jump").frames)
+    assert changed() == {"test"}

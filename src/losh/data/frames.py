@@ -5,6 +5,7 @@ import json
 import zipfile
 from collections import deque
 from collections.abc import Iterable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -80,6 +81,10 @@ def extract_frames(
             f"{raw} gave no video that can be read ({len(skipped)} skipped)",
             "Check the report of the download stage",
         )
+    if reader.kind == "folder":  # users replace footage; `frames_digest` changes with params too
+        footage = [replace(video, mask_files=()) for video in videos if video.video in rows]
+        for name, digest in video_versions(reader.root, footage, scratch).items():
+            rows[name]["source_digest"] = digest
     out.mkdir(parents=True, exist_ok=True)
     packed = {video: items / row.pop("scratch") for video, row in rows.items()}
     for name, path in packed.items():

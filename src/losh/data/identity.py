@@ -1,7 +1,7 @@
 """Name a set of samples by its contents, so that a comparison can tell whether two runs share it.
 
-A name covers videos, sentences and true masks. It does not change with the order of the rows, nor
-with parameters such as the frames' size or the rule for short texts.
+A name covers videos, sentences and true masks, and the footage of a user's folder. It does not
+change with the order of the rows, nor with the frames' stored size or the rule for short texts.
 """
 
 from collections.abc import Collection, Iterable
@@ -22,7 +22,7 @@ def name_samples(store: FrameStore, samples: Iterable[tuple[str, ...]], unit: st
     ordered = sorted(samples)
     videos = sorted({sample[0] for sample in ordered})
     contents = [
-        (store.masks_digest(video), store.videos[video].get("files_digest"))
+        (store.masks_digest(video), store.videos[video].get("source_digest"))
         for video in videos
         if video in store.videos
     ]
