@@ -22,9 +22,8 @@ SAME = 4
 def thumbnail(frame: np.ndarray) -> np.ndarray:
     """Shrink uint8 [H, W, 3] RGB to uint8 [SIDE * SIDE * 3] YCrCb."""
     small = cv2.resize(frame, (SIDE, SIDE), interpolation=cv2.INTER_AREA)
-    small = cv2.cvtColor(small, cv2.COLOR_RGB2YCrCb).astype(np.uint8)
-    small[..., 1:] //= 2  # codecs keep colours far less exactly
-    return small.ravel()
+    small = cv2.cvtColor(small, cv2.COLOR_RGB2YCrCb)
+    return (small / (1, 2, 2)).astype(np.uint8).ravel()  # codecs keep colours far less exactly
 
 
 def doubles(
