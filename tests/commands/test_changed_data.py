@@ -1,22 +1,28 @@
 """`check` tells DVC when a dataset's files have changed, and only then."""
 
+import io
 import json
 import os
 import shutil
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 import pytest
-from fixtures.dataset_fixtures import make_refer_davis17, write_palette
+from fixtures.dataset_fixtures import make_refer_davis17, one_line_error, write_palette, write_video
+from fixtures.fake_estimator import FakeEstimator
 from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_rows
-from fixtures.tiny_training import TINY_FRAMES, shipped
+from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES, shipped
 
 from losh.commands.check import watch_sources
 from losh.core.media.stores import FrameStore
-from losh.core.params import check_params
+from losh.core.params import ZeroShotParams, check_params
 from losh.core.runtime import digests
 from losh.data.download import download, prepare
+from losh.data.flow import compute as flow
 from losh.data.frames import extract_frames
+from losh.masking.zero_shot import find
+from losh.networks.pretrained.weights import Weights
 
 OWN, DAVIS = {"kind": "folder"}, {"kind": "refer_davis17"}
 SOURCE, RAW = Path("data/sources/mine"), Path("data/raw/mine")
@@ -184,6 +190,14 @@ def test_missing_files_are_no_change_and_one_line(capsys):
     assert "mine are not in data/sources/mine" in line
 
 
+def test_a_source_that_has_lost_a_whole_part_is_refused_before_download_runs():
+    make_own_folder(SOURCE)
+    run(OWN)
+    shutil.rmtree(SOURCE / "videos")
+    with one_line_error("data/sources/mine lacks videos"):
+        checked(OWN)
+
+
 def extracted():
     run(OWN)
     extract_frames(RAW, Path("data/frames/mine"), TINY_FRAMES)
@@ -201,6 +215,30 @@ def test_a_corrected_mask_is_stored_and_leaves_the_digest_of_the_frames():
     assert [v for v in after.videos if after.frames_digest(v) != before.frames_digest(v)] == [
         "ride"
     ]
+
+
+def test_a_corrected_mask_recomputes_neither_flow_nor_candidates(monkeypatch):
+    make_own_folder(SOURCE)
+    estimator, searched = FakeEstimator(), []
+    monkeypatch.setattr(flow, "_new_estimator", lambda *_: estimator)
+    monkeypatch.setattr(flow, "_recipe", lambda _: {})
+    monkeypatch.setattr(find, "find_weights", lambda name: Weights(name, None, "1"))
+    monkeypatch.setattr(find, "find_in_video", lambda _, __, v, *___: searched.append(v.name) or {})
+    table = "split,video,text,short_text\ntest,jump,a disc that moves,a disc\n"
+    monkeypatch.setattr(find, "read_expressions", lambda _: pd.read_csv(io.StringIO(table)))
+
+    def work_so_far():
+        flow.compute_flow(extracted().root, Path("data/flow/mine"), TINY_FLOW)
+        find.find_candidates("mine", "clipseg", ZeroShotParams(), Path("data"))
+        return estimator.pairs, len(searched)
+
+    assert work_so_far() == (3, 1)
+    shutil.copy(SOURCE / "masks/walk/00000.png", SOURCE / "masks/walk/00001.png")
+    shutil.copy(SOURCE / "masks/jump/0.png", SOURCE / "masks/jump/1.png")
+    assert work_so_far() == (3, 1)
+    for name in ("walk", "jump"):
+        write_video(SOURCE / f"videos/{name}.mp4", clip_of("ride").frames)
+    assert work_so_far() == (6, 2)
 
 
 def test_a_new_sentence_about_no_object_gets_its_empty_mask():

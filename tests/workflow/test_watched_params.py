@@ -182,7 +182,8 @@ def dvc_notices(name, key, params, changed):
 
     def written(params):
         check.check_inputs(params)
-        return [Path(dep).read_text() for dep in STAGES[name]["deps"] if "data/inputs/" in dep]
+        deps = (dep.replace("${key}", dataset) for dep in STAGES[name]["deps"])
+        return [Path(dep).read_text() for dep in deps if "data/inputs/" in dep]
 
     before = written(params)
     try:

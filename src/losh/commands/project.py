@@ -30,6 +30,8 @@ DISPENSABLE = {
     "data/inputs/download.json in the deps of extract_frames",
     "data/inputs/sources in the outs of check",
     "data/inputs/sources/${key}.json in the deps of download",
+    "data/candidates in the deps of train_data",
+    "train.start_from in the params of evaluate",
 }
 """An earlier project runs without these, as it did with its own version."""
 UPGRADE = "`losh upgrade`, or `losh init . --update`, which leaves params.yaml alone"

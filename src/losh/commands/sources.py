@@ -8,7 +8,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from losh.data.datasets.sources import HUB, SOURCES, variable_of
-from losh.data.download.versions import SEEN, Version, WithFiles, can_be_fetched, version_of
+from losh.data.download.versions import (
+    SEEN,
+    Version,
+    WithFiles,
+    can_be_fetched,
+    lacking_parts,
+    version_of,
+)
 from losh.errors import UserError
 
 READERS = {"download": "raw", "extract_frames": "frames"}
@@ -22,7 +29,7 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
     outputs stay, with a note.
 
     Raises:
-        UserError: the files are missing, and DVC would delete outputs that are made of them.
+        UserError: files are missing, and DVC would delete outputs that are made of them.
     """
     now = version_of(name, params)
     seen = _seen(data / "raw" / name / SEEN, may_pull=not now)
@@ -41,6 +48,11 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
     if now.items() <= read.items():
         is_packed = "unpacked" in read.keys() - now.keys()
         return _anew(now) if is_packed and _about_to_run(name, data) else checked
+    if read and (lacking := lacking_parts(name, params)) and not can_be_fetched(name, params):
+        raise UserError(
+            f"{_place(name, params)} lacks {', '.join(lacking)}, which {name} had before",
+            f"{_remedy(name, params)}; nothing was deleted",
+        )
     if read:
         print(f"note: the files of {name} have changed{_sharing(name, params)}")
     is_repacked = "unpacked" in now and now.get("given") != read.get("given")

@@ -16,7 +16,7 @@ from losh.data.datasets.formats import mask_of_code
 from losh.data.datasets.reader import DatasetReader, Expression, Video
 from losh.errors import UserError
 
-VIDEOS, MASKS = "videos", "masks"
+TABLE, VIDEOS, MASKS = "expressions.csv", "videos", "masks"
 INDEXED, BINARY, RUNS = "indexed", "binary", "runs"
 """Forms of a video's masks: PNGs whose values number the objects, black and white PNGs of one
 object, or COCO's run lengths.
@@ -34,7 +34,7 @@ class Reader(DatasetReader):
     @classmethod
     def watched(cls) -> list[str]:
         """Return the table, the videos and the masks."""
-        return ["expressions.csv", VIDEOS, MASKS]
+        return [TABLE, VIDEOS, MASKS]
 
     @property
     def protocol(self) -> str:

@@ -10,6 +10,7 @@ from pathlib import Path
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.runtime.digests import files_below, remembered
 from losh.core.runtime.progress import Progress
+from losh.data.datasets.folder import TABLE, VIDEOS
 from losh.data.datasets.reader import reader_class
 from losh.data.datasets.sources import (
     HUB,
@@ -66,6 +67,18 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
                 bar = Progress(files, f"read {name}", unit="file", leave=False, delay=2)
                 version[place] = digests.of(bar)
     return version
+
+
+def lacking_parts(name: str, params: WithFiles) -> list[str]:
+    """Return the files and folders without which download refuses a source that exists."""
+    if not isinstance(params, FolderParams):
+        name, params = files_of(name, params)
+    source, reader = given_source(name, params.source), reader_class(params.kind)
+    if source is None or needs_unpacking(source, params.kind):
+        return []
+    if params.kind == "folder":
+        return [part for part in (TABLE, VIDEOS) if not (source / part).exists()]
+    return reader.layout.missing(source)
 
 
 def can_be_fetched(name: str, params: WithFiles) -> bool:
