@@ -44,6 +44,7 @@ def test_a_real_clip_becomes_an_overlay(untrained, tmp_path, capsys):
         assert image.shape == cv2.imread(str(frame)).shape[:2] and set(np.unique(image)) <= {0, 255}
 
 
+@pytest.mark.integration
 @needs_clip
 def test_the_flow_of_a_real_clip_is_shown(tmp_path, capsys):
     main(["flow", str(CLIP), "-o", str(tmp_path / "flow.mp4")])
@@ -82,6 +83,7 @@ def test_a_real_dataset_is_scored_as_its_masks_are(untrained, tmp_path, monkeypa
     assert 0 < scores["per_expression"]["mean"]["j_and_f"] < 1
 
 
+@pytest.mark.integration
 def test_real_video_needs_flow_of_the_original_weights():
     """How well each flow takes frame 11 to frame 10, in grey levels."""
     weights, video = DATA / "weights" / "raft_small_real.safetensors", "JPEGImages/480p/parkour"

@@ -115,6 +115,7 @@ def test_switches_train(base: str, changes: dict, tiny_data: Path, tmp_path: Pat
     assert ("box" in summary["loss"]) == (changes.get("referformer__losses__box") != 0.0)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("trained", ["toy"], indirect=True)
 def test_the_toy_owns_its_parts_and_resumes_exactly(
     trained: tuple[str, Path], tiny_data: Path, tmp_path: Path

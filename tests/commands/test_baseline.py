@@ -2,10 +2,13 @@
 
 import subprocess
 
+import pytest
 from dvc.repo import Repo
 from workflow.project import environment
 
 from losh.commands.experiments import COMMIT_BASELINE, RUN_BASELINE, RWLOCK, compare
+
+pytestmark = pytest.mark.integration
 
 GRAPH = """
 stages:

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 
+import pytest
 from predict.made_clips import picture, write_clip
 from typer.main import get_command
 
@@ -29,6 +30,7 @@ def test_an_ascii_locale_escapes_a_letter(tmp_path):
     assert "caf\\xe9" in done.stdout and done.returncode == 1 and "Traceback" not in done.stderr
 
 
+@pytest.mark.integration
 def test_an_accented_file_name_works_in_an_ascii_locale(tmp_path):
     (tmp_path / "clips").mkdir()
     write_clip(tmp_path / "clips/café.mp4", [picture(48, 64, 0)])

@@ -16,6 +16,8 @@ from losh.commands.experiments import cached_output
 from losh.evaluate.evaluation import write_rows
 from losh.evaluate.setup import ExpressionRow
 
+pytestmark = pytest.mark.integration
+
 NAME = "jhmdb_sentences"
 SCORES = Path(f"metrics/eval/{NAME}.json")
 STAGES_PAGE = Path("metrics/report/index.html")

@@ -80,6 +80,7 @@ def test_in_a_clone_they_pass_the_checks_and_stay_out_of_new_projects(tmp_path, 
         load_params()
 
 
+@pytest.mark.integration
 def test_upgrade_mends_an_earlier_project_and_keeps_what_its_user_added(capsys):
     main(["init", "."])
     files = json.loads((ROOT / "tests/fixtures/releases/project_0.3.0.json").read_text())

@@ -52,6 +52,7 @@ def test_the_dataset_passes_the_check_holds_the_masks_and_says_who_made_them(com
             assert (mask == known_mask(one.text, SIZE, t)).all()
 
 
+@pytest.mark.integration
 def test_the_stages_train_on_the_dataset(command, tmp_path, monkeypatch):
     monkeypatch.setenv("LOSH_WORKERS", "1")
     monkeypatch.setenv("LOSH_TINY", str(tmp_path / "d"))

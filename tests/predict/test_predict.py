@@ -138,6 +138,7 @@ def test_a_mistake_is_one_line_and_leaves_nothing(here, changes, named):
     assert sorted(here.rglob("*")) == before
 
 
+@pytest.mark.integration
 def test_ctrl_c_leaves_nothing(here, tmp_path):
     clip = write_clip(tmp_path / "in.mp4", [picture(64, 96, t) for t in range(200)], sound="aac")
     out = tmp_path / "out"

@@ -15,6 +15,8 @@ from fixtures.tiny_training import ROOT
 from losh.core.runtime.files import quoted
 from losh.train.inputs import load_train_samples, validation_videos
 
+pytestmark = pytest.mark.integration
+
 SCRIPT = """
 import json, sys
 from pathlib import Path

@@ -157,8 +157,10 @@ def counting_model(*params: object) -> LoSh:
     return model
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("base", ["mttr", "referformer", "sgmg"])
+@pytest.mark.parametrize(
+    "base",
+    ["sgmg", *(pytest.param(x, marks=pytest.mark.integration) for x in ("mttr", "referformer"))],
+)
 def test_buffers_augmentation_and_a_trained_text_encoder_resume_to_the_bit(
     base: str, tiny_data: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
@@ -192,6 +194,7 @@ def test_buffers_augmentation_and_a_trained_text_encoder_resume_to_the_bit(
     assert sum(moved) > 0.5 * len(moved), "the encoder did not learn"
 
 
+@pytest.mark.integration
 def test_a_stopped_experiment_leaves_its_state_in_the_repository(
     tiny_data: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):

@@ -37,6 +37,7 @@ def finished(trained, tmp_path, monkeypatch):
     return shutil.copytree(trained, tmp_path / "copy")
 
 
+@pytest.mark.integration
 def test_reuse_is_announced_and_can_be_turned_off(tiny_data, finished, capsys, monkeypatch):
     run(tiny_data, finished)
     assert "reused the finished training" in capsys.readouterr().out
@@ -45,6 +46,7 @@ def test_reuse_is_announced_and_can_be_turned_off(tiny_data, finished, capsys, m
         run(tiny_data, finished)
 
 
+@pytest.mark.integration
 def test_stop_takes_no_training_that_skipped_steps(tiny_data, finished):
     (path,) = finished.glob("scratch/train/*/state.pt")
     state = torch.load(path, weights_only=True)

@@ -149,6 +149,7 @@ def test_a_state_is_for_the_same_parameters_code_data_and_weights(tmp_path: Path
     assert len(set(marks)) == len(marks) == 7
 
 
+@pytest.mark.integration
 def test_the_folders_of_old_finished_trainings_go(
     tiny_data: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):

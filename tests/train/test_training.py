@@ -53,6 +53,7 @@ def test_the_curves_of_an_earlier_run_stay_in_dvcs_cache(tmp_path: Path):
     assert cached.read_bytes() == b"earlier" and out.stat().st_size > 1000
 
 
+@pytest.mark.integration
 def test_sparse_clips_may_begin_without_their_object(tmp_path: Path, monkeypatch):
     """The published items are all windows, whoever is seen in them."""
 
@@ -68,6 +69,7 @@ def test_sparse_clips_may_begin_without_their_object(tmp_path: Path, monkeypatch
     assert run(tmp_path, tmp_path / "data", train__epochs=1, **changes)["loss"]["total"] > 0
 
 
+@pytest.mark.integration
 def test_micro_batches_give_the_same_training(
     tiny_data: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):

@@ -56,6 +56,7 @@ def run(out, data, **changes):
     return training.train(params, out / "model", out / "metrics", data, out / "scratch")
 
 
+@pytest.mark.integration
 def test_the_split_valid_chooses_the_epoch_and_all_of_train_is_trained_on(data, tmp_path, capsys):
     summary = run(tmp_path, data, train__validation_fraction=0.1)
     assert summary["held_out"] == {"tiny": {"valid": ["ride"]}}
@@ -72,6 +73,7 @@ def test_whole_videos_of_valid_have_cached_features(data, tmp_path):
     assert "mean_iou" in run(tmp_path, data, **light)["validation"]
 
 
+@pytest.mark.integration
 def test_held_out_training_videos_are_named(tmp_path, capsys):
     summary = run(tmp_path, own_data(tmp_path, "train"), train__validation_fraction=0.1)
     (video,) = summary["held_out"]["tiny"]["train"]
@@ -79,6 +81,7 @@ def test_held_out_training_videos_are_named(tmp_path, capsys):
     assert f"held out of train of tiny: {video}" in capsys.readouterr().out
 
 
+@pytest.mark.integration
 def test_it_says_so_if_valid_chooses_nothing(data, tmp_path, capsys):
     summary = run(tmp_path, data, train__validation_fraction=0.0)
     assert summary["validation"] == {} and "held_out" not in summary
@@ -88,6 +91,7 @@ def test_it_says_so_if_valid_chooses_nothing(data, tmp_path, capsys):
     assert curve.read_text() == "step\tmean_iou\n", "`dvc plots` fails without it"
 
 
+@pytest.mark.integration
 def test_a_short_training_reaches_its_rate(data, tmp_path, capsys):
     changes = {"train__warmup_steps": 50, "train__milestones": [], "train__learning_rate": 0.001}
     run(tmp_path, data, train__epochs=4, train__validation_fraction=0.0, **changes)
@@ -98,6 +102,7 @@ def test_a_short_training_reaches_its_rate(data, tmp_path, capsys):
     )
 
 
+@pytest.mark.integration
 def test_a_diverged_training_fails_each_time_it_is_run(data, tmp_path):
     changes = {"train__learning_rate": 1e9, "train__warmup_steps": 0, "train__on_error": "skip"}
     for _ in range(2):
@@ -106,6 +111,7 @@ def test_a_diverged_training_fails_each_time_it_is_run(data, tmp_path):
     assert not (tmp_path / "model").exists()
 
 
+@pytest.mark.integration
 def test_a_training_that_skipped_most_steps_fails(tmp_path, monkeypatch):
     whole, factors = Criterion.__call__, iter([1, 1, float("nan"), float("nan")])  # 1 is a trial
 
@@ -138,6 +144,7 @@ def test_fp16_skips_gradients_that_no_scale_makes_finite(scale, fails, data, tmp
         assert run(tmp_path, data, **changes)["skipped_steps"] == 0
 
 
+@pytest.mark.integration
 def test_starting_over_after_a_stop_names_what_differs(data, tmp_path, monkeypatch, capsys):
     whole = Trainer._save_if_due
 

@@ -48,6 +48,7 @@ def test_the_lists_are_up_to_date():
     assert not [name for name in PIPELINE if name != "check" and stages.unnamed_code(name, params)]
 
 
+@pytest.mark.integration
 def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_need():
     scripts = [str(ROOT / "stages" / f"{name}.py") for name in PIPELINE if name != "check"]
     found = json.loads(subprocess.check_output([sys.executable, "-c", IMPORTS, *scripts]))

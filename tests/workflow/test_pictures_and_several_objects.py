@@ -27,6 +27,8 @@ from losh.evaluate.evaluation import evaluate
 from losh.train.inputs import load_train_samples
 from losh.train.training import train
 
+pytestmark = pytest.mark.integration
+
 NAMES = ("refcoco", "mevis")
 DATASETS = {name: {"kind": name} for name in NAMES}
 

@@ -169,6 +169,7 @@ def test_a_training_takes_the_released_file(made: tuple, tmp_path: Path) -> None
     assert all(torch.equal(taken[name], value) for name, value in model.state_dict().items())
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("made", ["mttr"], indirect=True)
 def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
     base, _, state = made

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 from core.runtime.items_of_workers import wait_for
 
+pytestmark = pytest.mark.integration
+
 SCRIPT = Path(__file__).with_name("launched.py")
 
 

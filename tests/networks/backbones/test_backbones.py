@@ -19,6 +19,7 @@ SIZES = {  # name, stages: channels, millions of parameters
 }
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(("name", "stages"), SIZES)
 def test_full_size_step(name: str, stages: int) -> None:
     """Forward and backward with every parameter reached, at a small input."""
