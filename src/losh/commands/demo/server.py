@@ -1,20 +1,24 @@
 """Serve the demo's page on this machine."""
 
-import importlib.util
 import os
+import re
+import shlex
 import sys
 import tempfile
 import threading
 from functools import partial
+from importlib import metadata
 from pathlib import Path
 
 from losh.commands.demo.page import SENTENCE, build_page
 from losh.errors import UserError, first_line
 from losh.predict.model import load
 from losh.predict.predict import introduce
-from losh.predict.settings import Settings
+from losh.predict.settings import DEFAULT_MODEL, READY_MODEL, Settings
 
 INSTALL = "pip install 'gradio>=6.24,<7'"
+VERSIONS = (6, 24), (7, 0)
+"""Those of INSTALL: the first that works, and the first that is left out."""
 MAX_QUEUE = 16
 """Visitors in the queue at most; one clip is masked at a time."""
 
@@ -37,13 +41,14 @@ def serve(
         port: None: the first free one from 7860.
 
     Raises:
-        UserError: Gradio is not installed, the model is missing, or the port is taken.
+        UserError: a fitting Gradio or the model is missing, or the port is taken.
     """
-    if importlib.util.find_spec("gradio") is None:
-        raise UserError("`losh demo` needs Gradio, which is not installed", f"Run: {INSTALL}")
+    _require_gradio()
     loaded = load(model, settings=settings)
     loaded.expressions(SENTENCE)  # loads the text parser: seconds that no visitor waits
     introduce(loaded, partial(print, flush=True))
+    if model == DEFAULT_MODEL:
+        print(f"this is the model trained here; for any video: losh demo --model {READY_MODEL}")
     # A browser in the terminal would cover the command's own output.
     display = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
     with tempfile.TemporaryDirectory(prefix="losh-demo-") as folder:
@@ -85,3 +90,15 @@ def serve(
             ) from None
         finally:
             page.close(verbose=False)
+
+
+def _require_gradio() -> None:
+    """Raise a UserError with the command that installs Gradio into this very environment."""
+    try:
+        found = metadata.version("gradio")
+    except metadata.PackageNotFoundError:
+        found = ""
+    if not VERSIONS[0] <= tuple(map(int, re.findall(r"\d+", found)[:2])) < VERSIONS[1]:
+        what = f"another Gradio than {found}" if found else "Gradio, which is not installed"
+        command = f"{shlex.quote(sys.executable)} -m {INSTALL}"
+        raise UserError(f"`losh demo` needs {what}", f"Run: {command}")
