@@ -69,6 +69,17 @@ def test_a_bad_packet_is_silent_and_the_rest_keeps_its_time(command, codec):
     assert "damaged" not in command("in.mkv box --start 1.2s --cutout c.mov").err
 
 
+@pytest.mark.parametrize("codec", ["mp2", "ac3"])
+def test_sound_goes_on_after_a_lost_transport_packet(command, codec):
+    broadcast("in.ts", codec, sound_packets(codec, "stereo", 3)[0])
+    packets = np.fromfile("in.ts", np.uint8).reshape(-1, 188)
+    of_sound = np.flatnonzero((packets[:, 1] == 1) & (packets[:, 2] == 1))  # its id is 0x101
+    np.delete(packets, of_sound[len(of_sound) // 4], 0).tofile("in.ts")
+    command("in.ts box --cutout c.mov")
+    found = first_channel("c.mov")
+    assert len(found) / RATE == pytest.approx(3, abs=0.06) and found[2 * RATE :].std() > 2000
+
+
 @pytest.mark.parametrize(("layout", "rate"), [("5.1", RATE), ("mono", RATE), ("stereo", 32000)])
 def test_sound_goes_on_through_a_change_of_format(command, layout, rate):
     usual = sound_packets("ac3", "stereo", 1)[0]

@@ -132,4 +132,4 @@ class SoundTrack:
 
 
 def _format_of(frame: av.AudioFrame | None) -> tuple[str, str, int] | None:
-    return frame and (frame.format.name, frame.layout.name, frame.sample_rate)
+    return (frame.format.name, frame.layout.name, frame.sample_rate) if frame else None

@@ -89,7 +89,7 @@ class Clock:
 
     def at(self, seconds: Fraction, rate: Fraction) -> Timecode:
         """Return the timecode of the frame at a time, with its frames counted at `rate`."""
-        number, rest = divmod(max(0, seconds - self.begin + self._slack) * self.rate, 1)
+        number, rest = divmod(max(Fraction(0), seconds - self.begin + self._slack) * self.rate, 1)
         code, whole = (self.first or Timecode()).later(int(number), self.rate), whole_rate(rate)
         frames = math.floor((code.frames + rest) * whole / max(1, whole_rate(self.rate)))
         return code._replace(frames=frames, drops=code.drops and whole % 30 == 0)

@@ -18,6 +18,7 @@ Areas = tuple[int, int]
 
 def encode_mask(mask: np.ndarray) -> Rle:
     """Encode a mask, bool [H, W]."""
+    mask = np.asarray(mask)
     if mask.dtype == bool and mask.flags.c_contiguous and mask.size:
         mask = cv2.transpose(mask.view(np.uint8)).T  # COCO runs down the columns; NumPy is slower
     return _as_text(coco_mask.encode(np.asfortranarray(mask, np.uint8)))
