@@ -30,8 +30,9 @@ def weights(tmp_path_factory):
     return save_ready_models(folder) | save_losh_sam2_models(folder)
 
 
+@pytest.mark.parametrize("is_short", [False, True])
 def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
-    weights, tmp_path, monkeypatch
+    weights, tmp_path, monkeypatch, is_short
 ):
     clip, calls = source(str(tmp_path / "in.mp4"), count=6), Counter()
     expected, frames, change = (
@@ -49,6 +50,8 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
     def follow(sam, shot, objects, *_, **__):
         return [[None] * shot.count for _ in objects]
 
+    if not is_short:
+        monkeypatch.setattr("losh.predict.clips.KEPT_BYTES", 20_000, raising=False)
     monkeypatch.setattr(FrameIndex, "frames", read)
     monkeypatch.setattr(cuts, "_change", lambda *pair: found.append(change(*pair)) or found[-1])
     monkeypatch.setattr("losh.masking.tracking.follower.track", follow)
@@ -57,7 +60,16 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
     files = OutputPaths(masks=tmp_path / "masks")
     predict(clip, ["a person"], files, Path("losh_sam2"), ["a person"], settings)
     assert found == expected
-    assert min(calls.values()) == 2  # for the key frames and for the outputs; tracking reads again
+    # For the key frames and for the outputs; tracking would read it again.
+    assert min(calls.values(), default=0) == (0 if is_short else 2)
+
+
+def test_kept_frames_are_those_of_the_file(tmp_path):
+    path = source(str(tmp_path / "in.mp4"), count=9)
+    kept, read = open_clip(path, start=2, end=8, watch=lambda _: None), open_clip(path, None, 2, 8)
+    for start in 0, 4, 6, 0:
+        for one, other in zip(kept.frames(start), read.frames(start), strict=True):
+            assert one.pts == other.pts and np.array_equal(one.image, other.image)
 
 
 def test_frames_are_read_ahead_in_order_and_an_error_waits_for_its_turn():

@@ -4,6 +4,7 @@ A clip can be read more than once, frame by frame.
 """
 
 import math
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -54,6 +55,8 @@ an odd side for some frames and not for others.
 """
 AHEAD, AHEAD_BYTES = 8, 50 << 20
 """Most frames of a video that are decoded before they are asked for: a GPU's next batch."""
+KEPT_BYTES = 256 << 20
+"""Of decoded frames: 14 s of 480p at 30 a second, or 3 s of 1080p."""
 Watch = Callable[[np.ndarray], None]
 """Takes a `Frame.image`."""
 
@@ -328,13 +331,16 @@ class VideoFile(Clip):
 
         Args:
             longest: seconds that the clip may have.
-            watch: sees each frame of that pass.
+            watch: sees each frame of that pass. It is for those who make many, so a clip of up to
+                KEPT_BYTES is then not decoded again.
 
         Raises:
             UserError: no frame decodes, the picture's size changes, the clip is too long, or the
                 part has no frame.
         """
         self.name, self.count, self.notes = str(path), 0, []
+        self._kept: list[av.VideoFrame] = []
+        self._converting = threading.Lock()  # PyAV changes a frame's tags meanwhile
         try:
             decoder = VideoDecoder(path, PLAYABLE)
             self.path, self.start = decoder.path, decoder.start
@@ -395,6 +401,9 @@ class VideoFile(Clip):
                 raise UserError(f"{self.name} is longer than {longest:g} s", "Trim it first")
             if watch:
                 watch(self._index.decoder.as_shown(frame, scaler=scaler))
+                self._kept.append(frame)
+                if (self.count + 1) * sum(one.buffer_size for one in frame.planes) > KEPT_BYTES:
+                    self._kept.clear()
             self.count += 1
         if last is None:
             raise UserError(f"{self.name} holds no frame that decodes", PLAYABLE)
@@ -444,9 +453,12 @@ class VideoFile(Clip):
 
     def _frames(self, start: int) -> Iterator[Frame]:
         index, scaler = self._index, VideoReformatter()
-        frames = index.frames(self.first + start, self.first + self.count)
+        frames: Iterable[av.VideoFrame] = self._kept[start:]
+        if len(self._kept) < self.count:
+            frames = index.frames(self.first + start, self.first + self.count)
         for t, frame in enumerate(frames, self.first + start - index.first):
-            image = index.decoder.as_shown(frame, scaler=scaler)
+            with self._converting:
+                image = index.decoder.as_shown(frame, scaler=scaler)
             yield Frame(image, index.times[t], index.durations[t])
 
     def times(self) -> Iterable[int]:
@@ -547,7 +559,7 @@ def open_clip(
     Args:
         rate: frames per second of a folder; None: FOLDER_RATE. A video has its own.
         start: see `cut`; of a video file only that part is decoded.
-        watch: sees the frames of a video file, which is decoded here to count them.
+        watch: see VideoFile; other clips do not call it.
 
     Raises:
         UserError: the path does not exist or does not open, a video is given a rate, or the

@@ -287,7 +287,7 @@ def rehearse(what: str, clip: Clip, encoding: Encoding) -> None:
             tempfile.TemporaryDirectory() as folder,
             encoded(Path(folder, "trial"), clip, encoding, is_part=True) as writer,
         ):
-            writer.write(frame.image, frame)
+            writer._encode(av.VideoFrame.from_ndarray(frame.image), frame)
     except MemoryError:  # PyAV's is an FFmpegError too
         raise
     except OSError:  # of the temporary folder, which says nothing of the output
