@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 import yaml
 from fixtures.dataset_fixtures import write_palette
-from fixtures.own_folder_fixture import clip_of, make_own_folder
+from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_rows
 from fixtures.tiny_training import tiny_raw
 from test_whole_pipeline import call
 
@@ -75,6 +75,23 @@ def test_a_corrected_mask_reaches_the_scores_and_other_clones(tmp_path):
     call(tmp_path, "git", "clone", "study", "third")
     dvc(third := tmp_path / "third", "pull", "checkpoints/short.csv.dvc")
     assert not ran(dvc(third, "repro", "--pull")) and (third / "data/model").is_dir()
+
+
+@pytest.mark.integration
+def test_a_deleted_row_reruns_download_and_a_lost_folder_deletes_nothing(tmp_path):
+    init_project(root := tmp_path / "study")
+    values = tiny_raw({"my_clips": {"kind": "folder"}}, train__datasets=["my_clips"])
+    (root / "params.yaml").write_text(yaml.safe_dump(values, sort_keys=False))
+    make_own_folder(root / SOURCE)
+    dvc(root, "repro", "download")
+    write_rows(root / SOURCE, *ROWS[:-1])
+    assert ran(dvc(root, "repro", "download")) == {"download"}
+    assert "jump" not in (root / "data/raw/my_clips/expressions.csv").read_text()
+    outputs = stored(root, "data/raw")
+    values["datasets"]["my_clips"]["source"] = "misspelt"
+    (root / "params.yaml").write_text(yaml.safe_dump(values, sort_keys=False))
+    assert "my_clips are not in misspelt" in dvc(root, "repro", "download", fails=True)
+    assert stored(root, "data/raw") == outputs
 
 
 @pytest.mark.integration

@@ -85,7 +85,7 @@ def files_below(root: Path, names: Iterable[str]) -> list[tuple[str, str]]:
             else:
                 yield f"{name}/{entry.name}", entry.path
 
-    found = []
+    found: list[tuple[str, str]] = []
     for name in set(names):
         path = str(root / name)
         found += [(name, path)] if os.path.isfile(path) else walk(name, path, frozenset())
