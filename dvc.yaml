@@ -198,7 +198,7 @@ stages:
   find_candidates:
     foreach: ${datasets}
     do:
-      desc: Detect and track candidate objects (zero-shot models only)
+      desc: Detect and track candidate objects (zero-shot models and train.fallback only)
       cmd: python stages/find_candidates.py ${key}
       params:
         - zero_shot
@@ -213,6 +213,7 @@ stages:
         - src/losh/bases/objects/network.py
         - src/losh/bases/objects/words.py
         - src/losh/core/media/decoding.py
+        - src/losh/core/media/j_and_f.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
@@ -222,6 +223,8 @@ stages:
         - src/losh/core/params/zero_shot.py
         - src/losh/core/runtime/precision.py
         - src/losh/data/clips/samples.py
+        - src/losh/data/subjects.py
+        - src/losh/data/validation.py
         - src/losh/masking/candidates
         - src/losh/masking/tracking
         - src/losh/masking/zero_shot
@@ -264,6 +267,7 @@ stages:
       - data/flow
       - data/features
       - data/short_text
+      - data/candidates
     outs:
       - data/train_data.json
 
@@ -281,9 +285,11 @@ stages:
       - src/losh/bases/task.py
       - src/losh/core/configuration.py
       - src/losh/core/media/decoding.py
+      - src/losh/core/media/j_and_f.py
       - src/losh/core/media/masks.py
       - src/losh/core/media/resizing.py
       - src/losh/core/media/stores.py
+      - src/losh/core/media/videos.py
       - src/losh/core/media/windows.py
       - src/losh/core/params/model.py
       - src/losh/core/params/training.py
@@ -291,10 +297,12 @@ stages:
       - src/losh/core/runtime/precision.py
       - src/losh/data/clips
       - src/losh/data/identity.py
+      - src/losh/data/subjects.py
       - src/losh/data/validation.py
       - src/losh/legacy/model_files.py
       - src/losh/legacy/parameters.py
       - src/losh/masking/inference/cached.py
+      - src/losh/masking/inference/footage.py
       - src/losh/masking/inference/overlap.py
       - src/losh/masking/inference/predictor.py
       - src/losh/masking/inference/text_cache.py
@@ -309,6 +317,7 @@ stages:
       - src/losh/train/consistency.py
       - src/losh/train/criterion.py
       - src/losh/train/curves.py
+      - src/losh/train/fallback.py
       - src/losh/train/inputs.py
       - src/losh/train/optimizers.py
       - src/losh/train/stopped.py
@@ -333,6 +342,7 @@ stages:
       params:
         - evaluate
         - zero_shot # SAM 2 of evaluate.refine
+        - train.start_from # evaluate.untrained scores it
       deps:
         - stages/evaluate.py
         - src/losh/bases/${model.base}
@@ -352,6 +362,7 @@ stages:
         - src/losh/data/identity.py
         - src/losh/data/moving_shapes/scene.py
         - src/losh/data/moving_shapes/truth.py
+        - src/losh/data/subjects.py
         - src/losh/evaluate/annotated_frames.py
         - src/losh/evaluate/bootstrap.py
         - src/losh/evaluate/boxes.py
@@ -363,6 +374,8 @@ stages:
         - src/losh/evaluate/outcomes.py
         - src/losh/evaluate/protocols.py
         - src/losh/evaluate/setup.py
+        - src/losh/evaluate/subjects.py
+        - src/losh/evaluate/untrained.py
         - src/losh/evaluate/videos.py
         - src/losh/legacy/model_files.py
         - src/losh/legacy/parameters.py
@@ -370,7 +383,10 @@ stages:
         - src/losh/masking/inference
         - src/losh/masking/segmenters
         - src/losh/masking/tracking
-        - src/losh/masking/zero_shot
+        - src/losh/masking/zero_shot/find.py
+        - src/losh/masking/zero_shot/finders.py
+        - src/losh/masking/zero_shot/losh_sam2.py
+        - src/losh/masking/zero_shot/model.py
         - src/losh/networks
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py

@@ -14,6 +14,9 @@ from losh.evaluate.evaluation import evaluate
 if __name__ == "__main__":
     run_dataset_stage(
         lambda params, name: launch(
-            partial(evaluate, name, params.evaluate, zero_shot=params.zero_shot), processes_wanted()
+            partial(
+                evaluate, name, params.evaluate, zero_shot=params.zero_shot, start=params.start_file
+            ),
+            processes_wanted(),
         )
     )

@@ -10,11 +10,7 @@ from pathlib import Path
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
 from losh.core.runtime.stage import run_dataset_stage
-from losh.masking.zero_shot.find import find_candidates
+from losh.masking.zero_shot.untrained import find_for
 
 if __name__ == "__main__":
-    run_dataset_stage(
-        lambda params, name: find_candidates(
-            name, params.zero_shot_model, params.zero_shot, Path("data"), Path("scratch")
-        )
-    )
+    run_dataset_stage(lambda params, name: find_for(name, params, scratch=Path("scratch")))

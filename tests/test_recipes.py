@@ -40,6 +40,7 @@ FREE = (
     *("train.augmentation.crop.", "train.augmentation.colour.", "train.sampling_weights"),
     *("train.checkpoint_blocks", "train.validation_every", "evaluate.trivial"),
     *("model.backbone.aligned", "model.backbone.feature_dropout", "train.cache_"),
+    *("model.backbone.layers", "train.fallback", "train.steps_per_epoch", "evaluate.untrained"),
     "train.muon_learning_rate",  # null in the default: AdamW, as published
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
 )

@@ -110,6 +110,9 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             content["recipes"] = recipes(params)
         if stage == "find_candidates":
             content["model"] = params.zero_shot_model
+        if stage == "find_candidates" and params.fallback_model:  # these decide what is held out
+            keys = {"fallback", "datasets", "validation_fraction", "seed"}
+            content["train"] = params.train.model_dump(include=keys)
         write_json(out / f"{stage}.json", content)
     watch_sources(params, out)
 

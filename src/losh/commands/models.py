@@ -45,7 +45,7 @@ def is_path(name: str) -> bool:
 def zero_shot_models(params: Params) -> Iterator[NamedModel]:
     """Yield the networks of the section zero_shot that the run loads."""
     keys = {
-        "find_candidates": MODELS.get(params.zero_shot_model or "", ()),
+        "find_candidates": MODELS.get(params.zero_shot_model or params.fallback_model or "", ()),
         "compute_features": SCENE_NETWORKS if params.caches_scenes else (),
         "evaluate": ("sam2",) if params.evaluate.refine else (),
     }
@@ -81,7 +81,8 @@ def loaded_models(params: Params) -> Iterator[NamedModel]:
 
 def trained_chooser(params: Params) -> str | None:
     """Return `zero_shot.chooser` if find_candidates runs a trained one."""
-    is_trained = params.zero_shot_model == "losh_sam2" and params.zero_shot.chooser != "rules"
+    is_run = "losh_sam2" in (params.zero_shot_model, params.fallback_model)
+    is_trained = is_run and params.zero_shot.chooser != "rules"
     return params.zero_shot.chooser if is_trained else None
 
 

@@ -20,6 +20,7 @@ from losh.evaluate.report.scores import (
     skipped_steps,
     splits_of,
 )
+from losh.evaluate.report.subjects import subject_table
 
 SHOWN = (
     "mean_iou",
@@ -79,6 +80,8 @@ def print_summary(brief: bool = False) -> None:
                 print(f"\n{score}: 95 % interval, bootstrap over clips")
             if "kinds" in part and not brief:
                 _print_kinds(part["kinds"], split or name)
+        if table := subject_table(Path("data/evaluate") / dataset):
+            print("\n" + tabulate(table.rows, table.header, "plain"), *table.notes, sep="\n")
         if "valid" in training.get("held_out", {}).get(dataset, {}):
             print("\nThe split valid chose the epoch, so its scores are too good.")
         alone = effects.get(dataset, {}).get(base)

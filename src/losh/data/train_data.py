@@ -26,6 +26,8 @@ def describe_train_data(names: list[str], out: Path, root: Path = Path("data")) 
             )
         if (features := root / "features" / name / "index.json").exists():
             paths["features"] = features
+        if (untrained := root / "candidates" / name / "untrained.json").exists():
+            paths["untrained"] = untrained
         digests[name] = {key: sha256_of(path) for key, path in paths.items()}
     write_json(out, {"datasets": digests})
     return digests

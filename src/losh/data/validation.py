@@ -16,7 +16,11 @@ VALID = "valid"
 
 
 def held_out_videos(
-    name: str, expressions: pd.DataFrame, params: Params, index: Mapping[str, Any] | None = None
+    name: str,
+    expressions: pd.DataFrame,
+    params: Params,
+    index: Mapping[str, Any] | None = None,
+    subjects: Mapping[str, str] | None = None,
 ) -> set[str]:
     """Return the videos of a dataset on which training validates.
 
@@ -29,6 +33,7 @@ def held_out_videos(
         expressions: its table, with the columns `video` and `split`.
         index: of its stored frames. It tells which videos were skipped, and which were cut from one
             recording, as JHMDB's are; other datasets give the same videos without it.
+        subjects: sentence -> its subject. Each subject then keeps a video to train on.
     """
     options = params.train
     if options.validation_fraction == 0 or name not in options.datasets:
@@ -39,9 +44,24 @@ def held_out_videos(
     if valid := valid_videos(name, expressions, params):
         return valid
     videos = expressions["video"][expressions["split"] == "train"]
+    if subjects:
+        training = expressions[expressions["split"] == "train"]
+        shown = training["text"].map(subjects).groupby(videos).agg(set).to_dict()
+        return _dispensable(shown, name, params)
     sources = {video: stored.get(video, {}).get("sources", ()) for video in videos}
     pictures = (index["protocol"] if index else params.datasets[name].kind).startswith("refcoco")
     return share_of(sources, "" if pictures else name, options.validation_fraction, options.seed)
+
+
+def _dispensable(subjects: dict[str, set[str]], name: str, params: Params) -> set[str]:
+    """Draw videos as `share_of` does, but never the last one that shows a subject."""
+    options, held_out = params.train, set[str]()
+    wanted = max(1, round(options.validation_fraction * len(subjects)))
+    for video in sorted(subjects, key=lambda video: draw(f"{options.seed}/{name}/{video}")):
+        rest = (subjects[other] for other in subjects.keys() - held_out - {video})
+        if len(held_out) < wanted and subjects[video] <= set().union(*rest):
+            held_out.add(video)
+    return held_out
 
 
 def valid_videos(name: str, expressions: pd.DataFrame, params: Params) -> set[str]:

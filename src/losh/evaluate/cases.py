@@ -91,6 +91,36 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
         write_json(folder / "cases.json", cases)
 
 
+def write_comparison(
+    setup: EvaluationSetup, cases: list[tuple[str, ExpressionRow, float, np.ndarray]]
+) -> None:
+    """Write strips of a frame and its masks before and after training to subjects/.
+
+    Args:
+        cases: each one's group, its row, and the untrained model's quality and mask, bool [H, W].
+    """
+    folder, written = setup.out / "subjects", []
+    shutil.rmtree(folder, ignore_errors=True)
+    for number, (group, row, quality, untrained) in enumerate(cases):
+        assert row.shown is not None
+        frame = _small(setup.store.frame(row.video, row.shown.frame))
+        size = size_of(frame.shape[:2])
+        grey = np.repeat(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)[:, :, None], 3, axis=2)
+        truth = setup.store.masks(row.video, row.shown.frame).get(row.instance)
+        pictures = {f"frame {row.shown.frame}": frame} | {
+            label: _outline_truth(overlay(grey, resize_mask(mask, size), opacity=TINT), truth)
+            for label, mask in (
+                (f"untrained: J&F {quality:.2f}", untrained),
+                (f"trained: J&F {row.quality:.2f}", decode(row.shown.scored)),
+            )
+        }
+        tiles = [{"label": label, "file": f"{number}-{i}.jpg"} for i, label in enumerate(pictures)]
+        for tile, picture in zip(tiles, pictures.values(), strict=True):
+            _write_picture(folder / tile["file"], picture, quality=85)
+        written.append({"group": group, "video": row.video, "text": row.text, "tiles": tiles})
+    write_json(folder / "cases.json", written)
+
+
 def choose(rows: list[ExpressionRow], count: int) -> list[tuple[str, ExpressionRow]]:
     """Pick a third best, a third median and a third worst rows, each with its group's name.
 

@@ -1,7 +1,8 @@
 """Stage evaluate: score the trained model on one dataset by its published protocol."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import fields
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,10 +12,12 @@ import pandas as pd
 from losh.bases.objects.scenes import SCENES
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, ZeroShotParams
-from losh.core.runtime.distributed import require_shared_folder, start, stop
-from losh.core.runtime.files import write_csv, write_json
+from losh.core.runtime.distributed import require_shared_folder, stop
+from losh.core.runtime.distributed import start as start_processes
+from losh.core.runtime.files import content_digest, write_csv, write_json
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.spreadsheets import write_table
+from losh.core.runtime.stage import SCRATCH
 from losh.data.clips.samples import read_expressions
 from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
@@ -22,7 +25,12 @@ from losh.evaluate.cases import write_cases
 from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
+from losh.evaluate.subjects import write_subjects
+from losh.evaluate.untrained import score_untrained
 from losh.masking.segmenters.factory import Options, make_segmenter
+from losh.masking.segmenters.segmenter import Segmenter
+from losh.masking.segmenters.trained_first import TrainedFirst
+from losh.networks.losh.header import FINE_TUNED
 
 
 def evaluate(
@@ -32,6 +40,8 @@ def evaluate(
     metrics: Path = Path("metrics"),
     model: Path | None = None,
     zero_shot: ZeroShotParams | None = None,
+    start: Path | None = None,
+    scratch: Path = SCRATCH,
 ) -> dict[str, Any]:
     """Score data/model/model.safetensors (or `model`) on dataset `name`.
 
@@ -46,8 +56,10 @@ def evaluate(
         metrics: the folder metrics/.
         model: another model file.
         zero_shot: the section that sets up SAM 2 for `params.refine`; None: its defaults.
+        start: the file of `train.start_from`, for `params.untrained`.
+        scratch: keeps the scores before training.
     """
-    processes = start()
+    processes = start_processes()
     try:
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
@@ -73,11 +85,37 @@ def evaluate(
         segmenter = make_segmenter(path, processes.device, options)
         setup = EvaluationSetup(None, store, root, params, processes, out, model=segmenter)
         expressions = read_expressions(root / "short_text" / f"{name}.csv")
+        tracker, before = segmenter.tracker, None
+        known = tracker.subjects if isinstance(tracker, TrainedFirst) else {}
+        if isinstance(tracker, TrainedFirst):
+            protocol = protocol_of(store.index, whole_videos=True)
         with tf32_products(params.tf32):
             result = protocol.evaluate(setup, expressions, name)
-        return _write(setup, result, name, metrics) if processes.is_main else {}
+            if params.untrained and (untrained := _untrained(segmenter, start, options, setup)):
+                before = score_untrained(setup, protocol, expressions, *untrained, scratch)
+        if not processes.is_main:
+            return {}
+        if before and before.metrics:
+            result.metrics["untrained"] = before.metrics
+        if before and known:
+            write_subjects(setup, result.rows, before, known)
+        return _write(setup, result, name, metrics)
     finally:
         stop()
+
+
+def _untrained(
+    trained: Segmenter, start: Path | None, options: Options, setup: EvaluationSetup
+) -> tuple[Callable[[], Segmenter], Any] | None:
+    """Return what makes the model before training, and what identifies it; None without one."""
+    tracker, settings = trained.tracker, options.zero_shot().model_dump()
+    if isinstance(tracker, TrainedFirst):
+        stored = content_digest(tracker.stored) if tracker.stored else None
+        return partial(Segmenter, tracker.untrained()), (stored, settings)
+    if start is None or not (trained.network and trained.network.config.get(FINE_TUNED)):
+        return None
+    make = partial(make_segmenter, start, setup.processes.device, options)
+    return make, (content_digest(start), settings)
 
 
 def _write(setup: EvaluationSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:

@@ -92,12 +92,16 @@ PUBLISHED: dict[str, Protocol] = {
 }
 
 
-def protocol_of(index: dict[str, Any]) -> Protocol:
-    """Return a dataset's protocol, from the index of its stored frames."""
+def protocol_of(index: dict[str, Any], whole_videos: bool = False) -> Protocol:
+    """Return a dataset's protocol, from the index of its stored frames.
+
+    Args:
+        whole_videos: score a user's folder by J and F even if only some frames have masks.
+    """
     protocol = PUBLISHED[index["protocol"]]
     if index["kind"] != "folder":
         return protocol
-    if isinstance(protocol, WholeVideos):
+    if isinstance(protocol, WholeVideos) or whole_videos:
         protocol = WholeVideos(evaluate_own_videos)
     return replace(protocol, own_data=True)
 

@@ -162,7 +162,7 @@ def _by_kind(rows: list[ExpressionRow]) -> dict[str, Any]:
 
 
 def evaluate_own_videos(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
-    """Score a user's own videos, in which every frame has its masks.
+    """Score a user's own videos in the frames that have masks.
 
     J and F are means over expressions; the IoUs and precisions of A2D-Sentences are over all
     frames that show the object, of the same masks.
@@ -275,8 +275,9 @@ class VideoScorer:
         if self.objects is not None:
             first = store.masks(video, annotated[0])
             davis = UnsupervisedVideo(len(rows), [name for name, m in first.items() if m.any()])
-        with closing(self._start(StoredVideo(store, video), tracks)) as tracked:
-            for t, (_, found) in enumerate(tracked):
+        stored = StoredVideo(store, video)
+        with closing(self._start(stored, tracks)) as tracked:
+            for t, (_, found) in zip(stored.indices, tracked, strict=False):
                 truth = _Annotation(store, video, t) if t in annotated else None
                 for track, tracked_object in zip(tracks, found, strict=True):
                     self._score_frame(video, t, track, tracked_object, truth)

@@ -61,7 +61,7 @@ class Model:
             self.predictor, self.config = network.predictor, network.config
             self.window: int = network.config["window"]
             self.chunk = settings.chunk
-        else:
+        elif not getattr(self.tracker, "network", None):  # a model with a fallback has one
             # The other settings are a network's.
             self.settings = Settings(
                 mode=settings.mode,

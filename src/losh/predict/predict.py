@@ -106,11 +106,13 @@ class Session:
         """Choose the model.
 
         Args:
-            model: its file or name. None: the model trained here; losh_sam2 if there is none, and
-                where `is_corrected`.
+            model: its file or name. None: the model trained here; losh_sam2 if there is none, or
+                where `is_corrected` and that one takes no corrections.
             say: receives lines to show before the work begins.
         """
-        self.model = model or (READY_MODEL if is_corrected else default_model())
+        self.model = model or default_model()
+        if model is None and is_corrected and not is_zero_shot_file(self.model):
+            self.model = READY_MODEL
         self.settings, self.say = settings or Settings(), say
         self.is_zero_shot = str(self.model) in MODELS or is_zero_shot_file(Path(self.model))
         self.loaded: Model | None = None

@@ -92,6 +92,11 @@ def subject_of(expression: str) -> str:
     return " ".join(subject or words) or expression
 
 
+def subject_name(sentence: str) -> str:
+    """Return "surgical tool" of "the surgical tools on the left"."""
+    return " and ".join(things_of(sentence)) or subject_of(sentence)
+
+
 def class_of(subject: str, classes: Collection[str]) -> str | None:
     """Return the detector's class that a subject names, or None."""
     if "person" in classes and PEOPLE.fullmatch(subject.rpartition(" ")[2]):

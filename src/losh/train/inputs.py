@@ -26,6 +26,7 @@ from losh.core.runtime.files import (
 )
 from losh.core.runtime.stage import fingerprint, library_versions, stage_params
 from losh.data.clips.samples import Sample, build_samples, read_expressions
+from losh.data.subjects import Groundwork
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks
@@ -54,12 +55,13 @@ LIBRARIES = (
 
 
 def load_train_samples(
-    names: list[str], root: Path, sparse: bool = False
+    names: list[str], root: Path, sparse: bool = False, dense: bool = False
 ) -> tuple[list[Sample], Counter]:
     """Return the training samples of the named datasets, and why expressions were left out.
 
     Args:
         sparse: samples for sparse clips.
+        dense: samples for a dense head, see `build_samples`.
     """
     samples: list[Sample] = []
     left_out: Counter = Counter()
@@ -68,7 +70,7 @@ def load_train_samples(
         store = FrameStore(root / "frames" / name)
         windows.add(store.index["window"])
         expressions = read_expressions(root / "short_text" / f"{name}.csv")
-        new, missing = build_samples(store, expressions, train=True, sparse=sparse)
+        new, missing = build_samples(store, expressions, train=True, sparse=sparse, dense=dense)
         if not new:
             raise UserError(
                 f"dataset {name} has no training sample",
@@ -97,7 +99,8 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
     for name in params.train.datasets:
         store = FrameStore(root / "frames" / name)
         table = read_expressions(root / "short_text" / f"{name}.csv")
-        videos = held_out_videos(name, table, params, store.index)
+        subjects = Groundwork.read(root, name).subjects if params.fallback_model else None
+        videos = held_out_videos(name, table, params, store.index, subjects)
         found += [s for s in samples if s.dataset == name and s.video in videos]
         valid = table[table["video"].isin(videos) & (table["split"] == VALID)]
         found += build_samples(store, valid, train=False)[0]

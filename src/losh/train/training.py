@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import asdict
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -30,12 +30,15 @@ from losh.masking.inference.cached import open_features
 from losh.masking.inference.overlap import Overlap
 from losh.masking.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import build_model, save_model
+from losh.networks.losh.header import FALLBACK, FINE_TUNED
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.curves import draw_curves, write_curves
+from losh.train.fallback import compare_with_fallback
 from losh.train.inputs import (
     load_train_samples,
     load_validation,
     read_sentences,
+    start_file,
     start_from,
     take_model,
     training_fingerprint,
@@ -109,12 +112,12 @@ def train(
 def _train(params: Params, root: Path, work: Path, processes: Processes) -> tuple[Trainer, HeldOut]:
     """Train to the end; the best and the last weights are then in `work`."""
     options = params.train
-    samples, left_out = load_train_samples(options.datasets, root)
+    samples, left_out = load_train_samples(options.datasets, root, dense=params.pipeline.is_dense)
     validation = [without_copies(s) for s in load_validation(params, samples, root)]
     held_out = {(s.dataset, s.video) for s in validation}
     named = _by_split(held_out, root)
     drawn = samples
-    if options.augmentation.clips == "sparse":
+    if options.augmentation.clips == "sparse" and not params.pipeline.is_dense:
         drawn, left_out = load_train_samples(options.datasets, root, sparse=True)
     training = without_held_out(drawn, held_out)
     groups = group_samples(training, options.expressions_per_window)
@@ -155,11 +158,24 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> tupl
         "window": len(training[0].window),
         "datasets": {name: params.datasets[name].kind for name in options.datasets},
         **asdict(size),
+        **({FINE_TUNED: True} if start_file(params) else {}),
     }
     predictor = Predictor(model, texts, size, trainer.dtype)
     scored = partial(validate, predictor, validation, root, processes) if validation else None
+
+    @cache
+    def described(epoch: int) -> dict[str, Any]:
+        if params.fallback_model is None:
+            return config
+        return config | {FALLBACK: compare_with_fallback(params, predictor, root)}
+
     with trainer.stop.noted():
-        _run_epochs(trainer, work, scored, partial(save_model, model=model, config=config))
+        _run_epochs(
+            trainer,
+            work,
+            scored,
+            lambda to: save_model(to, model, described(trainer.progress.epoch)),
+        )
     return trainer, named
 
 
@@ -218,6 +234,7 @@ def _batches(sources: list[str], options: TrainParams, processes: Processes) -> 
         processes.rank,
         processes.world,
         options.last_batch == "keep",
+        options.steps_per_epoch,
     )
 
 

@@ -1,8 +1,9 @@
 """Our light base pipeline: a small head on frozen encoders that a CPU trains in minutes.
 
-Objects are proposed once per frame. A query's score starts as SigLIP's own similarity between its
-object and the sentence, which a few hundred sentences could not teach. A transformer over cells
-and words, as in MTTR, corrects scores and masks; LoSh's cross-attention acts there.
+This is its head `proposals`; the other is in dense.py. Objects are proposed once per frame. A
+query's score starts as SigLIP's own similarity between its object and the sentence, which a few
+hundred sentences could not teach. A transformer over cells and words, as in MTTR, corrects scores
+and masks; LoSh's cross-attention acts there.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from losh.bases.light.dense import DenseLight
 from losh.bases.light.objective import LightObjective
 from losh.bases.light.parameters import Parameters
 from losh.bases.light.proposals import MASK_STRIDE, Proposals, link_frames, redundancy
@@ -60,6 +62,11 @@ class Light(RVOSPipeline):
         self.correction = nn.Linear(width, 1 + params.kernel_dim)
         nn.init.zeros_(self.correction.weight)
         nn.init.zeros_(self.correction.bias)
+
+    @classmethod
+    def variant(cls, params: Parameters) -> type[RVOSPipeline]:
+        """See RVOSPipeline; by `light.head`."""
+        return DenseLight if params.is_dense else cls
 
     @staticmethod
     def input_format(training: bool) -> InputFormat:

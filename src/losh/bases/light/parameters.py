@@ -1,6 +1,6 @@
 """The light base pipeline's own section of params.yaml."""
 
-from typing import ClassVar
+from typing import ClassVar, Literal
 
 from pydantic import Field
 
@@ -11,21 +11,26 @@ class Losses(Section):
     """Weights of one stream's losses; 0 switches a loss off."""
 
     reference: NotNegative
-    """Cross-entropy of the choice among the queries."""
+    """Cross-entropy of the choice among the queries (proposals)."""
     focal: NotNegative
-    """Focal loss of masks."""
+    """Focal loss of masks (proposals)."""
+    entropy: NotNegative = 0.0
+    """Cross-entropy of masks (dense)."""
     dice: NotNegative
     """Dice loss of masks."""
     objectness: NotNegative
-    """Cross-entropy of "an annotated object covers this patch", which places the queries."""
+    """Cross-entropy of "an annotated object covers this patch", which places the queries
+    (proposals)."""
 
 
 class Parameters(PipelineParams):
     """Our light head on frozen DINOv2 and SigLIP (model.base: light): sizes and losses."""
 
     backbone_stages: ClassVar[int] = 1
-    needs_aligned: ClassVar[bool] = True
 
+    head: Literal["dense", "proposals"] = "proposals"
+    """dense: each pixel is tested against the sentence (recipe my_videos); proposals: one of the
+    objects that are proposed without text is chosen (recipe losh_jhmdb)."""
     d_model: int = Field(ge=4, le=8192, multiple_of=4)
     """Channels of the transformer, a multiple of num_heads."""
     num_heads: int = Field(ge=1, le=256)
@@ -39,10 +44,21 @@ class Parameters(PipelineParams):
     decoder_layers: int = Field(ge=1, le=64)
     """Decoder layers."""
     num_queries: int = Field(ge=1, le=100)
-    """Objects proposed in a frame."""
+    """Objects proposed in a frame (proposals)."""
     kernel_dim: int = Field(ge=1, le=1024)
     """Channels of the pixel features and of a mask kernel."""
     alignment: NotNegative
-    """Weight, in a query's score, of SigLIP's cosine between the object and the sentence."""
+    """Weight, in a query's score, of SigLIP's cosine between the object and the sentence
+    (proposals)."""
     losses: Losses
     """Weights of one stream's losses; 0 switches a loss off."""
+
+    @property
+    def needs_aligned(self) -> bool:
+        """See PipelineParams."""
+        return self.head == "proposals"
+
+    @property
+    def is_dense(self) -> bool:
+        """See PipelineParams."""
+        return self.head == "dense"

@@ -113,3 +113,15 @@ class StoredVideo:
     def frames(self, start: int = 0) -> Iterator[StoredFrame]:
         """Yield the frames in order, from the one at `start` in `indices`."""
         return (StoredFrame(self.store.frame(self.name, t)) for t in self.indices[start:])
+
+
+@dataclass(frozen=True)
+class SomeFrames(StoredVideo):
+    """Some of a stored video's frames, as a video of their own."""
+
+    chosen: list[int]
+
+    @property
+    def indices(self) -> list[int]:
+        """See StoredVideo."""
+        return self.chosen

@@ -98,6 +98,11 @@ class Params(Section):
         return self.train.start_from if self.train.start_from in MODELS else None
 
     @property
+    def fallback_model(self) -> str | None:
+        """The zero-shot model that a training is compared with, or None."""
+        return self.train.fallback if self.train.epochs > 0 else None
+
+    @property
     def start_file(self) -> Path:
         """The model file of `train.start_from`: beside a released checkpoint, see stage check."""
         path = resolve_in_repo(Path(str(self.train.start_from)))
@@ -191,8 +196,18 @@ class Params(Section):
                 f"model.base {self.model.base} needs the backbone dinov2 or siglip, and one SigLIP "
                 "as model.backbone.aligned and model.text_encoder. See `losh recipe losh_jhmdb`"
             )
+        if self.fallback_model and not self.pipeline.is_dense:
+            raise ValueError(
+                "train.fallback needs model.base light with light.head dense. Set it to null, or "
+                "see `losh recipe my_videos`"
+            )
         if backbone.is_frozen:
             return self
+        if self.pipeline.is_dense and self.train.epochs > 0:
+            raise ValueError(
+                f"{self.model.base}.head dense needs the backbone dinov2 or siglip. See `losh "
+                "recipe my_videos`"
+            )
         missing, instead = "embedded", "torchvision"
         if name == "video_swin":
             missing, instead = instead, missing

@@ -37,6 +37,8 @@ class EvaluateParams(Section):
     null"""
     trivial: bool
     """Also score the trivial predictors, where the dataset allows it."""
+    untrained: bool = False
+    """Also score the model before training: train.fallback, or the file of train.start_from."""
     pictures: int = Field(ge=0, le=10_000)
     """Number of overlays drawn of the best, median and worst cases."""
     on_error: OnError

@@ -37,6 +37,9 @@ class BackboneParams(Section):
     """
     feature_dropout: Fraction = 0.0
     """Share of the frozen channels that training drops in each clip (dinov2, siglip)."""
+    layers: list[Blocks] | None = Field(default=None, min_length=1)
+    """Layers whose outputs are normalised and put side by side, counted from 1 (dinov2, siglip);
+    null: the encoder's last output."""
     aligned: str | None = None
     """The SigLIP model that gives the base light its text-aligned embeddings: a hub name@commit or
     a folder."""
@@ -110,8 +113,6 @@ class PipelineParams(Section):
 
     backbone_stages: ClassVar[int] = 3
     """How many stages of a published backbone the pipeline uses."""
-    needs_aligned: ClassVar[bool] = False
-    """Whether it compares `model.backbone.aligned` with the text encoder's sentence."""
     reads_frames: ClassVar[bool] = True
     """False if it chooses among the objects that frozen networks have found."""
 
@@ -131,6 +132,16 @@ class PipelineParams(Section):
     """Object queries. Published: 50"""
     epochs: Epochs | None = None
     """Number of epochs, used if train.epochs is null."""
+
+    @property
+    def needs_aligned(self) -> bool:
+        """Whether it compares `model.backbone.aligned` with the text encoder's sentence."""
+        return False
+
+    @property
+    def is_dense(self) -> bool:
+        """Whether it learns from every annotated frame, also from those without the object."""
+        return False
 
     @property
     def encoder_levels(self) -> int:

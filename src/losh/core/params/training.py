@@ -155,6 +155,9 @@ class TrainParams(Section):
     start_without: list[str] = Field(default=[])
     """Leave out the weights of start_from whose names have these prefixes. Published:
     [base.class_heads] (ReferFormer, SgMg)"""
+    fallback: Literal["losh_sam2"] | None = None
+    """The untrained model that answers wherever training did not beat it on held-out clips (ours).
+    Needs light.head dense; null: the trained network answers every sentence."""
     datasets: list[str] = Field(min_length=1)
     """Names from the section datasets."""
     sampling_weights: list[Positive] | None
@@ -163,6 +166,8 @@ class TrainParams(Section):
     epochs: int = Field(ge=0, le=100_000)
     """Number of epochs; null: the base pipeline's, such as mttr.epochs; 0: use start_from's model
     without training."""
+    steps_per_epoch: int | None = Field(default=None, ge=1, le=10_000_000)
+    """Steps of an epoch, however much data there is (ours); null: one pass over the data."""
     batch_size: BatchSize
     """Windows per step over all devices. Published: 12 (LoSh on A2D), 6 (MTTR)"""
     last_batch: Literal["keep", "drop"]

@@ -47,6 +47,7 @@ class GlobalBatches:
         keep_last: keep an incomplete last batch; otherwise it is dropped, unless it is the only
             one. If it has fewer items than there are processes, the epoch's first items fill it,
             as in PyTorch's DistributedSampler.
+        steps: of an epoch, which then takes a part of the items, or several permutations.
     """
 
     def __init__(
@@ -58,6 +59,7 @@ class GlobalBatches:
         rank: int = 0,
         world: int = 1,
         keep_last: bool = False,
+        steps: int | None = None,
     ) -> None:
         self.batch_size = min(batch_size, len(dataset_of))
         if self.batch_size < world:
@@ -70,11 +72,12 @@ class GlobalBatches:
         self.dataset_of = np.array(dataset_of)
         self.seed, self.weights, self.rank, self.world = seed, weights, rank, world
         self.keep_last = keep_last
+        self.draws = steps * self.batch_size if steps else len(dataset_of)
 
     @property
     def steps(self) -> int:
         """Optimiser steps per epoch."""
-        full, rest = divmod(len(self.dataset_of), self.batch_size)
+        full, rest = divmod(self.draws, self.batch_size)
         return full + int(self.keep_last and rest > 0)
 
     def epoch(self, epoch: int, first_step: int = 0) -> Iterator[list[ClipRequest]]:
@@ -92,10 +95,12 @@ class GlobalBatches:
     def _permutation(self, epoch: int) -> np.ndarray:
         rng = np.random.default_rng((self.seed, epoch))
         if self.weights is None:
-            return rng.permutation(len(self.dataset_of))
+            count = len(self.dataset_of)
+            rounds = [rng.permutation(count) for _ in range(-(-self.draws // count))]
+            return np.concatenate(rounds)[: self.draws]
         names = sorted(self.weights)
         share = np.array([self.weights[name] for name in names])
-        picks = rng.choice(len(names), size=len(self.dataset_of), p=share / share.sum())
+        picks = rng.choice(len(names), size=self.draws, p=share / share.sum())
         order = np.empty(len(picks), np.int64)
         for i, name in enumerate(names):
             members = np.flatnonzero(self.dataset_of == name)
@@ -217,12 +222,14 @@ def make_batch(
     targets = []
     for clip in loaded:
         masks = copy_to(clip.masks, device)
+        void = None if clip.void is None else copy_to(clip.void, device)
         targets += [
             Targets(
                 masks if len(rows) == len(masks) else masks[rows],
                 rows.index(referred),
                 seen,
                 alike=tuple(rows.index(i) for i in alike if i in rows),
+                void=void,
             )
             for rows, referred, seen, alike in zip(
                 clip.rows, clip.referred, clip.visible, clip.alike, strict=True

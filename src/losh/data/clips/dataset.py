@@ -9,6 +9,7 @@ import numpy as np
 import torch
 from torch.utils.data import Dataset
 
+from losh.core.media.decoding import VOID
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.data.clips.samples import Sample
@@ -46,6 +47,8 @@ class LoadedClip:
     """Per expression, the indices in `masks` of other instances that its short text fits."""
     features: tuple[torch.Tensor, ...] = ()
     """Cached features, see `FeatureStore.window`."""
+    void: torch.Tensor | None = None
+    """bool [K, H, W] of dense samples: pixels that the annotation leaves open."""
 
 
 @dataclass(frozen=True)
@@ -106,6 +109,9 @@ class ClipDataset(Dataset):
             window = (window[sample.annotated[0]],)  # nothing reads the neighbours' pixels
         decoded = {t: store.frame(sample.video, t) for t in sorted(set(window))}
         masks = [store.masks(sample.video, sample.window[p]) for p in sample.annotated]
+        for position, of_frame in zip(sample.annotated, masks, strict=True) if sample.dense else ():
+            if (void := store.void(sample.video, sample.window[position])) is not None:
+                of_frame[str(VOID)] = void
         return [decoded[t] for t in window], masks
 
     def _cache_of(self, sample: Sample) -> FeatureStore | None:
@@ -130,8 +136,13 @@ class ClipDataset(Dataset):
             UserError: flow that cannot be read, or an instance without a mask.
         """
         masks, visible = _transform_masks(targets, transform)
-        # Instances without a pixel in the annotated frames are not targets.
-        names = sorted(name for name, by_frame in visible.items() if any(by_frame))
+        void = masks.pop(str(VOID), None)
+        # Instances without a pixel in the annotated frames are not targets, but of dense samples.
+        wanted = {sample.instance for sample in group if sample.dense}
+        for name in wanted - masks.keys():
+            masks[name] = np.zeros((len(targets), *transform.size), bool)
+            visible[name] = [False] * len(targets)
+        names = sorted(name for name in masks if any(visible[name]) or name in wanted)
         samples = [sample for sample in group if sample.instance in names]
         if len(samples) < len(group) and not may_be_absent:
             absent = next(sample for sample in group if sample.instance not in names)
@@ -157,6 +168,7 @@ class ClipDataset(Dataset):
             target_rows(names, [sample.instance for sample in samples], video.get("unions", {})),
             [[names.index(name) for name in s.alike if name in names] for s in samples],
             cache.window(group[0].video, window) if cache else (),
+            None if void is None else torch.from_numpy(void),
         )
 
     def _flow(self, sample: Sample, transform: Transform) -> dict[str, np.ndarray] | None:

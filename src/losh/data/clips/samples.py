@@ -39,6 +39,8 @@ class Sample:
     """Other instances that the short text fits too."""
     sources: tuple[str, ...] = ()
     """The recordings that its video was cut from, where videos share them."""
+    dense: bool = False
+    """Whether its frame may lack the instance, and void pixels count neither way."""
 
 
 def fold_text(sentence: str) -> str:
@@ -60,7 +62,11 @@ def read_expressions(path: Path) -> pd.DataFrame:
 
 
 def build_samples(
-    store: FrameStore, expressions: pd.DataFrame, train: bool, sparse: bool = False
+    store: FrameStore,
+    expressions: pd.DataFrame,
+    train: bool,
+    sparse: bool = False,
+    dense: bool = False,
 ) -> tuple[list[Sample], Counter]:
     """Return the samples of the training split (or the other), and counts of unused expressions.
 
@@ -71,8 +77,11 @@ def build_samples(
     With `sparse`, augmentation draws a window around the sample's first annotated frame. As
     published, the samples are then the same for a2d; for others each expression is combined with
     every T-th frame of its video, including those without the instance.
+
+    With `dense`, there is one per expression and annotated frame, with or without the instance.
     """
     window, protocol = store.index["window"], store.index["protocol"]
+    protocol = "a2d" if dense and protocol != "refcoco" else protocol
     left_out: Counter = Counter()
     samples: list[Sample] = []
     for row in expressions[(expressions["split"] == "train") == train].itertuples():
@@ -83,6 +92,7 @@ def build_samples(
         # Sparse windows are drawn later: the instance may be anywhere in the video.
         visible = video["instances"]
         anywhere = sparse and protocol != "a2d" and any(row.instance in x for x in visible.values())
+        anywhere |= dense
         found = [
             Sample(
                 _sample_id(protocol, row, start),
@@ -98,6 +108,7 @@ def build_samples(
                 protocol == "refcoco",
                 tuple(map(unquote, row.alike.split())),
                 tuple(video.get("sources", ())),
+                dense,
             )
             for start, frames, positions in _windows(protocol, video, window, train, sparse)
             if anywhere or any(row.instance in visible.get(str(frames[p]), []) for p in positions)

@@ -2,7 +2,7 @@
 
 import base64
 from dataclasses import dataclass, field, replace
-from itertools import groupby
+from itertools import chain, groupby
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +27,7 @@ from losh.evaluate.report.scores import (
     score_rows,
     splits_of,
 )
+from losh.evaluate.report.subjects import SubjectTable, subject_table
 
 HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
 """The score of a dataset that is published, by protocol; of several splits, the first one's."""
@@ -106,6 +107,9 @@ class DatasetSection:
     """The splits that have a single clip; "" stands for all samples."""
     untrained: dict[str, float] = field(default_factory=dict)
     """Scores of the model that training started from, by the keys of `rows`."""
+    subjects: SubjectTable | None = None
+    subject_cases: list[Case] = field(default_factory=list)
+    """A strip per subject, before and after training."""
 
     @property
     def headline(self) -> ScoreRow | None:
@@ -182,6 +186,8 @@ def dataset_section(
         splits=splits,
         one_clip=_of_one_clip(evaluated / "expressions.csv", splits),
         untrained=numbers(scores.get(UNTRAINED, {})),
+        subjects=subject_table(evaluated),
+        subject_cases=[*chain(*read_cases(evaluated / "subjects").values())],
     )
 
 

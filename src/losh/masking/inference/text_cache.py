@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+import numpy as np
 import torch
 
 from losh.data.clips.samples import fold_text
@@ -51,6 +52,13 @@ class TextCache:
             return TextIds(ids, mask).to(self.device)
         self.add(sentences)
         return pad_features([self.features[sentence] for sentence in sentences]).to(self.device)
+
+    def embedding(self, sentence: str) -> np.ndarray:
+        """Return the frozen encoder's vector of a whole sentence, with a length of 1."""
+        self.add([sentence])
+        vector = self.features[self.as_read(sentence)].sentence
+        assert vector is not None
+        return (vector / vector.norm()).numpy()
 
     def as_read(self, sentence: str) -> str:
         """Return the sentence as the tokenizer gets it."""

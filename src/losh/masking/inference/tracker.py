@@ -7,13 +7,14 @@ such as one that carries a state from frame to frame, becomes a class with the s
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from itertools import islice
+from itertools import accumulate, islice
+from typing import Any, cast
 
 import numpy as np
 import torch
 from torch import Tensor
 
-from losh.core.media.videos import F, Size, Video
+from losh.core.media.videos import F, Size, StoredVideo, Video
 from losh.core.media.windows import chunks
 from losh.core.runtime.files import read_ahead
 from losh.core.runtime.progress import Progress
@@ -22,6 +23,7 @@ from losh.errors import UserError
 from losh.masking.inference.interface import TrackedObject
 from losh.masking.inference.predictor import Prediction, Predictor, best_query
 from losh.networks.losh.structures import Clips, FrameSizes, VideoFeats, size_of
+from losh.networks.pretrained.frozen.store import FeatureStore
 
 AHEAD = 8
 """Frames that are decoded while the network works."""
@@ -71,6 +73,8 @@ class WholeVideoTracker:
     """Selects the base pipeline's mask rule, such as davis."""
     chunk: int | None = None
     """Frames at once; None: the whole video, as published."""
+    features: FeatureStore | None = None
+    """Holds the frozen encoders' features of a stored dataset's videos, with all their frames."""
 
     def start(
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
@@ -129,19 +133,25 @@ class WholeVideoTracker:
         size = input_size.size_of(*video.size)
         resized = ((frame, input_size.resize(frame.image, size)) for frame in video.frames())
         with closing(read_ahead(resized, AHEAD)) as ready:
-            for length in lengths:
+            for length, end in zip(lengths, accumulate(lengths), strict=True):
                 part = list(islice(ready, length))
                 if len(part) < length:
                     raise UserError("the video became shorter while it was read", "Start again")
                 frames, images = zip(*part, strict=True)
-                yield list(frames), *self._encode(np.stack(images))
+                cached: tuple[Tensor, ...] = ()
+                if self.features and isinstance(stored := cast(Any, video), StoredVideo):
+                    cached = self.features.window(stored.name, stored.indices[end - length : end])
+                yield list(frames), *self._encode(np.stack(images), cached)
 
     @torch.no_grad()
-    def _encode(self, images: np.ndarray) -> tuple[Clips, VideoFeats]:
+    def _encode(self, images: np.ndarray, cached: tuple[Tensor, ...]) -> tuple[Clips, VideoFeats]:
         model, device = self.predictor.model, self.predictor.texts.device
         input_format = model.base.input_format(training=False)
         pixels, pad = pad_frames([torch.from_numpy(images)], device, input_format)
         clips = Clips(pixels, pad, torch.arange(len(images), device=device)[None])
         model.eval()
         with self.predictor.autocast(device):
+            if cached:
+                features = tuple(x[None].to(device) for x in cached)
+                return clips, model.base.adapt(features, pixels, pad)
             return clips, model.base.encode_video(pixels, pad)

@@ -11,9 +11,12 @@ from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.machine import pick_precision
+from losh.data.subjects import UNTRAINED
 from losh.masking.candidates.rules import ChoiceRule
+from losh.masking.inference.cached import open_features
 from losh.masking.inference.predictor import Predictor, Rule
 from losh.masking.inference.text_cache import TextCache
+from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.segmenters.network import NetworkSegmenter
 from losh.masking.segmenters.refined import RefinedSegmenter
 from losh.masking.segmenters.segmenter import Segmenter
@@ -21,7 +24,10 @@ from losh.masking.zero_shot import MODELS
 from losh.masking.zero_shot.find import make_model, stored_candidates
 from losh.masking.zero_shot.model import CandidateModel
 from losh.networks.losh.checkpoint import load_model, read_model_file
-from losh.networks.losh.header import CHOOSES_FOR, zero_shot_name
+from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, zero_shot_name
+
+CHUNK = 8
+"""Frames at once for a dense head, whose masks do not depend on that number."""
 
 
 @dataclass(frozen=True)
@@ -79,10 +85,26 @@ def _unrefined(model: str | Path, device: torch.device, options: Options) -> Seg
         config = read_model_file(path, weights=False)[0]
         name = zero_shot_name(config)
         if not name:
-            return _network(path, device, options)
+            network = _network(path, device, options)
+            return _trained_first(network, device, options) if FALLBACK in config else network
         own = {"chooser": str(path.absolute())} if CHOOSES_FOR in config else {}
     ready = make_model(name, options.zero_shot().model_copy(update=own), device)
     return Segmenter(ready, ready.description, ready.reads_short)
+
+
+def _trained_first(network: NetworkSegmenter, device: torch.device, options: Options) -> Segmenter:
+    from losh.masking.segmenters.trained_first import TrainedFirst  # imports the detectors
+
+    predictor, stored, features = network.predictor, options.stored, None
+    if stored and (stored / UNTRAINED).is_file():  # the stages have seen this dataset's videos
+        root, size = stored.parents[1], predictor.input_size
+        features = open_features(predictor.model, size, root, [stored.name]).get(stored.name)
+    else:
+        stored = None
+    tracker = WholeVideoTracker(predictor, options.protocol, CHUNK, features)
+    record = network.config[FALLBACK]
+    model = TrainedFirst(options.zero_shot(), device, network=tracker, record=record, stored=stored)
+    return Segmenter(model, model.description)
 
 
 def _network(path: Path, device: torch.device, options: Options) -> NetworkSegmenter:

@@ -7,7 +7,7 @@ import numpy as np
 import torch
 
 from losh.core.media.masks import Rle, encode, mask_iou
-from losh.core.media.videos import F, StoredVideo, Video
+from losh.core.media.videos import F, SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
 from losh.data.clips.samples import Sample
 from losh.masking.candidates.candidate import Expressions, FoundObject
@@ -91,7 +91,7 @@ class RefinedSegmenter(Segmenter):
         ):
             best = FoundObject.of(float(one.scores[one.best]), encode(one.masks[one.best]))
             found.setdefault(frame_of(sample), {})[sample.long, sample.short] = best
-        video = _SomeFrames(wanted.store, samples[0].video, sorted(found))
+        video = SomeFrames(wanted.store, samples[0].video, sorted(found))
         every = self.refiner.params.model_copy(update={"sam2_step": 1, "cuts": False})
         replay = _Replay([found[t] for t in video.indices])
         return replace(self.refiner, inner=replay, params=every), video
@@ -107,15 +107,6 @@ class RefinedSegmenter(Segmenter):
     def download_size(self, search: bool = True) -> int:
         """See Segmenter."""
         return self.inner.download_size(search) + download_size("sam2", self.refiner.params)
-
-
-@dataclass(frozen=True)
-class _SomeFrames(StoredVideo):
-    chosen: list[int]
-
-    @property
-    def indices(self) -> list[int]:
-        return self.chosen
 
 
 @dataclass(frozen=True)

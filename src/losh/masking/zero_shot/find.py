@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
@@ -9,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from losh.core.media.stores import FrameStore
-from losh.core.media.videos import StoredVideo, Video
+from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import link, quoted, read_json, write_json
 from losh.core.runtime.machine import pick_device
@@ -21,6 +22,7 @@ from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
 
 if TYPE_CHECKING:
+    import pandas as pd
     import torch
 
     from losh.masking.candidates.candidate import Candidates, Expressions
@@ -40,10 +42,27 @@ class Task:
     expressions: Expressions
     target: Path
     """In scratch."""
+    frames: list[int] | None = None
+    """Those to search; None: all that are stored."""
+
+
+@dataclass(frozen=True)
+class Search:
+    """What to look for in a video."""
+
+    rows: pd.DataFrame
+    """Of the table of expressions."""
+    frames: list[int] | None = None
+    """See Task."""
 
 
 def find_candidates(
-    name: str, model: str | None, params: ZeroShotParams, root: Path, scratch: Path = SCRATCH
+    name: str,
+    model: str | None,
+    params: ZeroShotParams,
+    root: Path,
+    scratch: Path = SCRATCH,
+    fallback: Mapping[str, Search] | None = None,
 ) -> None:
     """Write the candidates of a dataset's videos to data/candidates/<name>, one file per video.
 
@@ -53,6 +72,8 @@ def find_candidates(
     Args:
         model: of `MODELS`; None: nothing is looked for.
         root: the folder data/.
+        fallback: the videos that `train.fallback` needs, in place of those outside training. Only
+            what the model chooses is then tracked and stored, as in `losh predict`.
 
     Raises:
         UserError: weights cannot be loaded, or a frame cannot be read.
@@ -75,14 +96,16 @@ def find_candidates(
     is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
     code, skips = stage_digest("find_candidates"), is_sparse and not finder.needs_neighbours
     recipe = [code, libraries, model, weights, params.model_dump(), skips, finder.index]
-    tasks = []
-    for video, rows in table.groupby("video"):
+    is_fallback, tasks = fallback is not None, []
+    searches = {video: Search(rows) for video, rows in table.groupby("video")}
+    for video, search in (searches if fallback is None else fallback).items():
+        rows, annotated = search.rows, sorted(set(store.videos[video]["annotated"]))
         expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
-        seen = skips and store.videos[video]["annotated"]
-        mark = fingerprint(recipe, store.frames_digest(video), seen, expressions)
-        tasks.append(Task(video, expressions, items / f"{quoted(video)}.{mark}.json.gz"))
+        frames = search.frames or (skips and annotated) or None
+        mark = fingerprint(recipe, store.frames_digest(video), frames, expressions, is_fallback)
+        tasks.append(Task(video, expressions, items / f"{quoted(video)}.{mark}.json.gz", frames))
     missing = [task for task in tasks if not task.target.exists()]
-    work = partial(_find_in_stored_video, store.root.absolute(), model, params, skips)
+    work = partial(_find_in_stored_video, store.root.absolute(), model, params, is_fallback)
     with map_items(work, missing, REQUIREMENTS) as done:
         for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
             pass
@@ -90,7 +113,8 @@ def find_candidates(
     for task in tasks:
         link(task.target, out / f"{quoted(task.video)}.json.gz")
     prune(items, {task.target.name for task in tasks})
-    write_json(out / "index.json", {"model": model, "weights": weights} | finder.index)
+    index = {"model": None, "fallback": model} if is_fallback else {"model": model}
+    write_json(out / "index.json", index | {"weights": weights} | finder.index)
 
 
 def make_model(
@@ -148,24 +172,23 @@ def refuse_part_of_text(rule: str) -> None:
 
 
 def _find_in_stored_video(
-    root: Path, model: str, params: ZeroShotParams, skips: bool, task: Task
+    root: Path, model: str, params: ZeroShotParams, chosen_only: bool, task: Task
 ) -> None:
     from losh.masking.candidates.stored import write_candidates
 
-    store = FrameStore(root)
-    video = (_AnnotatedFrames if skips else StoredVideo)(store, task.video)
-    candidates = find_in_video(model, params, video, task.expressions)
-    if skips:
+    store, name, pairs = FrameStore(root), task.video, task.expressions
+    video = SomeFrames(store, name, task.frames) if task.frames else StoredVideo(store, name)
+    if chosen_only:
+        finder = make_model(model, params, pick_device())
+        groups = finder.followed(video, [one.chosen for one in finder.propose(video, pairs)])
+        candidates = {long: group for (long, _), group in zip(pairs, groups, strict=True)}
+    else:
+        candidates = find_in_video(model, params, video, pairs)
+    if task.frames:
         for candidate in chain.from_iterable(candidates.values()):
             masks = dict(zip(video.indices, candidate.masks, strict=True))
-            candidate.masks = [masks.get(t) for t in store.videos[task.video]["stored"]]
+            candidate.masks = [masks.get(t) for t in store.videos[name]["stored"]]
     write_candidates(task.target, candidates)
-
-
-class _AnnotatedFrames(StoredVideo):
-    @property
-    def indices(self) -> list[int]:
-        return sorted(set(self.store.videos[self.name]["annotated"])) or super().indices
 
 
 def find_in_video(

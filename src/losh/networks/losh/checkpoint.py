@@ -45,7 +45,8 @@ def build_model(
     Raises:
         UserError: weights that are named but cannot be found or do not fit.
     """
-    return LoSh(pipeline_class(params.base)(pipeline, params, text_encoder), params)
+    network = pipeline_class(params.base).variant(pipeline)
+    return LoSh(network(pipeline, params, text_encoder), params)
 
 
 def model_from(config: dict[str, Any]) -> LoSh:

@@ -131,6 +131,11 @@ class RVOSPipeline(nn.Module, ABC):
         self.backbone = self.make_backbone(model)
 
     @classmethod
+    def variant(cls, params: Any) -> type[RVOSPipeline]:
+        """Return the class that a section of params.yaml asks for, where a base has several."""
+        return cls
+
+    @classmethod
     def make_text_encoder(
         cls, model: ModelParams, config: dict[str, Any] | None = None
     ) -> TextEncoder:

@@ -10,6 +10,10 @@ from safetensors import SafetensorError, safe_open
 METADATA = "losh"
 CHOOSES_FOR = "chooses_for"
 """Only a chooser's file has this key: it names the model whose candidates the chooser reads."""
+FINE_TUNED = "fine_tuned"
+"""True in the file of a training that started from another file."""
+FALLBACK = "fallback"
+"""Only a file of `train.fallback` has this key: the subjects, and the model for all others."""
 
 
 def config_in(file: safe_open) -> dict[str, Any]:
@@ -23,8 +27,9 @@ def zero_shot_name(config: dict[str, Any]) -> str:
 
 
 def is_zero_shot_file(path: Path) -> bool:
-    """Whether a file has a `zero_shot_name`. What is wrong with it is left for loading to say."""
+    """Whether a file has a `zero_shot_name` or a fallback. Loading says what is wrong with it."""
     faults = OSError, SafetensorError, KeyError, AttributeError, ValueError
     with suppress(*faults), safe_open(path, "np") as file:
-        return bool(zero_shot_name(config_in(file)))
+        config = config_in(file)
+        return bool(zero_shot_name(config)) or FALLBACK in config
     return False

@@ -24,6 +24,7 @@ from losh.core.runtime.files import (
     atomic_write,
     content_digest,
     link,
+    reason_of,
     resolve_in_repo,
     sha256_of,
     write_json,
@@ -141,13 +142,13 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
     size, recipe = input_size(params), VisionRecipe(params.model.backbone)
     finished, needed = set(items.iterdir()), 0
     targets, missing = {}, list[Task]()
-    for video, wanted in wanted_frames(frames.index).items():
-        images = [_resized(frames, video, t, size) for t in wanted]
+    for video, wanted in wanted_frames(frames.index, bool(params.fallback_model)).items():
+        images = (_resized(frames, video, t, size) for t in wanted)
         pixels = [(image.shape, hashlib.sha256(image.tobytes()).hexdigest()) for image in images]
         targets[video] = items / f"{fingerprint(wanted, pixels)}.safetensors"
         if not (targets[video] in finished and _is_whole(targets[video])):
             missing.append((video, wanted, targets[video]))
-            needed += video_bytes(recipe, images[0].shape[:2], wanted)
+            needed += video_bytes(recipe, pixels[0][0][:2], wanted)
     if needed > (free := shutil.disk_usage(items).free):
         raise UserError(
             f"the features of {out.name} need {needed / 1e9:.1f} GB more, and the disk has "
@@ -239,11 +240,12 @@ def _is_whole(path: Path) -> bool:
 
 
 def _save(path: Path, tensors: dict[str, Tensor]) -> None:
-    from safetensors.torch import save
+    from safetensors import SafetensorError
+    from safetensors.torch import save_file
 
     try:
         with atomic_write(path) as part:
-            part.write_bytes(save({name: x.cpu().contiguous() for name, x in tensors.items()}))
-    except OSError as error:
-        what = f"{path.parent} cannot be written ({error.strerror})"
+            save_file({name: x.cpu().contiguous() for name, x in tensors.items()}, part)
+    except (OSError, SafetensorError) as error:
+        what = f"{path.parent} cannot be written ({reason_of(error)})"
         raise UserError(what, "Make room; finished features are kept") from None

@@ -37,6 +37,8 @@ def recipes(params: Params) -> dict[str, Any]:
         return {"scenes": _scenes_recipe(params)}
     if params.caches_frames:
         found["frames"] = VisionRecipe(params.model.backbone).as_json(input_size(params))
+        if params.fallback_model:
+            found["whole_videos"] = True
         # Beside the recipe that a model asks for: a cache of either precision serves it.
         if params.train.cache_precision != "fp32":
             found["precision"] = params.train.cache_precision
@@ -74,11 +76,12 @@ def _scenes_recipe(params: Params) -> dict[str, Any]:
     }
 
 
-def wanted_frames(index: dict[str, Any]) -> dict[str, Wanted]:
+def wanted_frames(index: dict[str, Any], whole_videos: bool = False) -> dict[str, Wanted]:
     """Return the frames to encode, by video, from the index of data/frames/<name>.
 
     Training videos get the neighbours of annotated frames whatever the losses are, so that a change
-    of losses computes nothing. Videos that are scored whole are encoded while they are tracked.
+    of losses computes nothing. Videos that are scored whole are encoded while they are tracked,
+    unless `whole_videos` is set.
     """
     wanted, protocol = {}, index["protocol"]
     in_training = ("train", "valid") if index.get("kind") == "folder" else ("train",)
@@ -87,6 +90,8 @@ def wanted_frames(index: dict[str, Any]) -> dict[str, Wanted]:
         if row["split"] == "train" and protocol == "a2d":
             window = min(3, index["window"])
             frames = {t for a in frames for t in window_around(a, window, row["usable_frames"])}
+        elif row["split"] != "train" and whole_videos:
+            frames = set(row["stored"])
         elif row["split"] not in in_training and protocol not in ("a2d", "refcoco"):
             continue
         if frames:

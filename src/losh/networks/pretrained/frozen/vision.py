@@ -81,9 +81,12 @@ class FrameEncoders:
             frames, options = (frames * std + mean) * 2 - 1, {"interpolate_pos_encoding": True}
         size = [cells * tower.config.patch_size for cells in grid]
         pixels = F.interpolate(frames, size, mode="bilinear", antialias=True)
-        mixed = self.dtype != torch.float32
+        mixed, layers = self.dtype != torch.float32, (index == 0 and self.recipe.layers) or []
         with torch.autocast(frames.device.type, self.dtype, enabled=mixed):
-            tokens = tower(pixels, **options).last_hidden_state.float()
+            out = tower(pixels, output_hidden_states=bool(layers), **options)
+        states = [out.hidden_states[layer].float() for layer in layers]
+        states = [F.layer_norm(state, state.shape[-1:]) for state in states]
+        tokens = torch.cat(states, 2) if layers else out.last_hidden_state.float()
         return tokens[:, -grid[0] * grid[1] :].unflatten(1, grid)  # DINOv2's class token is first
 
     def _aligned(self, frames: Tensor) -> Tensor:

@@ -1,0 +1,100 @@
+"""Did training pay? Each subject's scores before and after it, with pictures, and what to label."""
+
+from collections.abc import Callable, Iterable, Mapping
+from statistics import fmean
+from typing import Any
+
+from losh.core.media.masks import decode
+from losh.core.runtime.files import write_json
+from losh.data.subjects import Subject
+from losh.evaluate.cases import write_comparison
+from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow
+from losh.evaluate.untrained import Untrained
+from losh.short_text.wording import subject_name
+
+SUBJECTS = "subjects.json"
+GOOD = 0.8
+"""J&F from which more labels have little to gain."""
+NAMED, DRAWN = 3, 12
+"""Subjects and clips that the advice names, and subjects that get a picture."""
+
+
+def write_subjects(
+    setup: EvaluationSetup,
+    rows: list[ExpressionRow],
+    before: Untrained,
+    known: Mapping[str, Subject],
+) -> None:
+    """Write SUBJECTS (docs/artefacts.md), and each subject's median case to subjects/.
+
+    Args:
+        rows: of the trained model.
+        known: the subjects of the model file.
+    """
+    rows = [row for row in rows if row.j_and_f is not None and row.key in before.rows]
+    groups = _grouped(rows, lambda row: subject_name(row.text))
+
+    def split_of(row: ExpressionRow) -> str:
+        return setup.store.videos[row.video]["split"]
+
+    def scores(own: list[ExpressionRow]) -> dict[str, float]:
+        untrained = fmean(before.rows[row.key][0] for row in own)
+        return {"trained": _mean(own), "untrained": round(untrained, DIGITS)}
+
+    subjects = [
+        {
+            "name": name,
+            "labelled_frames": known[name].frames if name in known else 0,
+            "choice": _choice(known.get(name)),
+            "splits": {
+                split: scores(own)
+                for split, own in _grouped(groups.get(name, []), split_of).items()
+            },
+        }
+        for name in sorted({*known, *groups})
+    ]
+    clips = _grouped(rows, lambda row: row.video)
+    label = {
+        "subjects": [
+            {
+                "name": name,
+                "j_and_f": _mean(groups[name]),
+                "labelled_frames": known[name].frames if name in known else 0,
+            }
+            for name in _weakest(groups)
+        ],
+        "clips": [{"name": name, "j_and_f": _mean(clips[name])} for name in _weakest(clips)],
+    }
+    write_json(setup.out / SUBJECTS, {"subjects": subjects, "label": label})
+    cases = []
+    for name in sorted(groups, key=lambda name: (name not in known, name))[:DRAWN]:
+        own = sorted(groups[name], key=lambda row: (row.quality, row.key))
+        row = own[(len(own) - 1) // 2]
+        quality, mask = before.rows[row.key]
+        if mask and setup.params.pictures:
+            cases.append((name, row, quality, decode(mask)))
+    write_comparison(setup, cases)
+
+
+def _choice(subject: Subject | None) -> dict[str, Any] | None:
+    if subject is None:
+        return None
+    return {key: getattr(subject, key) for key in ("pays", "trained", "untrained", "held_out")}
+
+
+def _grouped(
+    rows: Iterable[ExpressionRow], key: Callable[[ExpressionRow], str]
+) -> dict[str, list[ExpressionRow]]:
+    groups: dict[str, list[ExpressionRow]] = {}
+    for row in rows:
+        groups.setdefault(key(row), []).append(row)
+    return groups
+
+
+def _mean(rows: list[ExpressionRow]) -> float:
+    return round(fmean(row.quality for row in rows), DIGITS)
+
+
+def _weakest(groups: dict[str, list[ExpressionRow]]) -> list[str]:
+    order = sorted(groups, key=lambda name: (_mean(groups[name]), name))
+    return [name for name in order[:NAMED] if _mean(groups[name]) < GOOD]

@@ -1,0 +1,73 @@
+"""Score the model that training started from, on the same samples as the trained one."""
+
+import tempfile
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+
+from losh.core.runtime.files import read_json, resolve_in_repo, sha256_of, write_json
+from losh.core.runtime.stage import fingerprint, keep_newest, library_versions, stage_digest
+from losh.evaluate.protocols import Protocol
+from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Rle
+from losh.masking.segmenters.segmenter import Segmenter
+
+KEPT = 8
+"""Results that stay in scratch/evaluate: the newest."""
+
+
+@dataclass(frozen=True)
+class Untrained:
+    """The scores before training."""
+
+    metrics: dict[str, Any]
+    """As `Result.metrics`."""
+    rows: dict[tuple, tuple[float, Rle | None]]
+    """`ExpressionRow.key` -> its quality and, of whole videos, the mask that pictures show."""
+
+
+def score_untrained(
+    setup: EvaluationSetup,
+    protocol: Protocol,
+    expressions: pd.DataFrame,
+    model: Callable[[], Segmenter],
+    identity: Any,
+    scratch: Path,
+) -> Untrained:
+    """Score a model, or read its scores from `scratch`: experiments share them.
+
+    Args:
+        setup: of the trained model.
+        model: makes the untrained one.
+        identity: JSON values that change with its masks.
+    """
+    store, processes = setup.store, setup.processes
+    params = setup.params.model_copy(update={"trivial": False, "pictures": 0})
+    data = sha256_of(store.root / "index.json"), expressions.to_csv()
+    code = stage_digest("evaluate"), library_versions("torch", "transformers")
+    mark = fingerprint(identity, params.model_dump(), data, code, processes.device.type)
+    path = resolve_in_repo(scratch / "evaluate") / mark / "scores.json"
+    if not processes.main_sees(path):
+        # What the protocol writes, such as a submission, is not wanted of this model.
+        with tempfile.TemporaryDirectory(dir=setup.out) as folder:
+            out = processes.gather(Path(folder))[0]
+            other = replace(setup, params=params, out=out, model=model())
+            result = protocol.evaluate(other, expressions, f"{store.index['name']} before training")
+            processes.wait()
+        rows = [[row.key, row.quality, _shown(row)] for row in result.rows]
+        if processes.is_main:
+            write_json(path, {"metrics": result.metrics, "rows": rows})
+            keep_newest([one.parent for one in path.parents[1].glob(f"*/{path.name}")], KEPT)
+        processes.wait()
+    if not processes.is_main:
+        return Untrained({}, {})
+    kept = read_json(path, "dvc repro -f evaluate")
+    return Untrained(kept["metrics"], {tuple(key): (q, mask) for key, q, mask in kept["rows"]})
+
+
+def _shown(row: ExpressionRow) -> Rle | None:
+    if row.shown is None or row.j is None:
+        return None
+    return row.shown.scored | {"counts": row.shown.scored["counts"].decode()}

@@ -1,0 +1,60 @@
+"""From a dense head's logits to masks."""
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+from losh.core.media.videos import StoredFrame
+from losh.masking.inference.pieces import at_places, sharpened, steadied
+from losh.masking.inference.tracker import PredictedObject
+
+
+def columns(*spans):
+    mask = np.zeros((20, 100), bool)
+    for start, end in spans:
+        mask[5:15, start:end] = True
+    return mask
+
+
+@pytest.mark.parametrize(
+    ("spans", "place", "kept"),
+    [
+        ([(55, 65), (80, 95)], "left", [(55, 65)]),
+        ([(0, 1), (30, 50), (70, 90)], "left", [(30, 50)]),  # a crumb is no candidate
+        ([(5, 20), (60, 70), (80, 90)], "right", [(60, 70), (80, 90)]),
+        ([(40, 90)], "left", [(40, 90)]),
+        ([(60, 90)], "left", []),
+        ([], "left", []),
+    ],
+)
+def test_a_place_chooses_among_the_pieces(spans, place, kept):
+    assert (at_places(columns(*spans), [place]) == columns(*kept)).all()
+    upright = {"left": "top", "right": "bottom"}[place]
+    assert (at_places(columns(*spans).T, [upright]) == columns(*kept).T).all()
+
+
+def test_a_blurred_outline_moves_to_the_edge_in_the_picture():
+    truth = np.tile(np.arange(100) >= 50, (20, 1))
+    image = np.repeat(np.uint8(200) * truth[..., None], 3, 2)
+    rough = cv2.blur(np.tile(np.float32(np.arange(100) >= 48), (20, 1)), (9, 1))
+    assert ((rough > 0.5) != truth).any()
+    assert ((sharpened(rough, image, 6) > 0.5) == truth).all()
+
+
+def texture(seed):
+    noise = np.random.default_rng(seed).integers(0, 256, (8, 8, 3), np.uint8)
+    return cv2.resize(noise, (64, 64), interpolation=cv2.INTER_CUBIC)
+
+
+@pytest.mark.parametrize(("is_cut", "share"), [(False, 1.0), (True, 0.0)])
+def test_a_dip_of_one_frame_is_bridged_but_not_across_a_cut(is_cut, share):
+    def found(logit):
+        return [
+            PredictedObject(1.0, [torch.full((1, 16, 16), logit)], None, "", (64, 64), (64, 64))
+        ]
+
+    images = texture(0), texture(0) // 4 if is_cut else texture(0)
+    frames = zip(map(StoredFrame, images), (found(3.0), found(-1.0)), strict=True)
+    *_, (_, [last]) = steadied(frames)
+    assert (last.logits[0] > 0).float().mean() == pytest.approx(share, abs=0.05)
