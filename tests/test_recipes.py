@@ -28,7 +28,7 @@ NAMES = sorted(path.stem for path in tracked("recipes/*.yaml") if path.stem != D
 TRAINED = [
     name
     for name in NAMES
-    if not name.startswith(("zero_shot", "my_", "losh_jhmdb", "losh_sam2", "losh_objects"))
+    if not name.startswith(("zero_shot", "my_", "losh_jhmdb", "losh_sam2", "losh_objects", DEFAULT))
 ]
 
 # Parameters that a recipe need not set: they change no published value, or have no effect where the

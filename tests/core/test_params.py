@@ -3,7 +3,7 @@
 import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.repository import WHOLE_PARAMS, git
+from fixtures.repository import WHOLE_PARAMS, default_params, git
 from fixtures.tiny_training import ROOT, shipped
 
 from losh import bases
@@ -17,7 +17,7 @@ def changed(path: str, value: object, base: str = "mttr") -> dict:
 
 
 def test_generated_files_are_those_of_the_schema():
-    files = generated(WHOLE_PARAMS.read_text())
+    files = generated(default_params())
     found = {path: (ROOT / path).read_text() for path in files}
     if git("diff", "HEAD", "--", PARAMS.name):  # as an experiment or a recipe leaves it
         del found[PARAMS]

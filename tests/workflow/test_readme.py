@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 from fixtures.real_weights import DEFAULT, needing
-from fixtures.tiny_training import ROOT, shipped
+from fixtures.repository import default_params
+from fixtures.tiny_training import ROOT, changed
 from project import clone, environment
 from test_whole_pipeline import call
 
@@ -83,7 +84,8 @@ def test_commands_are_found_in_every_kind_of_block():
 def origin(tmp_path: Path) -> Path:
     """The repository to clone: the default's model and settings, for one epoch of a few clips."""
     root = clone(tmp_path / "origin")
-    raw = shipped(
+    raw = changed(
+        yaml.safe_load(default_params()),
         datasets__moving_shapes__train_videos=4,
         datasets__moving_shapes__test_videos=2,
         train__validation_fraction=0.25,

@@ -174,7 +174,7 @@ def import_released(params: Params) -> None:
     """
     if params.train.start_from is None or params.zero_shot_model is not None:
         return
-    source, out = resolve_in_repo(Path(params.train.start_from)), params.start_file
+    source, out = params.start_source, params.start_file
     if source == out:
         return
     # `import_checkpoint` gives its output the time of its source.
@@ -289,7 +289,7 @@ def named_files(params: Params) -> Iterator[NamedFile]:
     if params.train.start_from is not None and params.zero_shot_model is None:
         yield NamedFile(
             "train.start_from",
-            resolve_in_repo(Path(params.train.start_from)),
+            params.start_source,
             ("train",),
             "Give a released checkpoint, a copy of data/model/model.safetensors, or null",
         )

@@ -20,7 +20,10 @@ from losh.legacy.parameters import earlier_format, translate
 RECIPES = Path("recipes")
 DEFAULT = "moving_shapes"
 """The recipe that is a whole params.yaml. The others only name what they change."""
-SHIPPED = "The shipped params.yaml: LoSh on MovingShapes."
+SHIPPED = "LoSh on MovingShapes without the embedded start: the long run."
+"""What that recipe is; its first line is that of any params.yaml."""
+QUICK = "moving_shapes_quick"
+"""The recipe that gives the shipped params.yaml."""
 PARAMS = Path("params.yaml")
 PREVIOUS = Path("params.previous.yaml")
 FROZEN = Path(legacy.__file__).with_name("recipes")
@@ -169,7 +172,14 @@ def _parsed(text: str) -> Any:
 def merge(into: Any, values: dict[str, Any]) -> None:
     """Set the values in place; mappings are merged, but `datasets` is replaced whole."""
     for key, value in values.items():
-        if isinstance(value, dict) and isinstance(into.get(key), dict) and key != "datasets":
+        are_mappings = isinstance(value, dict) and isinstance(into.get(key), dict)
+        # Datasets with the same keys are merged too, which keeps their comments.
+        if are_mappings and (key != "datasets" or _keys(value) == _keys(into[key])):
             merge(into[key], value)
         elif key not in into or into[key] != value:  # an equal one keeps its comments and style
             into[key] = value
+
+
+def _keys(values: Any) -> dict[str, Any] | None:
+    """Return the keys of nested mappings without their values."""
+    return {key: _keys(part) for key, part in values.items()} if isinstance(values, dict) else None

@@ -235,13 +235,35 @@ def training_inputs(params: Params, root: Path, code: str) -> dict[str, Any]:
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
 """Parts that only one of model and file may have: parameters switch them on or off."""
 ADVICE = "Set the parameters of that file, or start from another"
+EMBEDDED_NAME = "the embedded SgMg without LoSh (recipe moving_shapes_pretrain)"
 
 
 def start_file(params: Params) -> Path | None:
-    """Return the model file that `train.start_from` names; None if no file is started from."""
+    """Return the model file that `train.start_from` names; None if no file is started from.
+
+    The embedded one counts only where it fits, so that the default also runs with other sizes.
+    """
     if params.train.start_from is None or params.zero_shot_model is not None:
         return None
-    return params.start_file
+    return None if _embedded_misfit(params) else params.start_file
+
+
+def _embedded_misfit(params: Params) -> str | None:
+    """Say in which parameter the embedded start differs, if it is named and training follows."""
+    if params.train.start_from != "embedded" or params.train.epochs == 0:
+        return None
+
+    def network(model: ModelParams, pipeline: PipelineParams) -> dict[str, Any]:
+        # The start would silently replace the weights that two of these name.
+        return _sizes(model, pipeline) | {
+            "model.backbone.motion_channels": model.backbone.motion_channels,
+            "model.backbone.checkpoint": model.backbone.checkpoint,
+            "model.text_encoder": model.text_encoder,
+        }
+
+    there = network(*sections_of(read_model_file(params.start_file, weights=False)[0]))
+    here = network(params.model, params.pipeline)
+    return next((f"{key} {there.get(key)}" for key in here if here[key] != there.get(key)), None)
 
 
 def start_from(model: LoSh, params: Params) -> list[str]:
@@ -256,6 +278,11 @@ def start_from(model: LoSh, params: Params) -> list[str]:
         UserError: the file cannot be read, is of another base or of other sizes, or does not hold
             a name in `start_without`.
     """
+    if misfit := _embedded_misfit(params):
+        return [
+            f"note: the embedded start has {misfit}, so this model trains without it. That takes "
+            "more clips and steps than the quick default has: `losh recipe moving_shapes`"
+        ]
     path = params.start_file
     config, state = read_model_file(path)
     _require_same_sizes(path, config, params)
@@ -287,7 +314,8 @@ def start_from(model: LoSh, params: Params) -> list[str]:
             ADVICE,
         )
     model.load_state_dict(taken, strict=False)
-    notes = [f"train: starts from {path}, {len(taken)} of its {len(state)} weights"]
+    name = EMBEDDED_NAME if params.train.start_from == "embedded" else path
+    notes = [f"train: starts from {name}, {len(taken)} of its {len(state)} weights"]
     if surplus | unwanted:
         notes.append(f"train: left out of it: {_summary(surplus | unwanted)}")
     if fresh:

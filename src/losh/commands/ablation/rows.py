@@ -3,6 +3,7 @@
 Each row sets every switch, so that it means the same whatever params.yaml holds.
 """
 
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -142,6 +143,12 @@ def plan(
         )
     # DVC refuses a name that it has, so other changes need other names.
     suffix = f"-{fingerprint(sorted(changes))[:6]}" if changes else ""
+    if given.get("train.start_from", params.train.start_from) == "embedded":
+        print(
+            "note: rows of the default's SgMg start from the embedded one, and others train "
+            "briefly without it. The recorded ablation is that of `losh recipe moving_shapes`",
+            file=sys.stderr,
+        )
     experiments = {}
     for seed in seeds:
         for row in rows:

@@ -38,6 +38,7 @@ from losh.core.params.training import (
 )
 from losh.core.params.zero_shot import ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.layout import PACKAGE
 from losh.masking.zero_shot import MODELS
 
 if TYPE_CHECKING:
@@ -45,6 +46,8 @@ if TYPE_CHECKING:
 
 RELEASED = (".pth", ".pt", ".tar", ".ckpt")
 """Endings of released checkpoints."""
+EMBEDDED_START = PACKAGE / "train" / "embedded_start.safetensors"
+"""`train.start_from: embedded`: SgMg alone, as the recipe moving_shapes_pretrain trains it."""
 
 
 class Params(Section):
@@ -103,9 +106,15 @@ class Params(Section):
         return self.train.fallback if self.train.epochs > 0 else None
 
     @property
+    def start_source(self) -> Path:
+        """The file that `train.start_from` names: a model file or a released checkpoint."""
+        name = str(self.train.start_from)
+        return EMBEDDED_START if name == "embedded" else resolve_in_repo(Path(name))
+
+    @property
     def start_file(self) -> Path:
         """The model file of `train.start_from`: beside a released checkpoint, see stage check."""
-        path = resolve_in_repo(Path(str(self.train.start_from)))
+        path = self.start_source
         return path.with_suffix(".safetensors") if path.suffix in RELEASED else path
 
     def by_section(self) -> dict[str, Any]:

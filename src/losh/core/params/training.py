@@ -149,9 +149,9 @@ class TrainParams(Section):
     """The training."""
 
     start_from: str | None = None
-    """A model file or released checkpoint to start from; null: none. A zero-shot name (losh_sam2,
-    grounded_sam2, sam3, clipseg) skips training. Published: their pretraining (ReferFormer,
-    SgMg)"""
+    """A model file or released checkpoint to start from; embedded: our small SgMg, if the model
+    has its sizes; null: none. A zero-shot name (losh_sam2, grounded_sam2, sam3, clipseg) skips
+    training. Published: their pretraining (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
     """Leave out the weights of start_from whose names have these prefixes. Published:
     [base.class_heads] (ReferFormer, SgMg)"""

@@ -1,6 +1,7 @@
 """`make params`: write what is generated from the schema.
 
-That is the comments of params.yaml, its copy recipes/moving_shapes.yaml, and docs/parameters.md.
+That is the comments of params.yaml, docs/parameters.md, and recipes/moving_shapes.yaml: a copy of
+params.yaml but for the values that the quick recipe changes.
 """
 
 import json
@@ -13,11 +14,13 @@ from dvc.utils.serialize import dumps_yaml, parse_yaml_for_update
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from losh.core.configuration import check_params
+from losh.core.configuration import check_params, read_text, read_yaml
 from losh.core.params import FolderParams, PairsParams, Params, PublishedParams, Section
+from losh.core.runtime.layout import ROOT
 
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
+QUICK = Path("recipes/moving_shapes_quick.yaml")
 TABLE = Path("docs/parameters.md")
 HEADER = "# All parameters, as in docs/parameters.md. `make params` writes the comments."
 KEY = re.compile(r"( *)([\w-]+):")
@@ -37,7 +40,19 @@ def generated(params_yaml: str) -> dict[Path, str]:
     written = params.train.model_copy(update={"epochs": document["train"]["epochs"]})  # null
     sections = list(_sections(params.model_copy(update={"train": written})))
     text = _with_comments(document, sections)
-    return {PARAMS: text, COPY: text, TABLE: _table(sections)}
+    copy, quick = parse_yaml_for_update(text, "params.yaml"), read_yaml(ROOT / QUICK)
+    del quick["base"]
+    _restore(copy, parse_yaml_for_update(read_text(ROOT / COPY), str(COPY)), quick)
+    return {PARAMS: text, COPY: dumps_yaml(copy), TABLE: _table(sections)}
+
+
+def _restore(document: Any, earlier: Any, changes: dict[str, Any]) -> None:
+    """Give the keys that `changes` names their `earlier` values, in place."""
+    for key, value in changes.items():
+        if isinstance(value, dict):
+            _restore(document[key], earlier[key], value)
+        else:
+            document[key] = earlier[key]
 
 
 def as_dvc_writes(text: str) -> str:

@@ -1,0 +1,88 @@
+"""The default starts from an embedded model of the base alone, wherever that fits."""
+
+import json
+import shutil
+
+import pytest
+import torch
+from fixtures.repository import ROOT, default_params, git, recipe_text
+from fixtures.tiny_training import changed
+from safetensors.torch import load_file
+
+from losh.commands.ablation.results import params_digest
+from losh.commands.ablation.rows import plan
+from losh.core.params import EMBEDDED_START, check_params, parse_yaml
+from losh.data.moving_shapes.generate import clip_seed
+from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
+from losh.train.inputs import start_file, start_from
+
+LONG = "`losh recipe moving_shapes`"
+
+
+def default(**changes):
+    return check_params(changed(parse_yaml(default_params()), **changes))
+
+
+def started(params):
+    model = build_model(params.model, params.pipeline)
+    return "\n".join(start_from(model, params)), model.state_dict()
+
+
+def seeds(params, split):
+    clips = params.datasets["moving_shapes"]
+    return {clip_seed(clips.seed, split, i) for i in range(getattr(clips, f"{split}_videos"))}
+
+
+def test_it_is_the_base_alone_of_a_recipe_that_shares_no_clip_with_the_default():
+    recipe = check_params(parse_yaml(recipe_text("moving_shapes_pretrain")))
+    model, pipeline = sections_of(read_model_file(EMBEDDED_START, weights=False)[0])
+    assert (model, pipeline) == (recipe.model, recipe.pipeline)
+    assert not (model.short_stream or recipe.train.losses.consistency or recipe.train.start_from)
+    assert not seeds(recipe, "train") & (seeds(default(), "train") | seeds(default(), "test"))
+
+
+def test_the_default_takes_all_its_weights_says_so_and_adds_all_of_losh():
+    params = default()
+    notes, state = started(params)
+    assert all(torch.equal(state[name], x) for name, x in load_file(EMBEDDED_START).items())
+    assert "moving_shapes_pretrain" in notes and "cross_blocks" in notes and LONG not in notes
+    assert params.model.short_stream and params.train.losses.intersection and params.flow_datasets
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("model.base", "mttr"),
+        ("model.base", "referformer"),
+        ("sgmg.d_model", 32),
+        ("sgmg.decoder_layers", 1),
+        ("model.backbone.motion_channels", 16),
+        ("model.backbone.checkpoint", None),
+    ],
+)
+def test_another_network_trains_without_it_and_a_note_names_the_long_recipe(key, value):
+    other = {"model.backbone.checkpoint": None} if "motion" in key else {}
+    params = default(**{key: value}, **other)
+    notes, _ = started(params)
+    assert start_file(params) is None and key in notes and LONG in notes
+
+
+def test_every_row_of_the_ablation_starts_from_it_and_a_note_names_the_long_recipe(capsys):
+    for values in plan(default(), [1], []).values():
+        assert start_file(default(**values)) == EMBEDDED_START
+    assert LONG in capsys.readouterr().err
+
+
+def test_the_long_recipes_ablation_is_not_the_defaults():
+    """`losh summary` prints a recorded effect only under the same digest."""
+    effects = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]
+    assert all(x["settings"] != params_digest(default_params(), b) for b, x in effects.items())
+
+
+@pytest.mark.parametrize("text", ["train: {seed: 3}", "base: moving_shapes\ntrain: {seed: 3}"])
+def test_a_users_recipe_takes_nothing_of_the_quick_default(text, tmp_path):
+    folder = shutil.copytree(ROOT / "recipes", tmp_path / "recipes")
+    (folder / "mine.yaml").write_text(text)
+    params = check_params(parse_yaml(recipe_text("mine", folder)))
+    assert params.train.start_from is None and params.train.epochs == 3
+    assert params.datasets["moving_shapes"].train_videos == 480

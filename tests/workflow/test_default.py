@@ -1,0 +1,24 @@
+"""The default through DVC, as `make run` runs it, on three clips and without the hub."""
+
+import json
+import sys
+
+import yaml
+from fixtures.repository import default_params
+from fixtures.tiny_training import changed
+from project import clone
+from test_whole_pipeline import call
+
+
+def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
+    root = clone(tmp_path / "clone")
+    raw = changed(yaml.safe_load(default_params()), train__epochs=1)
+    raw["datasets"]["moving_shapes"] |= {"train_videos": 2, "test_videos": 1}
+    (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
+    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
+    said = call(root, sys.executable, "-m", "dvc", "repro")
+    assert "moving_shapes_pretrain" in said
+    loss = json.loads((root / "metrics/train.json").read_text())["loss"]
+    assert loss["intersection"] > 0 and loss["consistency"] > 0
+    assert json.loads((root / "metrics/eval/moving_shapes.json").read_text())["mean_iou"] > 0.1
+    assert (root / "metrics/report/index.html").is_file()
