@@ -6,6 +6,7 @@ import pytest
 from fixtures.study import NAME, my_videos
 
 from losh.data.clips.batches import GlobalBatches
+from losh.data.clips.samples import FOREIGN, Sample, with_foreign
 from losh.data.subjects import Reading, Subject, read_as, synonym_of
 from losh.data.validation import held_out_videos
 from losh.short_text.wording import places_of, subject_name
@@ -66,6 +67,20 @@ def test_the_only_clip_of_a_subject_is_never_held_out(tmp_path):
         seeded = params.model_copy(update={"train": params.train.model_copy(update={"seed": seed})})
         assert held_out_videos(NAME, table, seeded, None, subjects) == {"b"}
     assert held_out_videos(NAME, table[table["video"] != "b"], params, None, subjects) == set()
+
+
+def test_each_window_gets_one_sentence_about_a_subject_that_its_video_lacks():
+    rows = [("a", "the tumor"), ("a", "the tool"), ("b", "the tools"), ("c", "the tube")]
+    samples = [
+        Sample("", "d", video, "", "", "1", text, text, (t,), (0,), dense=True)
+        for video, text in rows
+        for t in range(20)
+    ]
+    added = with_foreign(samples, {text: subject_name(text) for _, text in rows})[len(samples) :]
+    assert len(added) == 60 and {one.instance for one in added} == {FOREIGN}
+    asked = {video: {one.long for one in added if one.video == video} for video in "ab"}
+    assert asked == {"a": {"the tube"}, "b": {"the tumor", "the tube"}}
+    assert with_foreign(samples[:40], {"the tumor": "tumor", "the tool": "tool"}) == samples[:40]
 
 
 @pytest.mark.parametrize("items", [4, 1000])

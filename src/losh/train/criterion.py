@@ -149,7 +149,7 @@ class Criterion:
             if not counted:
                 continue
             costs[b] = costs[b] + of_short[b]
-            if weight:
+            if weight and costs[b].numel() > 1:  # one query and one instance leave no choice
                 long, short = (
                     resized(stream[layer].masks[b], grid) for stream in (output.long, output.short)
                 )

@@ -1,6 +1,7 @@
 """Stage train: from data/train_data.json and params.yaml to data/model and metrics/train."""
 
 import os
+from collections import ChainMap
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import asdict
@@ -22,8 +23,15 @@ from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, keep_newest, locked, prune, stage_digest
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches
-from losh.data.clips.samples import Sample, group_samples, read_expressions, without_copies
+from losh.data.clips.samples import (
+    Sample,
+    group_samples,
+    read_expressions,
+    with_foreign,
+    without_copies,
+)
 from losh.data.identity import name_training_data
+from losh.data.subjects import Groundwork
 from losh.data.validation import VALID, valid_videos
 from losh.errors import UserError
 from losh.masking.inference.cached import open_features
@@ -120,7 +128,11 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> tupl
     if options.augmentation.clips == "sparse" and not params.pipeline.is_dense:
         drawn, left_out = load_train_samples(options.datasets, root, sparse=True)
     training = without_held_out(drawn, held_out)
-    groups = group_samples(training, options.expressions_per_window)
+    asked = training
+    if params.fallback_model:
+        grounds = [Groundwork.read(root, name).subjects for name in options.datasets]
+        asked = with_foreign(training, ChainMap(*grounds))
+    groups = group_samples(asked, options.expressions_per_window)
     if processes.is_main:
         print(
             f"train: {len(training)} samples, {len(validation)} held out for validation, "

@@ -311,3 +311,6 @@ def test_absent_objects_and_void_pixels(own, tmp_path, monkeypatch):
     reader = open_reader(raw_folder(own, tmp_path / "raw", monkeypatch))
     masks = reader.masks(video_named(reader, "walk"), 2)
     assert {name: int(mask.sum()) for name, mask in masks.items()} == {"1": 0, "2": 640, "255": 256}
+    (own / "masks/walk/00001.png").unlink()  # now only some frames have masks
+    reader = open_reader(raw_folder(own, tmp_path / "sparse", monkeypatch))
+    assert sorted(reader.masks(video_named(reader, "walk"), 2)) == ["2", "255"]

@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from losh.core.media.videos import StoredFrame
-from losh.masking.inference.pieces import at_places, sharpened, steadied
+from losh.masking.inference.pieces import at_places, confirmed, sharpened, steadied
 from losh.masking.inference.tracker import PredictedObject
 
 
@@ -40,6 +40,26 @@ def test_a_blurred_outline_moves_to_the_edge_in_the_picture():
     rough = cv2.blur(np.tile(np.float32(np.arange(100) >= 48), (20, 1)), (9, 1))
     assert ((rough > 0.5) != truth).any()
     assert ((sharpened(rough, image, 6) > 0.5) == truth).all()
+
+
+@pytest.mark.parametrize(
+    ("large", "small", "kept"),
+    [
+        (0.999, 0.999, [(5, 50), (70, 72)]),
+        (0.999, 0.95, [(5, 50)]),
+        (0.96, 0.95, [(5, 50), (70, 72)]),
+        (0.8, 0.7, []),
+    ],
+)
+def test_a_piece_stays_if_it_is_sure_however_small_it_is(large, small, kept):
+    probability = large * columns((5, 50)) + small * columns((70, 72))
+    assert (confirmed(probability > 0.5, probability) == columns(*kept)).all()
+
+
+def test_only_a_sure_hole_stays():
+    probability = 0.999 * columns((5, 50))
+    probability[9, [10, 20]] = 0.001, 0.3
+    assert confirmed(probability > 0.5, probability)[9, [10, 20]].tolist() == [False, True]
 
 
 def texture(seed):

@@ -20,6 +20,10 @@ from losh.bases.light.dense import DenseObjective
 from losh.commands.summary import print_summary
 from losh.core.media.j_and_f import j_and_f
 from losh.core.media.masks import encode
+from losh.core.media.resizing import InputSize
+from losh.data.clips.batches import make_batch
+from losh.data.clips.dataset import ClipDataset
+from losh.data.clips.samples import FOREIGN
 from losh.data.subjects import Groundwork
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.report.dataset import Workspace, dataset_section
@@ -29,6 +33,7 @@ from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.predict.predict import Session
+from losh.train.inputs import load_train_samples
 
 SIZE, FRAMES = (64, 96), 6
 SPLITS = {"a": "train", "b": "train", "v": "valid", "t": "test"}
@@ -176,6 +181,16 @@ def test_void_pixels_and_padding_get_no_gradient(study):
     losses = objective.losses(None, logits, objective.prepare_targets([target], (8, 16)), [], None)
     sum(loss.sum for loss in losses.values()).backward()
     assert logits.grad[0, 0].sign().tolist() == [[0, 1, 1, 0]] * 2
+
+
+def test_a_foreign_sentence_counts_only_on_the_objects_that_are_named(study):
+    samples = load_train_samples([NAME], study[0] / "data", dense=True)[0]
+    square = next(one for one in samples if one.instance == "1")
+    group = [square, replace(square, instance=FOREIGN)]
+    clip = ClipDataset(study[0] / "data", [group], InputSize(*SIZE))[0]
+    own, foreign = make_batch([clip], torch.device("cpu")).targets
+    assert own.void is None and not foreign.masks[foreign.referred].any()
+    assert torch.equal(~foreign.void, own.masks[own.referred]) and not foreign.void.all()
 
 
 def test_a_fallback_needs_the_dense_head():

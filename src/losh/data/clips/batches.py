@@ -10,6 +10,7 @@ import sys
 import threading
 from collections.abc import Generator, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import zip_longest
 
 import numpy as np
 import torch
@@ -222,17 +223,16 @@ def make_batch(
     targets = []
     for clip in loaded:
         masks = copy_to(clip.masks, device)
-        void = None if clip.void is None else copy_to(clip.void, device)
         targets += [
             Targets(
                 masks if len(rows) == len(masks) else masks[rows],
                 rows.index(referred),
                 seen,
                 alike=tuple(rows.index(i) for i in alike if i in rows),
-                void=void,
+                void=None if void is None else copy_to(void, device),
             )
-            for rows, referred, seen, alike in zip(
-                clip.rows, clip.referred, clip.visible, clip.alike, strict=True
+            for rows, referred, seen, alike, void in zip_longest(
+                clip.rows, clip.referred, clip.visible, clip.alike, clip.void
             )
         ]
     counts = [len(clip.samples) for clip in loaded]

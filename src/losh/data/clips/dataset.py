@@ -12,7 +12,7 @@ from torch.utils.data import Dataset
 from losh.core.media.decoding import VOID
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FlowStore, FrameStore
-from losh.data.clips.samples import Sample
+from losh.data.clips.samples import FOREIGN, Sample
 from losh.data.clips.transform import Transform
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.store import FeatureStore
@@ -47,8 +47,8 @@ class LoadedClip:
     """Per expression, the indices in `masks` of other instances that its short text fits."""
     features: tuple[torch.Tensor, ...] = ()
     """Cached features, see `FeatureStore.window`."""
-    void: torch.Tensor | None = None
-    """bool [K, H, W] of dense samples: pixels that the annotation leaves open."""
+    void: Sequence[torch.Tensor | None] = ()
+    """Per expression of dense samples, bool [K, H, W]: pixels whose truth is unknown."""
 
 
 @dataclass(frozen=True)
@@ -168,7 +168,7 @@ class ClipDataset(Dataset):
             target_rows(names, [sample.instance for sample in samples], video.get("unions", {})),
             [[names.index(name) for name in s.alike if name in names] for s in samples],
             cache.window(group[0].video, window) if cache else (),
-            None if void is None else torch.from_numpy(void),
+            _void(samples, masks, void),
         )
 
     def _flow(self, sample: Sample, transform: Transform) -> dict[str, np.ndarray] | None:
@@ -213,6 +213,17 @@ def _transform_masks(
         decisive = resized if transform.crop else [t.get(name, absent) for t in targets]
         masks[name], visible[name] = np.stack(resized), [bool(mask.any()) for mask in decisive]
     return masks, visible
+
+
+def _void(
+    samples: list[Sample], masks: dict[str, np.ndarray], void: np.ndarray | None
+) -> list[torch.Tensor | None]:
+    """Return the annotation's `void` for each sample; for a foreign one, all but named objects."""
+    unknown = (
+        ~np.any([masks[other.instance] for other in samples], 0) if s.instance == FOREIGN else void
+        for s in samples
+    )
+    return [None if pixels is None else torch.from_numpy(pixels) for pixels in unknown]
 
 
 def readable(loaded: list[LoadedClip | UserError], on_error: str = "stop") -> list[LoadedClip]:

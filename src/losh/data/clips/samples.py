@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import random
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,6 +16,9 @@ from losh.errors import UserError
 
 if TYPE_CHECKING:
     import pandas as pd
+
+FOREIGN = ""
+"""The instance of a sentence from another video, see `with_foreign`."""
 
 
 @dataclass(frozen=True)
@@ -151,6 +155,28 @@ def _sample_id(protocol: str, row: Any, start: int) -> str:
 def without_copies(sample: Sample) -> Sample:
     """Return the sample as it is scored: a picture alone instead of its pseudo clip."""
     return replace(sample, window=(0,), annotated=(0,)) if sample.picture else sample
+
+
+def with_foreign(samples: list[Sample], subjects: Mapping[str, str]) -> list[Sample]:
+    """Add to each window one sentence about a subject that its video's sentences lack (ours).
+
+    A dense head then learns to leave a mask empty in videos without the thing. The thing may be
+    there unlabelled, so such a sample counts only on the objects that other sentences name.
+
+    Args:
+        subjects: sentence -> its subject.
+    """
+    named: dict[tuple[str, str], set[str]] = {}
+    for one in samples:
+        named.setdefault((one.dataset, one.video), set()).add(subjects[one.long])
+    pairs, rng = sorted({(one.long, one.short) for one in samples}), random.Random(0)
+    lacking = {key: [p for p in pairs if subjects[p[0]] not in own] for key, own in named.items()}
+    added = []
+    for first, *_ in group_samples(samples, len(samples)):
+        if choices := lacking[first.dataset, first.video]:
+            long, short = rng.choice(choices)
+            added.append(replace(first, instance=FOREIGN, long=long, short=short, alike=()))
+    return samples + added
 
 
 def group_samples(samples: list[Sample], most: int) -> list[list[Sample]]:

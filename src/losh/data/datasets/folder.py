@@ -80,8 +80,8 @@ class Reader(DatasetReader):
     def masks(self, video: Video, frame: int) -> dict[str, np.ndarray]:
         """Return instance -> mask of a frame: objects, and the groups that sentences mean.
 
-        In a dataset of whole videos objects that this frame does not show are empty masks, and void
-        pixels the mask of id VOID; else both are left out, as in A2D-Sentences.
+        Void pixels are the mask of id VOID. In a dataset of whole videos objects that this frame
+        does not show are empty masks; else they are left out, as in A2D-Sentences.
         """
         row = self.record["videos"][video.video]
         try:
@@ -95,7 +95,7 @@ class Reader(DatasetReader):
         for name, members in row.get("groups", {}).items():
             shown[name] = np.logical_or.reduce([empty, *(shown.get(one, empty) for one in members)])
         if self.protocol != DENSE:
-            return {name: mask for name, mask in shown.items() if name != str(VOID) and mask.any()}
+            return {name: mask for name, mask in shown.items() if mask.any()}
         return dict.fromkeys(row["objects"], empty) | shown
 
     def _shown(self, video: Video, row: dict[str, Any], frame: int) -> dict[str, np.ndarray]:

@@ -1,4 +1,4 @@
-"""From a dense head's logits to masks: steady them, sharpen them, choose pieces by place."""
+"""From a dense head's logits to masks: steady and sharpen them, then choose their pieces."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -7,6 +7,7 @@ from typing import Any
 import cv2
 import numpy as np
 import torch
+from scipy.special import logit
 
 from losh.core.media.videos import Picture
 from losh.masking.inference.tracker import PredictedObject
@@ -18,6 +19,9 @@ UNEXPLAINED = 12.0
 """Grey levels left after warping at which that weight has fallen to a third."""
 FLAT = 1e-3
 """Variance of grey values, which run from 0 to 1, below which a neighbourhood has no edge."""
+SURE, NEARLY, LEAST = 5.3, 0.6, 2.2
+"""A piece needs a logit of SURE somewhere (a probability of 0.995). Where the network is less sure
+of a whole frame, NEARLY times its highest logit is enough, but none below LEAST (0.9)."""
 SIDES = {"left": (0, -1), "right": (0, 1), "top": (1, -1), "bottom": (1, 1)}
 """Place -> its axis (x, y) and direction."""
 CRUMB = 0.1
@@ -77,6 +81,22 @@ def sharpened(probability: np.ndarray, image: np.ndarray, radius: int) -> np.nda
     level, average = mean(grey), mean(probability)
     slope = (mean(grey * probability) - level * average) / (mean(grey * grey) - level**2 + FLAT)
     return mean(slope) * grey + mean(average - slope * level)
+
+
+def confirmed(mask: np.ndarray, probability: np.ndarray) -> np.ndarray:
+    """Drop the pieces of a mask that have no sure pixel, and fill such holes; both are [H, W].
+
+    This is hysteresis, as in Canny's edge detector. Size plays no part, so small things stay.
+    """
+    logits = logit(probability.clip(1e-7, 1 - 1e-7))
+    sure = np.clip(NEARLY * logits.max(), LEAST, SURE)
+    pieces = _touching(mask, logits > sure)
+    return ~_touching(~pieces, logits < -sure) if pieces.any() else pieces
+
+
+def _touching(mask: np.ndarray, seeds: np.ndarray) -> np.ndarray:
+    count, labels = cv2.connectedComponents(mask.astype(np.uint8))
+    return mask & (np.bincount(labels[seeds], minlength=count) > 0)[labels]
 
 
 def at_places(mask: np.ndarray, places: Sequence[str]) -> np.ndarray:

@@ -27,7 +27,7 @@ from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
 from losh.masking.candidates.stored import read_candidates
 from losh.masking.candidates.trained import TrainedChooser
 from losh.masking.inference.footage import Footage, scene_of
-from losh.masking.inference.pieces import at_places, sharpened, steadied
+from losh.masking.inference.pieces import at_places, confirmed, sharpened, steadied
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.pretrained.weights import find_weights
@@ -143,7 +143,8 @@ class TrainedFirst(LoshSam2):
                 own = [objects[pairs.index(pair)] for pair in reading.sentences]
                 probability = np.max([one.probability(size) for one in own], 0)
                 mask = sharpened(probability, image, cell) > self.network.predictor.threshold
-                found[sentence].masks.append(code := encode(at_places(mask, reading.places)))
+                mask = at_places(confirmed(mask, probability), reading.places)
+                found[sentence].masks.append(code := encode(mask))
                 found[sentence].confidences[t] = max(one.score for one in own) if code else 0.0
         return {
             sentence: Ranking.of(sentence, [one], [max(one.confidences.values())], [0])

@@ -54,8 +54,13 @@ class FrozenBackbone(Backbone):
         """Turn frozen features [B, T, h, w, C] of an input of `size` (H, W) into the levels."""
         # The same channels in a whole clip, whose frames the consistency loss compares.
         ones = torch.ones_like(patches[:, :1, :1, :1], dtype=torch.float32)
-        x = patches.float() * F.dropout(ones, self.dropout, self.training)
-        x = self.project(x.flatten(0, 1)).permute(0, 3, 1, 2)
+        kept, (linear, norm) = F.dropout(ones, self.dropout, self.training), self.project
+        # Dropping columns of the small weight saves a pass over the large features.
+        clips = [
+            F.linear(clip.float(), linear.weight * channels.flatten(), linear.bias)
+            for clip, channels in zip(patches, kept, strict=True)
+        ]
+        x = norm(torch.cat(clips)).permute(0, 3, 1, 2)
         levels = []
         for layer, stride in zip(self.rescale, self.strides, strict=True):
             level, (rows, columns) = layer(x), (-(-side // stride) for side in size)

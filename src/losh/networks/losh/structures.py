@@ -283,7 +283,7 @@ def stack_padded(maps: Sequence[Tensor]) -> Tensor:
     """Stack B maps [T, h_i, w_i, C] as [B, T, h, w, C], with zeros below and on the right."""
     height, width = (max(x.shape[axis] for x in maps) for axis in (1, 2))
     pads = ((0, 0, 0, width - x.shape[2], 0, height - x.shape[1]) for x in maps)
-    return torch.stack([F.pad(x, pad) for x, pad in zip(maps, pads, strict=True)])
+    return torch.stack([F.pad(x, p) if any(p) else x for x, p in zip(maps, pads, strict=True)])
 
 
 def tensor_like(values: Sequence[Any], like: Tensor) -> Tensor:
