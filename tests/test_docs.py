@@ -23,7 +23,7 @@ PRESENT = [page for page in PAGES if page.name != "CHANGELOG.md"]
 LINK = re.compile(r"!?\[[^\]]*\]\(((?!https?:|mailto:)[^)\s]+)\)")
 FENCED = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
 HEADING = re.compile(r"^#{1,6} +(.+?) *$", re.MULTILINE)
-FOLDERS = "src|stages|scripts|tests|docs|recipes|metrics(?=/objects|/real_video)"
+FOLDERS = "src|stages|scripts|tests|docs|recipes|metrics(?=/objects|/own_clips|/real_video)"
 """Of metrics/, those of recorded scores: the stages write the others."""
 FILE = re.compile(rf"(?<![\w./<-])(?:{FOLDERS})/[\w./-]*\w")
 

@@ -20,7 +20,7 @@ from losh.core.media.j_and_f import stored_j_and_f
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.data.clips.samples import Sample, build_samples, read_expressions
-from losh.data.subjects import Groundwork, Pair, Subject, read_as
+from losh.data.subjects import MARGIN, Groundwork, Pair, Subject, read_as
 from losh.data.validation import held_out_videos
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.footage import FAMILIAR, Footage, likeness, scene_of
@@ -28,8 +28,8 @@ from losh.masking.inference.predictor import Predictor
 from losh.networks.losh.structures import FrameSizes, size_of
 
 UNCHECKED = 0.5
-"""The J&F that the network is trusted with where no clip is held out. Ten labelled frames of one
-clip gave about that much on other clips of the larynx."""
+"""The J&F that the network is trusted with where no clip is held out: a little less than ten
+labelled frames give on the larynx (docs/own_clips.md)."""
 SCENES = 48
 """Training frames whose look the model file keeps."""
 
@@ -56,13 +56,14 @@ def compare_with_fallback(params: Params, predictor: Predictor, root: Path) -> d
             ground.scores.setdefault(subject, []).extend(scores)
     known, shown = _shown_subjects(training, ground, stores)
     trained = _held_out_scores(predictor, held_out, known, ground, stores, root)
-    estimate = fmean(trained.values()) if trained else UNCHECKED
+    untrained = {name: fmean(ground.scores.get(name, [0.0])) for name in known}
+    estimate = estimate_for_others(trained, untrained)
     subjects = {
         name: Subject(
             pairs,
             shown[name],
             trained=round(trained.get(name, estimate), 4),
-            untrained=round(fmean(ground.scores.get(name, [0.0])), 4),
+            untrained=round(untrained[name], 4),
             held_out=name in trained,
         )
         for name, pairs in known.items()
@@ -79,6 +80,18 @@ def compare_with_fallback(params: Params, predictor: Predictor, root: Path) -> d
         "subjects": {name: asdict(one) for name, one in subjects.items()},
         "footage": asdict(Footage(scenes.astype(float).round(3).tolist(), round(float(least), 3))),
     }
+
+
+def estimate_for_others(trained: dict[str, float], untrained: dict[str, float]) -> float:
+    """Return the J&F that the network is trusted with for subjects that no held-out clip has.
+
+    It is the mean over the held-out subjects, `trained`. If the network won none of them, nothing
+    shows that it carries over to other clips, and the estimate is 0.
+    """
+    if not trained:
+        return UNCHECKED
+    has_won = any(score > untrained[name] + MARGIN for name, score in trained.items())
+    return fmean(trained.values()) if has_won else 0.0
 
 
 def _shown_subjects(

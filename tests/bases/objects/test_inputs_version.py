@@ -18,7 +18,7 @@ READERS = {
     "short_text": "colours negation openings shorten sides subject tags things wording words",
     "bases/objects": "appearance geometry inputs words",
 }
-DIGESTS = {2: "4f3a80a8bc40"}
+DIGESTS = {2: "9f60c72f23e9"}
 
 
 def literals(source):

@@ -46,7 +46,7 @@ def study(tmp_path_factory):
     model = losh.load(
         root / "data/model/model.safetensors", settings=losh.Settings(zero_shot=QUICK)
     )
-    return root, model, painted(images[18:21], 3)
+    return root, model, painted(images[17:20], 3)
 
 
 def test_a_new_thing_is_learnt_and_left_empty_where_it_is_absent(study):

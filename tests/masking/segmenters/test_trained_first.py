@@ -33,6 +33,7 @@ from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.predict.predict import Session
+from losh.train.fallback import estimate_for_others
 from losh.train.inputs import load_train_samples
 
 SIZE, FRAMES = (64, 96), 6
@@ -126,6 +127,7 @@ def test_another_wording_is_read_as_the_trained_one(model, capsys):
 
 def test_other_things_and_other_footage_are_left_to_the_untrained_model(model, capsys):
     assert score(model.segment(TEST.frames, "the person"), 2) > 0.9
+    assert "no training sentence has its subject" in capsys.readouterr().err
     record = model.tracker.record
     opposite = (-np.array(record["footage"]["scenes"])).tolist()
     footage = record["footage"] | {"scenes": opposite}
@@ -171,6 +173,12 @@ def test_a_subject_that_valid_lacks_is_tried_on_training_frames(study, tmp_path)
     run_study(root, params.model_copy(update={"train": short}))
     disc = subjects_of(root)["disc"]["choice"]
     assert not disc["held_out"] and not disc["pays"] and disc["untrained"] > 0.9
+
+
+def test_a_network_that_won_no_held_out_subject_is_trusted_with_no_other():
+    untrained = {"person": 0.8, "tube": 0.1, "tool": 0.0}
+    assert estimate_for_others({"person": 0.4}, untrained) == 0
+    assert estimate_for_others({"person": 0.4, "tube": 0.6}, untrained) == 0.5
 
 
 def test_void_pixels_and_padding_get_no_gradient(study):

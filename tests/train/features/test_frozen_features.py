@@ -103,7 +103,9 @@ def batches(monkeypatch):
     """The number of frames in each call of DINOv2."""
     sizes, forward = [], transformers.Dinov2Model.forward
     monkeypatch.setattr(
-        transformers.Dinov2Model, "forward", lambda m, x: sizes.append(len(x)) or forward(m, x)
+        transformers.Dinov2Model,
+        "forward",
+        lambda m, x, **options: sizes.append(len(x)) or forward(m, x, **options),
     )
     return sizes
 
@@ -222,13 +224,16 @@ def test_two_processes_learn_what_one_does(light, cached, trained, tmp_path):
 @pytest.mark.integration
 @pytest.mark.parametrize("every", [1, 2])
 def test_the_recipe_for_own_data_trains_and_scores(every, light, tmp_path, monkeypatch):
-    """With masks in every frame whole videos are scored, which the cache does not hold."""
+    """With masks in every frame whole videos are scored, which the cache does not hold.
+
+    This is the head alone; test_trained_first.py has it with its fallback.
+    """
     monkeypatch.setenv("LOSH_MY_CLIPS", str(make_own_folder(tmp_path / "own", every)))
     use_recipe("my_videos", ROOT / "recipes", tmp_path / "params.yaml")
     raw, siglip = parse_yaml((tmp_path / "params.yaml").read_text()), light["model__text_encoder"]
-    raw["model"]["text_encoder"] = raw["model"]["backbone"]["aligned"] = siglip
-    raw["model"]["backbone"]["checkpoint"] = light["model__backbone__checkpoint"]
-    raw["train"] |= {"epochs": 2, "short_side": 48}
+    raw["model"]["text_encoder"] = siglip
+    raw["model"]["backbone"] |= {"checkpoint": light["model__backbone__checkpoint"], "layers": [1]}
+    raw["train"] |= {"epochs": 2, "steps_per_epoch": 3, "short_side": 48, "fallback": None}
     params, data, scratch = check_params(raw), tmp_path / "data", tmp_path / "scratch"
     check_features(params)
     store_dataset(tmp_path, data, "my_clips", params.datasets["my_clips"])

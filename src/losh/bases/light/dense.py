@@ -33,6 +33,8 @@ from losh.networks.losh.structures import (
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE
 
+CONTEXT = 3
+"""Blocks that mix neighbouring patches; each sees one patch further."""
 POOL = 4
 """Patches along a side of the transformer's cells."""
 WAVES, FREQUENCY = 256, 6.0
@@ -43,6 +45,8 @@ PLACE = 3.0
 """A frame's edges lie at plus and minus this, so that a small weight can switch a side off."""
 PRIOR = -2.0
 """The logit of an untrained pixel: most of a frame is not the object."""
+BAND, BAND_WEIGHT = 2, 4.0
+"""Cells within BAND of an outline get this much more cross-entropy; the inside is learnt early."""
 
 
 @dataclass(frozen=True)
@@ -94,7 +98,7 @@ class DenseLight(RVOSPipeline):
         super().__init__(params, model, text_encoder)
         channels, width, text = self.backbone.channels[0], params.d_model, self.text_encoder.width
         self.place = nn.Conv2d(2, channels, 1)
-        self.context = ContextBlock(channels)
+        self.context = nn.ModuleList(ContextBlock(channels) for _ in range(CONTEXT))
         self.pixels = PixelDecoder(channels, params.kernel_dim)
         self.video_projection = nn.Sequential(nn.Linear(channels, width), nn.LayerNorm(width))
         self.text_projection = TextProjection(text, width, params.dropout)
@@ -117,8 +121,9 @@ class DenseLight(RVOSPipeline):
     def project(self, video: VideoFeats) -> VideoFeats:
         """Make the cells and the pixel features."""
         x, frames, pad = (x.flatten(0, 1) for x in (video.levels[0], video.maps[0], video.pads[0]))
-        inside = ~pad[:, None]
-        patches = self.context(x + self.place(coordinates(pad)), inside) * inside
+        inside, patches = ~pad[:, None], x + self.place(coordinates(pad))
+        for block in self.context:
+            patches = block(patches, inside) * inside
         pixels = self.pixels(patches, frames)
         fine = resize_pad(video.pad, pixels.shape[2:])
         pixels = torch.cat([pixels, PLACE * coordinates(fine.flatten(0, 1))], 1)
@@ -232,7 +237,8 @@ class DenseObjective(Objective):
         """See Objective. Void pixels count in neither loss."""
         logits, truth = masks.flatten(0, 1), torch.cat([one.masks[0] for one in targets])
         known = 1 - torch.cat([one.void for one in targets if one.void is not None])
-        entropy = known * F.softplus(logits) - truth * logits
+        band = sum(F.max_pool2d(x, 2 * BAND + 1, 1, BAND) for x in (truth, -truth))
+        entropy = (known * F.softplus(logits) - truth * logits) * (1 + BAND_WEIGHT * band)
         chance = logits.sigmoid()
         shared, total = (x.sum((1, 2)) for x in (chance * truth, chance * known + truth))
         return {

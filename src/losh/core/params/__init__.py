@@ -103,6 +103,8 @@ class Params(Section):
     @property
     def fallback_model(self) -> str | None:
         """The zero-shot model that a training is compared with, or None."""
+        if self.zero_shot_model or not self.train.fallback:
+            return None
         return self.train.fallback if self.train.epochs > 0 else None
 
     @property

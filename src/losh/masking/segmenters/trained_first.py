@@ -85,6 +85,8 @@ class TrainedFirst(LoshSam2):
         readings = {}
         for sentence in dict.fromkeys(sentences):
             subject = self._subject_of(sentence, guess=is_familiar)
+            if subject is None and is_familiar:
+                self._note(f'{self.name} masks "{sentence}": no training sentence has its subject')
             if subject is None or not subject.pays:
                 continue
             if not is_familiar:

@@ -55,6 +55,7 @@ class FrozenBackbone(Backbone):
         # The same channels in a whole clip, whose frames the consistency loss compares.
         ones = torch.ones_like(patches[:, :1, :1, :1], dtype=torch.float32)
         kept, (linear, norm) = F.dropout(ones, self.dropout, self.training), self.project
+        assert isinstance(linear, nn.Linear)
         # Dropping columns of the small weight saves a pass over the large features.
         clips = [
             F.linear(clip.float(), linear.weight * channels.flatten(), linear.bias)
