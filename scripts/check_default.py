@@ -16,7 +16,7 @@ from losh.errors import UserError, friendly
 
 SCORES = Path("metrics/eval/moving_shapes.json")
 LOWEST = 0.65
-"""Of mean IoU. Seeds and processors have given 0.69 to 0.75."""
+"""Of mean IoU. Seeds and processors have given 0.68 to 0.70."""
 OUTPUTS = ("data/", "metrics/")
 
 

@@ -54,7 +54,7 @@ class Settings:
     zero_shot: Mapping[str, Any] = field(default_factory=dict, hash=False)
     """Keys of the section zero_shot, which override those of ./params.yaml."""
     quality: Quality | None = None
-    """best: SAM 2 as published. None: as zero_shot.quality, by default best on CUDA only."""
+    """best: SAM 2 at full size, in every frame. None: as zero_shot.quality; best on CUDA only."""
 
     def __post_init__(self) -> None:
         for name, value, choices in (("rule", self.rule, Rule), ("mode", self.mode, Mode)):

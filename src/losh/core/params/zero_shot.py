@@ -34,7 +34,7 @@ class ZeroShotParams(Section):
     max_objects: int = Field(default=10, ge=1, le=1000)
     """Largest number of objects per prompt; for losh_sam2, per five key frames."""
     quality: Literal["fast", "best", "auto"] | None = None
-    """best: SAM 2 as published (1024 px, every frame); fast: use the sam2_ keys; auto: best on
+    """best: SAM 2 at 1024 px, in every frame; fast: use the sam2_ keys; auto: best on
     CUDA. null: fast in the stages; auto in losh predict unless a sam2_ key is changed."""
     precision: Literal["fp32", "bf16", "auto"] | None = None
     """Precision of losh_sam2 and SAM 2. auto: bf16 where the GPU or CPU has it natively. null: fp32
