@@ -23,6 +23,5 @@ train:
   start_from: embedded
   backbone_learning_rate: 6.0e-4
   warmup_steps: 10
-  validation_fraction: 0.0 # one epoch leaves nothing to choose
 evaluate:
   untrained: true
