@@ -12,6 +12,7 @@ from losh.core.media.masks import encode, mask_iou
 from losh.core.params import ZeroShotParams
 from losh.masking.candidates.proposals import Proposer
 from losh.masking.tracking.follower import Follower
+from losh.masking.tracking.trail import Trail
 from losh.masking.zero_shot.find import make_model
 from losh.networks.pretrained import computing
 from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
@@ -160,3 +161,17 @@ def test_a_gpu_encodes_the_key_frames_together(params, tmp_path, monkeypatch):
             make_model("losh_sam2", params, gpu.device).proposals(CLIP, [("a person",) * 2])
     assert batches == [params.key_frames] and set(waits_of_linking) == {1}
     assert ours(gpu) - sum(waits_of_linking) == 2 * params.key_frames, gpu.waits
+
+
+@pytest.mark.parametrize("doubted", [None, BATCH + 3])
+def test_a_gpu_checks_its_masks_by_the_batch_and_goes_back_if_one_fails(
+    params, monkeypatch, doubted
+):
+    monkeypatch.setattr(Trail, "admits", lambda _, t, *__: t != doubted)
+    params, objects = changed(params, quality="best", cuts=True), [[Prompt(0, point=(4, 4))]]
+    (expected,) = Follower(CLIP, params, CPU).track(objects)
+    with pretend_gpu("cuda") as gpu:
+        (found,) = Follower(CLIP, params, gpu.device).track(objects)
+    assert [t for t, mask in enumerate(found) if not mask] == [doubted] * bool(doubted)
+    assert min(map(mask_iou, found, expected)) > 0.98
+    assert ours(gpu) == 2 * (3 + BATCH * bool(doubted)), gpu.waits

@@ -1,17 +1,16 @@
 """Track in every whole frame on a GPU: frames are encoded, and masks fetched, in batches."""
 
 from collections.abc import Iterator, Sequence
-from itertools import islice
+from copy import deepcopy
+from itertools import combinations, groupby, islice, product
 
 import numpy as np
 import torch
 
-from losh.core.media.masks import Rle
+from losh.masking.tracking.company import SAME, Found, kept_neighbours, share_pixels
+from losh.masking.tracking.sweep import Sweep, has_neighbours
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import Sam2, Track, paste_all
-
-Found = dict[int, tuple[Rle | None, float]]
-"""By object: its mask in one frame, and the confidence in that mask."""
 
 
 def follow_in_batches(
@@ -36,3 +35,67 @@ def follow_in_batches(
             for (t, i, _, _), mask, score in zip(pending, masks, scores, strict=True):
                 found[t][i] = mask, score
         yield from found.items()
+
+
+class BatchedSweep(Sweep):
+    """A `Sweep` of every whole frame that checks its masks once per batch.
+
+    Where a check fails, the batch is propagated again frame by frame, from the same features.
+    """
+
+    def through(self, images: Iterator[np.ndarray]) -> Iterator[tuple[int, Found]]:
+        """See Sweep."""
+        numbered = zip(self.numbers, self.encoder.ahead(self.numbers, images), strict=True)
+        while batch := [*islice(numbered, self.encoder.sam.batch)]:
+            for may_start, group in groupby(batch, lambda one: self._may_start(one[0])):
+                run = dict(group)
+                if found := not may_start and self._at_once(run):
+                    yield from found.items()
+                    continue
+                for t, image in run.items():
+                    yield t, self._accept(t, image, self._look(t, image))
+
+    def _may_start(self, t: int) -> bool:
+        return t in self.starts or any(has_neighbours(prompt) for _, prompt in self.prompts[t])
+
+    def _at_once(self, run: dict[int, np.ndarray]) -> dict[int, Found] | None:
+        """Propagate through some frames; None, and nothing changes, unless all objects go on."""
+        company = [*self.objects.values(), *self.neighbours]
+        trails = [deepcopy(one.trail) for one in company if one.trail and one.mask]
+        if not company or len(trails) < len(company):
+            return None
+        restorers = [one.track.checkpoint() for one in company]
+        keeps_apart = self.guards or self.neighbours
+        apart = [
+            (a.track, b.track) for a, b in combinations(company, 2) if keeps_apart and a.meets(b)
+        ]
+        logits, confidences, overlaps = [], [], []
+        for t in run:
+            (frame,) = self.encoder.kept[t]
+            for one in company:
+                one.track.advance(frame)
+            for first, second in apart:
+                a, b = first.logits > 0, second.logits > 0
+                overlaps.append((a & b).sum() / (a | b).sum())
+                share_pixels(first, second)
+            logits += [one.track.logits for one in company]
+            confidences += [one.track.confidence for one in company]
+        masks = paste_all(logits, frame.window, frame.size)
+        numbers = torch.stack(confidences + overlaps).tolist()
+        is_sound = all(overlap <= SAME for overlap in numbers[len(masks) :])
+        for (t, trail), mask in zip(product(run, trails), masks, strict=True):
+            if not (is_sound and mask and trail.is_expected(t, run[t], mask)):
+                for restore in restorers:
+                    restore()
+                return None
+            trail.add(t, run[t], mask)
+        for one, trail, mask in zip(company, trails, masks[-len(company) :], strict=True):
+            one.trail, one.mask = trail, mask
+        found, scored = {}, [*zip(masks, numbers, strict=False)]
+        for k, t in enumerate(run):
+            found[t] = self.latest = dict(
+                zip(self.objects, scored[k * len(company) :], strict=False)
+            )
+            del self.encoder.kept[t]
+        self.neighbours = kept_neighbours(self.neighbours, self.objects.values())
+        return found

@@ -24,6 +24,9 @@ SAME = 0.5
 NEIGHBOURS = 2
 """Most that are followed at once: each costs as much memory attention as an object."""
 
+Found = dict[int, tuple[Rle | None, float]]
+"""By object: its mask in one frame, and the confidence in that mask."""
+
 
 @dataclass(eq=False)
 class Followed:
@@ -89,10 +92,15 @@ def settle(t: int, company: Collection[Followed]) -> None:
         if overlap > SAME and max(fits) > 2 * min(fits):
             (other if fits[0] > fits[1] else one).mask = None
             continue
-        is_lower = one.track.logits < other.track.logits
-        one.track.cede(is_lower)
-        other.track.cede(~is_lower)
+        share_pixels(one.track, other.track)
         one.mask, other.mask = one.track.mask, other.track.mask
+
+
+def share_pixels(one: Track, other: Track) -> None:
+    """Apply the non-overlap constraint: a pixel that both tracks claim goes to the surer."""
+    is_lower = one.logits < other.logits
+    one.cede(is_lower)
+    other.cede(~is_lower)
 
 
 def rivals_of(prompts: Sequence[Prompt]) -> Rivals:

@@ -9,12 +9,12 @@ import cv2
 import numpy as np
 
 from losh.core.media.masks import Box, Rle, box_iou, box_of, mask_iou
-from losh.masking.tracking.batches import Found
 from losh.masking.tracking.carrying import Skipped
 from losh.masking.tracking.company import (
     NEIGHBOURS,
     SAME,
     Followed,
+    Found,
     kept_neighbours,
     new_neighbours,
     rivals_of,

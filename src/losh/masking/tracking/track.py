@@ -10,7 +10,8 @@ from losh.core.media.masks import Rle
 from losh.core.media.resizing import resize_frame
 from losh.core.media.videos import Video, frames_from
 from losh.core.runtime.progress import Progress
-from losh.masking.tracking.batches import Found, follow_in_batches
+from losh.masking.tracking.batches import BatchedSweep, follow_in_batches
+from losh.masking.tracking.company import Found
 from losh.masking.tracking.encoder import BUFFER, Encoder
 from losh.masking.tracking.sweep import Sweep, has_neighbours
 from losh.networks.pretrained.prompts import Prompt
@@ -114,7 +115,7 @@ def _follow(
     if step == 1 and encoder.sam.batch > 1 and not encoder.sam.is_reduced:
         if not guards and not any(map(has_neighbours, chain(*objects))):
             return follow_in_batches(encoder.sam, objects, numbers, images)  # nothing to wait for
-        images = encoder.ahead(numbers, images)
+        return BatchedSweep(encoder, objects, numbers, step, guards, joined).through(images)
     return Sweep(encoder, objects, numbers, step, guards, joined).through(images)
 
 

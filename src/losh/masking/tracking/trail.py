@@ -80,6 +80,11 @@ class Trail:
         near = np.union1d(pieces[top:bottom, left:right], [0])
         return ~np.isin(pieces, near) if len(near) > 1 else None
 
+    def is_expected(self, t: int, image: np.ndarray, mask: Rle) -> bool:
+        """Whether a mask is admitted as it is."""
+        strays = self.strays(t, mask)
+        return (strays is None or not strays.any()) and self.admits(t, image, mask)
+
     def _goes_on(self, t: int, mask: Rle) -> bool:
         return not self.is_lost and box_iou(self.reach(t), box_of(mask)) > 0
 

@@ -1,7 +1,7 @@
 """SAM 2 at any input side: encode a part of a frame, segment in it, carry a mask to the next."""
 
-from collections.abc import Iterable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache, partial
 from typing import Any
@@ -9,14 +9,16 @@ from typing import Any
 import numpy as np
 import torch
 import transformers
+from scipy.ndimage import binary_dilation
 from torch import Tensor
-from torch.nn.functional import adaptive_avg_pool2d, interpolate
+from torch.nn.functional import adaptive_avg_pool2d, interpolate, max_pool2d
 from transformers.image_utils import SizeDict
 
 from losh.core.media.masks import Box, Rle, box_of, decode, encode, mask_iou
 from losh.core.media.videos import Size
 from losh.core.params import ZeroShotParams
 from losh.networks.pretrained.computing import autocast, is_best, precision_of
+from losh.networks.pretrained.focus import focused
 from losh.networks.pretrained.prompts import Outline, Prompt
 from losh.networks.pretrained.weights import find_weights, set_existing
 
@@ -35,6 +37,10 @@ POINT, CORNERS = [1], [2, 3]
 """SAM 2's labels of a point on the object, and of a box's two corners."""
 SURE = 8.0
 """Logit of the pixels of a mask that points correct."""
+RECENT = "non_cond_frame_outputs"
+"""The key of the memories in a session."""
+EXPECTED = 0.8
+"""Share of a mask that must lie where tokens were not pruned, or all tokens are read again."""
 
 Window = tuple[int, int, int, int]
 """The part of a frame that is encoded: left, top, right and bottom in pixels."""
@@ -288,6 +294,9 @@ class Track:
     def __init__(self, sam: Sam2, frame: Encoded, prompt: Prompt, length: int) -> None:
         """Start at a prompt, for at most `length` frames including that one."""
         self.sam, self.steps, self.is_pending = sam, 0, False
+        self._covered: list[np.ndarray] = []
+        self._last: Rle | None = None
+        self._prunes = sam.is_reduced and sam.device.type == "cpu"  # a GPU would have to wait
         self.session: Any = sam.processor.init_video_session(inference_device=sam.device)
         # The session gets features instead of pixels, but counts its frames here.
         set_existing(self.session, processed_frames=range(length))
@@ -314,22 +323,64 @@ class Track:
             self._remember()
         features = {"vision_feats": frame.levels, "vision_pos_embeds": [frame.positions]}
         self.session.cache.cache_vision_features(self.steps, features)
-        model, ious, is_first = self.sam.model, [], self.steps == 0
+        is_first, near = self.steps == 0, self._near(frame)
+        self._find(frame, near)
+        if near is not None:
+            cells = self._cells()
+            if (cells & near).sum() <= EXPECTED * cells.sum():
+                self._find(frame, None)
+        self.steps, self.is_pending = self.steps + is_first, not is_first
+        if is_first:
+            self._note_cells()
+
+    def _near(self, frame: Encoded) -> np.ndarray | None:
+        """Return the cells around the object in its memories and at its last place; None: all."""
+        if not (self._covered and self._last and self.mask):
+            return None
+        cells = np.any(self._covered, 0)
+        corner, end = np.reshape(frame.window, (2, 2))
+        box = (np.reshape(box_of(self._last), (2, 2)) - corner) / (end - corner) * len(cells)
+        left, top, right, bottom = box.clip(0).astype(int).ravel()
+        cells[top : bottom + 1, left : right + 1] = True
+        return binary_dilation(cells)
+
+    def _cells(self) -> np.ndarray:
+        """Return the cells of the last level that the mask touches: bool [h, w]."""
+        return (max_pool2d(self.logits[None].float(), 4)[0] > 0).numpy()
+
+    def _note_cells(self) -> None:
+        if self._prunes:
+            self._last = self.mask
+            self._covered.append(self._cells())
+            del self._covered[1 : 1 - self.sam.model.num_maskmem]
+
+    def _find(self, frame: Encoded, near: np.ndarray | None) -> None:
+        model, ious = self.sam.model, []
+        focus = nullcontext() if near is None else focused(model.memory_attention, near)
         # The network's output lacks the IoU that its decoder expects of the mask.
         hook = model.mask_decoder.register_forward_hook(lambda *call: ious.append(call[2][1].max()))
-        with hook, self.sam.computing():
-            output = model(self.session, self.steps, run_mem_encoder=is_first)
+        with hook, focus, self.sam.computing():
+            output = model(self.session, self.steps, run_mem_encoder=self.steps == 0)
         self.frame, self.logits = frame, output.pred_masks[0, 0]
         self.presence = output.object_score_logits.float().max()
         self.confidence = self.presence.sigmoid() * ious[0].float()
         """That the object is in the latest frame, times the expected IoU of its mask."""
         self.__dict__.pop("mask", None)
-        self.steps, self.is_pending = self.steps + is_first, not is_first
 
     def cede(self, cells: Tensor) -> None:
         """Take cells of the latest frame, bool in the shape of `logits`, out of the mask."""
         self.logits = torch.where(cells & (self.logits > 0), -self.logits, self.logits)
         self.__dict__.pop("mask", None)
+
+    def checkpoint(self) -> Callable[[], None]:
+        """Return a function that takes back all frames which are given from now on."""
+        outputs = self.session.output_dict_per_obj[0]
+        state, memories = dict(vars(self), _covered=[*self._covered]), dict(outputs[RECENT])
+
+        def restore() -> None:
+            self.__dict__, outputs[RECENT] = state, memories
+
+        return restore
 
     def forget(self) -> None:
         """Keep the latest frame out of the memory, so that it or an earlier one may follow."""
@@ -349,8 +400,9 @@ class Track:
             )
         if (hidden := model.occlusion_spatial_embedding_parameter) is not None:
             memory = memory + (self.presence <= 0) * hidden
-        outputs = self.session.output_dict_per_obj[0]["non_cond_frame_outputs"]
+        outputs = self.session.output_dict_per_obj[0][RECENT]
         outputs[self.steps].update(maskmem_features=memory.bfloat16(), maskmem_pos_enc=positions)
+        self._note_cells()
         self.steps += 1
         outputs.pop(self.steps - LOOK_BACK, None)
 
