@@ -166,6 +166,7 @@ stages:
         - src/losh/networks/losh/structures.py
         - src/losh/networks/pretrained/computing.py
         - src/losh/networks/pretrained/detectors.py
+        - src/losh/networks/pretrained/focus.py
         - src/losh/networks/pretrained/frozen/recipe.py
         - src/losh/networks/pretrained/frozen/store.py
         - src/losh/networks/pretrained/frozen/text.py
@@ -175,9 +176,11 @@ stages:
         - src/losh/networks/pretrained/sam2.py
         - src/losh/networks/pretrained/siglip.py
         - src/losh/networks/pretrained/weights.py
+        - src/losh/short_text/classes.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
+        - src/losh/short_text/scope.py
         - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py
@@ -209,6 +212,7 @@ stages:
         - src/losh/bases/objects/files.py
         - src/losh/bases/objects/geometry.py
         - src/losh/bases/objects/inputs.py
+        - src/losh/bases/objects/kinds.py
         - src/losh/bases/objects/mirror.py
         - src/losh/bases/objects/network.py
         - src/losh/bases/objects/words.py
@@ -236,14 +240,17 @@ stages:
         - src/losh/networks/losh/structures.py
         - src/losh/networks/pretrained/computing.py
         - src/losh/networks/pretrained/detectors.py
+        - src/losh/networks/pretrained/focus.py
         - src/losh/networks/pretrained/grounding_dino.py
         - src/losh/networks/pretrained/prompts.py
         - src/losh/networks/pretrained/sam2.py
         - src/losh/networks/pretrained/siglip.py
         - src/losh/networks/pretrained/weights.py
+        - src/losh/short_text/classes.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
+        - src/losh/short_text/scope.py
         - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py
@@ -388,9 +395,11 @@ stages:
         - src/losh/masking/zero_shot/losh_sam2.py
         - src/losh/masking/zero_shot/model.py
         - src/losh/networks
+        - src/losh/short_text/classes.py
         - src/losh/short_text/colours.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
+        - src/losh/short_text/scope.py
         - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py

@@ -2,6 +2,7 @@
 
 import pytest
 
+from losh.short_text.classes import names
 from losh.short_text.things import ALL
 from losh.short_text.wording import (
     class_of,
@@ -11,6 +12,7 @@ from losh.short_text.wording import (
     is_still,
     places_of,
     rest_of,
+    split_lack,
     subject_of,
 )
 
@@ -114,3 +116,36 @@ def test_a_count_is_the_subjects_own():
     others = ["two from the left", "one of the two dogs", "two tone car", "two dogs and a cat"]
     counts |= dict.fromkeys([*others, "all black dog", "the dog between two men", ""], 0)
     assert {text: count_of(text) for text in counts} == counts
+
+
+@pytest.mark.parametrize(
+    ("text", "places", "rest", "lacked"),
+    [
+        ("the woman next to the man without a hat", [], 0, ""),
+        ("the dog beside a boy who has no shoes", [], 0, ""),
+        ("the woman next to the man, without a hat", [], 0, "a hat"),
+        ("a man on a horse without a helmet", [], 0, "a helmet"),
+        ("a man standing on a wagon", [], 0, ""),
+        ("a child sitting in a wheelbarrow", [], 0, ""),
+        ("a man standing on the left", ["left"], 1, ""),
+        ("the man beside a parked car", [], 0, ""),
+        ("the girl behind the man who is sitting", [], 0, ""),
+        ("the girl behind the man is sitting", [], 1, ""),
+        ("a man raising his lower leg", [], 0, ""),
+        ("a boy lifting the front wheel", [], 0, ""),
+        ("the girl holding the smallest cat", [], 0, ""),
+        ("the woman looking at the man on the left", [], 0, ""),
+        ("the woman holding a baby on the left", ["left"], 0, ""),
+        ("the bottle on the top shelf", ["top"], 0, ""),
+        ("the hat of the man on the left", ["left"], 0, ""),
+    ],
+)
+def test_a_place_a_rest_and_a_lack_belong_to_their_own_noun(text, places, rest, lacked):
+    assert (places_of(text), rest_of(text), split_lack(text)[1]) == (places, rest, lacked)
+
+
+def test_a_thing_names_its_classes_by_any_usual_noun():
+    labels = ["bicycle", "motorcycle", "cup", "wine glass", "dog", "hot dog", "person", "surfboard"]
+    named = {"bmx bike": labels[:2], "glass": labels[2:4], "wine glass": ["wine glass"]}
+    named |= {"hot dog": ["hot dog"], "surfer": ["person"], "surf-board": ["surfboard"], "pig": []}
+    assert {thing: [x for x in labels if names((thing,), x)] for thing in named} == named

@@ -1,6 +1,7 @@
 """Name the things that an expression asks to mask, for a detector. Needs no tagger.
 
-Parts of speech are guessed from word lists and endings, then corrected like the tagger's.
+Parts of speech are guessed from word lists and endings, then corrected like the tagger's. On
+captions they name the right class more often than spaCy's do.
 """
 
 import re
@@ -9,7 +10,7 @@ from functools import lru_cache
 from itertools import takewhile
 
 from losh.short_text import words as lists
-from losh.short_text.negation import EXCEPT, denials, written_out
+from losh.short_text.negation import EXCEPT, denials
 from losh.short_text.openings import opening
 from losh.short_text.tags import END, corrected
 from losh.short_text.words import PERSONS, READ, Word, any_of, is_being, listed, word_set
@@ -103,11 +104,6 @@ GROUP = re.compile(
     r"all (?:of (?:them|these|those) |$)"
     r"|(?:(?:the|a|this|that) )?(?:(?:whole|entire) group|(?:whole |entire )?(?:herd|flock)) "
 )
-LACK = re.compile(
-    r"(?<!\S)(?:(?:and|but) )?(?:(?:who|that|which) )?"
-    r"(?:with ?out|w/?o|(?:(?:with|has|wearing) )?no"
-    r"|(?:(?:is|are|does|do) )?not (?:wear|hold|carry|hav|have)(?:ing)?) (?:any )?"
-)
 
 
 def things_of(sentence: str) -> list[str]:
@@ -116,7 +112,7 @@ def things_of(sentence: str) -> list[str]:
     "the woman's red jacket" gives ["jacket"], "the boy and his bicycle" ["boy", "bicycle"].
     Compounds stay ("wine glass"); articles, numbers, colours, sizes and positions go.
     """
-    words = _tagged(sentence)
+    words = tagged(sentence)
     denied = [denial.span for denial in denials(words) if not denial.of_phrase]
     things = _things([word for i, word in enumerate(words) if not any(i in d for d in denied)])
     if not things and denied and words[denied[0][0]].lower == "not":
@@ -134,7 +130,7 @@ def count_of(sentence: str) -> int:
     "both dogs" and "the two on the left" give 2, "the whole herd" `ALL`. "Two from the left", "one
     of the two dogs" and "two dogs and a cat" give 0.
     """
-    words, things = _tagged(sentence), things_of(sentence)
+    words, things = tagged(sentence), things_of(sentence)
     if not words or len(things) > 1:
         return 0
     rest = [word.lower for word in words[opening(words) :]]
@@ -159,7 +155,7 @@ def count_of(sentence: str) -> int:
 
 def inverse_of(sentence: str) -> str | None:
     """Return X of "everything except X", "" of "the background", and None of other sentences."""
-    words = _tagged(sentence)
+    words = tagged(sentence)
     typed = sentence.translate(lists.APOSTROPHES).split()
     opened = sum(bool(word.text) for word in words[: opening(words)]) if words else 0
     for start in (0, opened):
@@ -171,23 +167,16 @@ def inverse_of(sentence: str) -> str | None:
     return None
 
 
-def split_lack(sentence: str) -> tuple[str, str]:
-    """Return ("a man on the left", "a red hat") of "a man without a red hat on the left".
-
-    "No hat" and "who is not wearing a hat" are read alike. The second text is empty, and the first
-    the sentence, unless it names its subject and then denies one thing.
-    """
-    words = _tagged(written_out(sentence))
-    text = "".join(f"{word.lower} " for word in words)
-    if len(denials(words)) != 1 or not (said := LACK.search(text)):
-        return sentence, ""
-    start, first = (text.count(" ", 0, at) for at in said.span())
-    thing, end = _noun_phrase(words, first)
-    after = [word.lower for word in words[end:]]
-    if not (start and thing) or after[:1] in (["or"], ["nor"], ["of"]):
-        return sentence, ""
-    kept = [word.lower for word in words[:start]] + after[after == ["on"] :]
-    return " ".join(kept), " ".join(word.lower for word in words[first:end])
+def subject_of(expression: str) -> str:
+    """Return the words up to the head noun: "tall man" of "the tall man with a dog"."""
+    if not (words := tagged(expression)):
+        return expression
+    start = opening(words)
+    skipped = lists.DETERMINERS | lists.PLACES | lists.ORDINALS | lists.PREPOSITIONS
+    phrase = [
+        word for word in words[start : noun_phrase(words, start)[1]] if word.lower not in skipped
+    ]
+    return " ".join(word.lower for word in phrase or words)
 
 
 def singular(noun: str) -> str:
@@ -197,6 +186,12 @@ def singular(noun: str) -> str:
     return next((end.sub(one, noun) for end, one in ENDINGS if end.search(noun)), noun)
 
 
+def tagged(sentence: str) -> list[Word]:
+    """Return a sentence's words with guessed tags."""
+    return list(_tagged(sentence))
+
+
+@lru_cache(maxsize=64)
 def _tagged(sentence: str) -> list[Word]:
     split = lists.split_words(" ".join(sentence.split()[:READ]))
     return corrected([Word(text, lower, _guess(lower)) for text, lower in split])
@@ -242,7 +237,7 @@ def _things(words: list[Word]) -> list[str]:
         return []  # "what the man holds" is not the man
     things = []
     while start is not None:
-        thing, end = _noun_phrase(words, start)
+        thing, end = noun_phrase(words, start)
         things.append(thing)
         start = _next_phrase(words, end)
     return [thing for thing in things if thing]
@@ -262,7 +257,7 @@ def _next_phrase(words: list[Word], end: int) -> int | None:
     after = next((i for i in range(joint, len(words)) if _joins_phrase(words, i)), None)
     if after is None or any(w.lower in lists.AUXILIARIES or w.lower == "between" for w in tail):
         return None
-    thing, stop = _noun_phrase(words, after + 1)
+    thing, stop = noun_phrase(words, after + 1)
     nouns = [singular(word.lower) for word in words[end:after] if word.tag in {"NN", "NNS"}]
     parallel = stop < len(words) and words[stop].lower == tail[0].lower
     head = Word(thing, thing.rpartition(" ")[2], "NN")
@@ -277,7 +272,7 @@ def _joins_phrase(words: list[Word], i: int) -> bool:
     return words[i].lower in {"and", "&"} and i + 1 < len(words) and words[i + 1].tag == "DT"
 
 
-def _noun_phrase(words: list[Word], start: int) -> tuple[str, int]:
+def noun_phrase(words: list[Word], start: int) -> tuple[str, int]:
     """Return the thing that the noun phrase at `start` names, or "", and the phrase's end."""
     nouns: list[str] = []
     padded = [*words, END, END, END]  # also the word before the first

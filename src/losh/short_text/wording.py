@@ -4,28 +4,26 @@ This is what the rest of the package asks of a sentence. Nothing here loads spaC
 """
 
 import re
-from collections.abc import Collection
-from itertools import zip_longest
+from functools import lru_cache
 
 from losh.short_text import words as lists
+from losh.short_text.classes import PEOPLE as PEOPLE
+from losh.short_text.classes import class_of as class_of
 from losh.short_text.colours import BASIC_COLOURS as BASIC_COLOURS
 from losh.short_text.colours import COMMON_COLOURS as COMMON_COLOURS
 from losh.short_text.negation import affirmed as affirmed
 from losh.short_text.negation import is_negated as is_negated
 from losh.short_text.negation import negations, written_out
+from losh.short_text.scope import is_of_subject, may_be_carried
+from losh.short_text.scope import split_lack as split_lack
 from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.things import WORN_OR_CARRIED as WORN_OR_CARRIED
 from losh.short_text.things import count_of as count_of
 from losh.short_text.things import inverse_of as inverse_of
-from losh.short_text.things import split_lack as split_lack
+from losh.short_text.things import subject_of as subject_of
 from losh.short_text.things import things_of as things_of
 from losh.short_text.words import any_of
 
-PEOPLE = re.compile(
-    r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
-    r"(person|human|adult|boy|girl|guy|kid|toddler|teenager|mother|father|player|athlete)s?"
-)
-"""Nouns for the class that detectors call person. Others go to the open-vocabulary detector."""
 PLACES = {
     "left": r"left(most)?",
     "right": r"right(most)?",
@@ -35,18 +33,11 @@ PLACES = {
     "near": r"front(?! of)|foreground|closest|nearest|(bigg|larg)(er|est)",
     "far": r"the back(?! of)|background|distance|f[au]rthest|small(er|est)",
 }
-PASSIVE = re.compile(r"\w{3,}ed|tied|used|held|worn|ridden|driven|thrown")
 STILL = re.compile(
     rf"\b(parked|stationary|motionless|still(?! {GOING}\b)|seated|lying|sleeping|waiting|watching|"
     r"(stand(s|ing)|sit(s|ting))(?! up| down)|"
     rf"(not|never|no longer) (the (one )?)?{GOING}(?! {any_of(lists.DETERMINERS)} ))\b"
 )
-ABOARD = re.compile(
-    rf"(?:stand|sit|seat|lying)\w* (?:on|in) (?:top of |the back of )?(?:an?|the|his|her) "
-    rf"(?!parked )(?:(?!{any_of(lists.FUNCTION_WORDS)} )\w+ ){{0,2}}"
-    rf"(?:{any_of(lists.MOVERS - {'ball'})}|horse|cart|(?:skate|surf|snow)board)\b(?! st[oa]\w+)"
-)
-"""Who stands on a vehicle may well move."""
 UNMOVING = re.compile(r"parked|stationary|motionless|(standing )?still|not |never |no longer ")
 """What is not so moves; whoever is not sitting may stand."""
 # What may stand between a negation and what it denies. In "not smiling on the left" and "not in
@@ -73,36 +64,9 @@ def _words(text: str) -> list[str]:
     return re.findall(r"[\w']+", text.lower())
 
 
-def subject_of(expression: str) -> str:
-    """Return the words up to the head noun: "tall man" of "the tall man with a dog"."""
-    ends = lists.PREPOSITIONS | lists.RELATIVES | lists.AUXILIARIES | lists.WEARING | lists.MOVES
-    skipped = lists.DETERMINERS | lists.PLACES | lists.ORDINALS | {"there"}
-    words = _words(expression)
-    subject: list[str] = []
-    for word, following in zip_longest(words, words[1:]):
-        has_noun = bool(subject) and subject[-1] not in lists.COLOURS
-        is_verb = word.endswith("ing") and word not in lists.ING_NOUNS | lists.COMPOUNDS
-        is_verb |= bool(PASSIVE.fullmatch(word)) and following in lists.PREPOSITIONS
-        if (subject and word in ends | lists.DETERMINERS) or (has_noun and is_verb):
-            break
-        if word not in skipped | ends:
-            subject.append(word)
-        if word in lists.HEADS:
-            break
-    return " ".join(subject or words) or expression
-
-
 def subject_name(sentence: str) -> str:
     """Return "surgical tool" of "the surgical tools on the left"."""
     return " and ".join(things_of(sentence)) or subject_of(sentence)
-
-
-def class_of(subject: str, classes: Collection[str]) -> str | None:
-    """Return the detector's class that a subject names, or None."""
-    if "person" in classes and PEOPLE.fullmatch(subject.rpartition(" ")[2]):
-        return "person"
-    named = [name for name in classes if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
-    return max(named, key=len, default=None)
 
 
 def recoloured(expression: str) -> list[str]:
@@ -134,7 +98,7 @@ def places_of(expression: str) -> list[str]:
     An affirmed place outweighs denied ones. Of two sides the first is the subject's: "the left dog
     plays with the right one".
     """
-    return _places(expression)[0]
+    return list(_places(expression)[0])
 
 
 def denies_place(expression: str) -> bool:
@@ -142,12 +106,14 @@ def denies_place(expression: str) -> bool:
     return _places(expression)[1]
 
 
+@lru_cache(maxsize=64)
 def _places(expression: str) -> tuple[list[str], bool]:
     text = " ".join(only_sides(written_out(expression), Role.PLACE).replace("-", " ").split())
     said = {
         one.start(): place
         for place, pattern in PLACES.items()
         for one in re.finditer(rf"\b({pattern})\b", text)
+        if is_of_subject(text, text.rfind(" ", 0, one.end()) + 1, locates=True)
     }
     kept = sorted(start for start in said if not _is_denied(text[:start], TO_PLACE))
     sides = [start for start in kept if said[start] in ("left", "right")]
@@ -173,12 +139,12 @@ def heading_of(expression: str) -> int:
 def rest_of(expression: str) -> int:
     """Return 1 if an expression speaks of rest before any movement, -1 if it denies it, else 0."""
     text = written_out(expression)
-    said = STILL.search(text)
+    said = next((one for one in STILL.finditer(text) if is_of_subject(text, one.start())), None)
     if said is None or re.search(rf"\b{GOING}\b", text[: said.start()]):
         return 0
     if is_negated(said[0]) and heading_of(text):  # "not moving left"
         return 0
-    if ABOARD.match(text, said.start()):
+    if may_be_carried(text, said.start()):
         return 0
     if _is_denied(text[: said.start()], TO_REST):
         return -1 if UNMOVING.match(text, said.start()) else 0

@@ -15,10 +15,12 @@ from losh.masking.candidates.trained import EMBEDDED
 from losh.networks.losh.files import write_stored
 
 READERS = {
-    "short_text": "colours negation openings shorten sides subject tags things wording words",
-    "bases/objects": "appearance geometry inputs words",
+    "short_text": (
+        "classes colours negation openings scope shorten sides subject tags things wording words"
+    ),
+    "bases/objects": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9"}
+DIGESTS = {2: "9f60c72f23e9", 3: "1b8cc56cadab"}
 
 
 def literals(source):
@@ -61,6 +63,7 @@ def test_no_word_list_or_threshold_changes_unnoticed():
 @pytest.fixture
 def stored(tmp_path):
     model, config = load_chooser(EMBEDDED)
+    del config["inputs"]
 
     def write(**more):
         write_stored(tmp_path / "mine.safetensors", model, config | more)

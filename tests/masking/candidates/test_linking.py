@@ -7,7 +7,7 @@ from losh.masking.candidates.weighing import by_duration, over_time, weighed
 from losh.bases.objects.answers import Answer
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.inputs import Object
-from losh.core.media.masks import box_of, encode
+from losh.core.media.masks import box_of, decode, encode
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.key_frames import read_key_frames
 from losh.masking.candidates.linking import link
@@ -69,15 +69,15 @@ def test_an_object_that_was_hidden_for_a_moment_is_one_unless_it_is_back_far_awa
     assert len(hidden(70)) == 1 and len(hidden(240)) == 2
 
 
-def test_a_person_who_is_taken_for_a_dog_stays_one_if_sam2_is_sure():
+def test_a_person_who_is_taken_for_a_dog_stays_one_if_sam2_leads_there():
     frames = read_key_frames(ArrayClip(np.stack([WALL] * 2)), 2)
-    person = region_of(0, frames[0], square(50), 0.9, "person")
-    dog = region_of(1, frames[1], square(72), 0.9, "dog")
+    person = region_of(0, frames[0], square(0), 0.9, "person")
+    dog = region_of(1, frames[1], square(260), 0.9, "dog")
 
     def count(followed):
         return len(link([person, dog], [0, 1], frames, lambda *_: square(followed)))
 
-    assert (count(72), count(50)) == (1, 2)
+    assert (count(260), count(0)) == (1, 2)
 
 
 def objects_of(*tracks):
@@ -98,6 +98,19 @@ def test_a_mask_of_two_gives_up_the_other_and_starts_no_track():
 def test_a_part_takes_nothing_from_its_whole():
     whole, _ = objects_of([square(50, width=96)] * 2, [square(98)] * 2)
     assert whole[0].box == (50, 60, 146, 108) and not whole[0].neighbours
+
+
+def test_a_driver_behind_the_glass_is_no_neighbour_but_a_rider_is():
+    frames = read_key_frames(ArrayClip(WALL[None]), 1)
+
+    def neighbours(top):
+        person, car = square(100, top), np.zeros(WALL.shape[:2], bool)
+        car[50:150, 50:250] = True
+        masks = {"car": encode(car & ~decode(person)), "person": person}
+        objects = [[region_of(0, frames[0], mask, 0.95, name)] for name, mask in masks.items()]
+        return len(kept_apart(objects, frames)[0][0].neighbours)
+
+    assert (neighbours(60), neighbours(20)) == (0, 1)
 
 
 def test_a_fragment_needs_clear_evidence_to_beat_a_lasting_object():

@@ -104,3 +104,37 @@ def test_clothes_are_proposed_beside_their_wearer(networks, part):
 
 def test_what_no_detector_finds_is_proposed_without_a_label(networks):
     assert proposed("the lamp")["lamp"] == ("", 0)
+
+
+def test_an_object_that_the_class_detector_sees_once_is_one_candidate(networks):
+    frames = read_key_frames(ArrayClip(np.stack([PICTURE] * 3)), 3)
+    proposer = Proposer(frames, ZeroShotParams(), torch.device("cpu"))
+    proposer.detected = {1: [], 2: []}
+    (candidates,) = propose_scene(proposer, ["the camel"], 3)
+    assert [len(one.regions) for one in candidates if one.cues["found"]] == [3]
+
+
+def also_detecting(networks, monkeypatch, paint, score, label, at=None):
+    more = Detection(box_of(mask_of(PICTURE, paint)), score, label)
+    monkeypatch.setattr(networks, "classes", networks.classes | {3: label})
+    monkeypatch.setattr(
+        networks,
+        "detect",
+        lambda *given, side=None: Networks().detect(*given) + [more] * (side == at),
+    )
+
+
+def test_an_object_of_two_labels_takes_the_named_one(networks, monkeypatch):
+    also_detecting(networks, monkeypatch, "horse", 0.7, "cow")
+    assert [proposed(f"the {name}")["horse"][0] for name in ("cow", "horse")] == ["cow", "horse"]
+
+
+def test_a_missed_class_is_sought_in_enlarged_frames(networks, monkeypatch):
+    also_detecting(networks, monkeypatch, "lamp", 0.9, "vase", at=proposals.CLOSER)
+    assert proposed("the vase")["lamp"] == ("vase", None) and "lamp" not in proposed("the dog")
+
+
+@pytest.mark.parametrize(("score", "stays"), [(0.5, False), (0.85, True)])
+def test_a_doubtful_part_is_no_candidate_beside_its_whole(networks, monkeypatch, score, stays):
+    also_detecting(networks, monkeypatch, "hat", score, "person")
+    assert ("hat" in proposed("the man")) == stays

@@ -1,5 +1,6 @@
 """losh_sam2 with its published weights (1.7 GB) on real frames."""
 
+import json
 from zipfile import ZipFile
 
 import numpy as np
@@ -10,11 +11,12 @@ from fixtures.tiny_training import ROOT, SHARED
 from PIL import Image
 
 import losh
-from losh.core.media.masks import box_of, encode
+from losh.core.media.masks import box_iou, box_of, encode, mask_iou
 from losh.core.params import ZeroShotParams
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.masking.zero_shot.model import download_size
 from losh.networks.pretrained.prompts import Prompt
+from losh.networks.pretrained.sam2 import Track, load_sam2
 from losh.networks.pretrained.siglip import load_matcher
 from losh.predict.clips import ArrayClip, open_clip
 
@@ -92,6 +94,49 @@ def test_a_fighter_who_is_asked_for_alone_leaves_out_the_other(sentence):
     masks = model.segment(frames_of(folder / "judo.mp4")[:10], sentence)
     own, other = (masks[truth[:10] == number].mean() for number in (1, 2))
     assert own > 0.8 and other < 0.2
+
+
+def shared_picture(name):
+    if not (SHARED / name).is_file():
+        pytest.skip(f"{SHARED / name} is missing")
+    return np.array(Image.open(SHARED / name).convert("RGB"))[None]
+
+
+@pytest.mark.parametrize("photo", ["images/50945.jpg", "images/52183.jpg"])
+def test_a_small_thing_wins_against_a_large_one_beside_it(photo):
+    picture = shared_picture(f"small_things/{photo}")
+    rows = map(json.loads, (SHARED / "small_things/things.jsonl").read_text().splitlines())
+    boxes = {r["text"]: r["box"] for r in rows if r["image"] == photo}
+    texts = [text for text in boxes if text.split()[1] in ("fork", "cup")]
+    masks = losh.load("losh_sam2", device="cpu").segment(picture, texts)
+    for text, (mask,) in zip(texts, masks, strict=True):
+        x, y, width, height = boxes[text]
+        assert box_iou(box_of(encode(mask)), (x, y, x + width, y + height)) > 0.5, text
+
+
+def test_the_larger_and_the_smaller_of_two_like_animals():
+    (dog,) = shared_picture("refer_davis17_mini/DAVIS/JPEGImages/480p/dog/00000.jpg")
+    smaller = np.pad(np.array(Image.fromarray(dog).resize((570, 320))), ((80, 80), (0, 0), (0, 0)))
+    texts = ["the largest dog", "the bigger dog", "the smallest dog", "the smaller dog"]
+    rankings = losh.load("losh_sam2", device="cpu").candidates([np.hstack([smaller, dog])], texts)
+    assert [box_of(one.best.mask)[0] > 570 for one in rankings] == [True, True, False, False]
+
+
+def test_pruned_memory_attention_reads_fewer_tokens_and_finds_the_same(monkeypatch):
+    sam, tokens = load_sam2(PARAMS, CPU), []
+    first, second = map(sam.encode, frames_of(PEOPLE)[:2])
+
+    def mask():
+        track = Track(sam, first, Prompt(0, (385, 15, 530, 395)), 2)
+        track.advance(second)
+        return track.mask
+
+    layer = sam.model.memory_attention.layers[0]
+    with layer.register_forward_hook(lambda *call: tokens.append(call[2].shape[-2])):
+        pruned = mask()
+        monkeypatch.setattr(Track, "_near", lambda *_: None)
+        assert pruned and mask_iou(pruned, mask()) > 0.95
+    assert len(tokens) == 2 and tokens[0] < 0.6 * tokens[1]
 
 
 def test_a_sentence_beyond_the_encoders_length_gets_one_note(capfd):

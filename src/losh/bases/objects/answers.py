@@ -5,10 +5,13 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 import torch
+from torch import Tensor
+from torch.nn.utils.rnn import pad_sequence
 
 from losh.bases.objects.inputs import Question, collate, size_of
+from losh.bases.objects.kinds import contenders
 from losh.bases.objects.mirror import mirror
-from losh.bases.objects.network import NEVER, ChooserNetwork
+from losh.bases.objects.network import NEVER, ChooserNetwork, Prediction
 from losh.bases.objects.words import WordVectors
 from losh.short_text.wording import count_of
 
@@ -66,7 +69,7 @@ def answer(
     """Answer questions, in float32 and in eval mode.
 
     Each is also asked in a mirror, where `mirror` allows it, and the two answers are averaged.
-    So neither side is favoured.
+    So neither side is favoured. Only `contenders` are chosen.
 
     Args:
         rule: `long`, or one of `JOINT_RULES`.
@@ -86,7 +89,8 @@ def answer(
         # The network misses a plural without a plural noun: "both of them", "the herd".
         counts = [count_of(question.long) for question in asked]
         counted = torch.tensor(counts * 2, device=device) > 0
-        long, *short = (replace(x, several=x.several.masked_fill(counted, -NEVER)) for x in streams)
+        allowed = pad_sequence([torch.tensor(contenders(q)) for q in asked] * 2, batch_first=True)
+        long, *short = (_limited(x, allowed.to(device), counted) for x in streams)
         table = long.if_present()
         if short:
             table = JOINT_RULES[rule](table, short[0].if_present())
@@ -97,3 +101,8 @@ def answer(
         for i, row, present, several, count in zip(part, *columns, strict=True):
             answers[i] = Answer(row[: len(questions[i].objects)], present, several, count)
     return [answers[i] for i in range(len(questions))]
+
+
+def _limited(stream: Prediction, allowed: Tensor, counted: Tensor) -> Prediction:
+    choice, members = (x.masked_fill(~allowed, NEVER) for x in (stream.choice, stream.members))
+    return Prediction(choice, members, stream.several.masked_fill(counted, -NEVER), stream.present)

@@ -15,24 +15,25 @@ from torch import Tensor
 from losh.bases.objects.appearance import CLASSES, CUES, MOST_THINGS
 from losh.bases.objects.words import MOST_WORDS, WordVectors, words_of
 from losh.networks.losh.structures import Tensors
+from losh.short_text.classes import names as names
 from losh.short_text.sides import Role, only_sides
 from losh.short_text.wording import (
     PLACES,
-    class_of,
     denies_place,
     heading_of,
     is_negated,
     places_of,
     rest_of,
+    split_lack,
     things_of,
     without_contrast,
 )
 
-VERSION = 2
+VERSION = 3
 """Of all that turns sentences and objects into inputs; a chooser's file records it.
 
 1: files that record none. 2: left and right by their role, what a negation denies, and no rest on
-a vehicle.
+a vehicle. 3: other names of classes, only what is said of the subject, and a lack in the cues.
 """
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
@@ -59,7 +60,7 @@ class Motion(NamedTuple):
     """An object over time; the defaults are those of a picture."""
 
     absence: float = 0.0
-    """Share of the searched frames that do not show it."""
+    """Share of the searched frames that do not show it; five sightings make it 0."""
     liveliness: float = 0.0
     """log(1 + its speed relative to the camera, in multiples of optical flow's noise)."""
     direction: float = 0.0
@@ -186,7 +187,9 @@ def words_read(text: str) -> list[str]:
 @lru_cache(maxsize=2**18)
 def read(text: str) -> _Reading:
     """Return a text's words, the things that it asks for, and the `FLAGS` that the text decides."""
-    words, things = words_read(text)[:MOST_WORDS], tuple(things_of(text)[:MOST_THINGS])
+    text, lacked = split_lack(text)  # the cues hold what is lacked; one word tells the network so
+    words = (words_read(text) + ["lacking"] * bool(lacked))[:MOST_WORDS]
+    things = tuple(things_of(text)[:MOST_THINGS])
     # Things are singular, so one that the text lacks stood there in the plural.
     plural = any(head not in words_of(text) for thing in things for head in words_of(thing)[-1:])
     ordinal, text = next((ORDINALS[w] for w in words if w in ORDINALS), 0), without_contrast(text)
@@ -201,18 +204,12 @@ def read(text: str) -> _Reading:
 
 @lru_cache(maxsize=2**16)
 def _is_known(thing: str) -> bool:
-    return class_of(thing, ["person", *(name for name in CLASSES if name in thing)]) is not None
+    return any(names((thing,), name) for name in CLASSES)
 
 
 def head_of(thing: str) -> str:
     """Return the last word of a noun phrase."""
     return thing.rpartition(" ")[2]
-
-
-@lru_cache(maxsize=2**16)
-def names(things: tuple[str, ...], label: str) -> bool:
-    """Whether a label is the class of one of the things."""
-    return any(class_of(thing, (label,)) for thing in things)
 
 
 def size_of(question: Question) -> int:

@@ -57,6 +57,12 @@ def box_iou(a: Box, b: Box) -> float:
     return shared / (first + second - shared) if shared else 0.0
 
 
+def box_within(box: Box, other: Box) -> float:
+    """Return the share of a box that lies in another."""
+    left, top = max(box[0], other[0]), max(box[1], other[1])
+    return box_iou(box, (left, top, min(box[2], other[2]), min(box[3], other[3])))
+
+
 def areas_of(prediction: np.ndarray, truth: np.ndarray) -> Areas:
     """Return intersection and union of two masks, bool `[H, W]`."""
     return int(np.count_nonzero(prediction & truth)), int(np.count_nonzero(prediction | truth))

@@ -42,11 +42,6 @@ class _Object:
         """The sum of `cover` where it was last seen."""
         return self.regions[-1].area * self.cover.size
 
-    def may_be(self, region: Region) -> bool:
-        """Detectors waver between a horse and a cow, but hardly between a rider and the horse."""
-        people = sum(r.confidence * (1 if r.label == "person" else -1) for r in self.regions)
-        return (people > 0) == (region.label == "person")
-
     def likeness(self, region: Region) -> float:
         return max(region.likeness(one) for one in self.regions[-PATIENCE:])
 
@@ -120,8 +115,7 @@ def _pairs(
     gains = {}
     for (region, one), iou in plausible.items():
         evidence = max(iou, mask_iou(followed.get(one), region.mask))
-        least = LINKED if one.may_be(region) else CERTAIN
-        gains[region, one] = (evidence + iou) * one.likeness(region) * (evidence > least)
+        gains[region, one] = (evidence + iou) * one.likeness(region) * (evidence > LINKED)
     return pairs | _matched(gains)
 
 
@@ -136,7 +130,7 @@ def _matched(gains: dict[tuple[Region, _Object], float]) -> dict[Region, _Object
     table = np.zeros((len(regions), len(objects)))
     for (region, one), gain in gains.items():
         sureness = region.confidence * max(r.confidence for r in one.regions)
-        weight = sureness * (1 if one.may_be(region) else 0.5) / (1 + 0.2 * one.missed)
+        weight = sureness / (1 + 0.2 * one.missed)
         table[regions.index(region), objects.index(one)] = gain * weight
     found = zip(*linear_sum_assignment(table, maximize=True), strict=True)
     return {regions[i]: objects[j] for i, j in found if table[i, j] > 0}
@@ -149,7 +143,7 @@ def _returned(region: Region, one: _Object, is_cut: bool) -> float:
     reach = HIDDEN * min(last.area, region.area) ** 0.5
     was_hidden = one.missed < PATIENCE and dist(last.centre, region.centre) < reach
     likeness, may_be_back = one.likeness(region), is_cut or is_in_place or was_hidden
-    return likeness * (likeness > RECOGNISED and one.may_be(region) and may_be_back)
+    return likeness * (likeness > RECOGNISED and may_be_back)
 
 
 def _is_fragment(group: list[Region], groups: list[list[Region]]) -> bool:

@@ -7,9 +7,20 @@ from itertools import permutations
 import cv2
 import numpy as np
 
-from losh.core.media.masks import Rle, area, box_iou, decode, encode, share_within, union
+from losh.core.media.masks import (
+    Rle,
+    area,
+    box_iou,
+    box_within,
+    decode,
+    encode,
+    encode_mask,
+    share_within,
+    union,
+)
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.regions import Region, region_of
+from losh.masking.tracking.pictures import filled
 
 SURE = 0.9
 """The confidence in any key frame from which an object takes pixels from another."""
@@ -17,6 +28,8 @@ WORN = {"backpack", "handbag", "tie", "baseball glove"}
 """Classes that count as a part of their wearer."""
 TOUCHING = 0.03
 """Share of an object's outline from which another is its neighbour."""
+ENCLOSED = 0.9
+"""Share of a mask within another's outer outline from which it is enclosed."""
 
 
 def kept_apart(objects: Sequence[Sequence[Region]], frames: KeyFrames) -> list[list[Region]]:
@@ -64,8 +77,7 @@ def _is_part(one: Region, whole: Region) -> bool:
     """Whether a region lies within another, and the detector's boxes do not say otherwise."""
     inner, outer = one.detected or one.box, whole.detected or whole.box
     is_inside = share_within(one.mask, whole.mask) > 0.7 and one.area < whole.area
-    both = (*np.maximum(inner, outer)[:2], *np.minimum(inner, outer)[2:])
-    is_boxed = both[0] < both[2] and both[1] < both[3] and box_iou(both, inner) > 0.9
+    is_boxed = box_within(inner, outer) > 0.9
     return is_inside and is_boxed and one.label == whole.label
 
 
@@ -80,12 +92,19 @@ def _own_part(one: Region, others: Sequence[Region], frames: KeyFrames) -> Regio
     if not rest or area(rest) < area(one.mask) / 4:
         return one
     part = region_of(one.frame, frames[one.frame], rest, one.confidence, one.label)
-    return replace(part, detected=one.detected, quality=one.quality)
+    return replace(part, detected=one.detected, quality=one.quality, aliases=one.aliases)
 
 
 def _touching(one: Region, others: Sequence[Region]) -> tuple[Rle, ...]:
-    """Return the masks of those that touch a region, without its pixels unless they are smaller."""
+    """Return the masks of those that touch a region, without its pixels unless they are smaller.
+
+    What it encloses is no neighbour: a driver behind the glass is part of the car's mask.
+    """
+    if not others:
+        return ()
     pixels = decode(one.mask)
+    solid = encode_mask(filled(pixels))
+    others = [o for o in others if o.label == one.label or share_within(o.mask, solid) < ENCLOSED]
     width = 2 * (max(pixels.shape) // 200) + 3
     grown = cv2.dilate(pixels.astype(np.uint8, order="C"), np.ones((width, width), np.uint8))
     rim, contacts = encode(grown.view(bool) & ~pixels), []

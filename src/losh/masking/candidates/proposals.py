@@ -38,6 +38,8 @@ from losh.short_text.wording import WORN_OR_CARRIED, class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
+CLOSER = 800
+"""Shorter side in px of a closer look. DETR misses many small things at a lower one."""
 UNNAMED = 0.1
 """Confidence in a region that no detector takes for the subject."""
 WHOLE = 0.85
@@ -110,6 +112,29 @@ class Proposer:
         ]
         return distinct([region for group in groups for region in self._regions(group)])
 
+    def look_closer(self, named: Collection[str]) -> None:
+        """Replace the detections of some classes by surer ones from enlarged frames."""
+        if self.params.detection_side or not named:
+            return
+        detector = load_class_detector(self.params.class_detector, self.device)
+        closer = {
+            t: detector.detect(self.frames[t].image, self.params.threshold, side=CLOSER)
+            for t in Progress(self._sparse(), "detect closer", unit="frame", leave=False)
+        }
+        for name in sorted(named):
+            if self.score_of(name) < _highest(found := _labelled(closer, name)):
+                for t in filter(found.get, found):
+                    self.detected[t] = [one for one in self.detected[t] if one.label != name]
+                    self.detected[t] += found[t]
+
+    def _sparse(self) -> list[int]:
+        """Return every second key frame, for the searches that cost twice as much."""
+        return list(self.frames)[:: 2 if len(self.frames) > 3 else 1]
+
+    def score_of(self, name: str) -> float:
+        """Return the class detector's highest score for a class."""
+        return _highest(_labelled(self.detected, name))
+
     def phrased(self, phrases: Sequence[str]) -> tuple[dict[str, list[Region]], list[int]]:
         """Return the regions of each phrase, and the frames that were searched.
 
@@ -177,14 +202,12 @@ class Proposer:
         return regions
 
     def _detect_phrases(self, phrases: Sequence[str]) -> dict[int, list[Detection]]:
-        """Search every second key frame: this detector costs twice as much."""
         if not phrases:
             return {}
         detector = load_phrase_detector(self.params.phrase_detector, self.device)
-        numbers = list(self.frames)[:: 2 if len(self.frames) > 3 else 1]
         return {
             t: detector.detect(self.frames[t].image, phrases, UNNAMED * SURE_PHRASE)
-            for t in Progress(numbers, "detect by name", unit="frame", leave=False)
+            for t in Progress(self._sparse(), "detect by name", unit="frame", leave=False)
         }
 
     def _regions(self, detected: dict[int, list[Detection]]) -> list[Region]:
@@ -308,10 +331,16 @@ def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> l
 
 
 def distinct(regions: list[Region]) -> list[Region]:
-    """Keep the surest of regions that are nearly the same."""
+    """Keep the surest of regions that are nearly the same, with the others' labels as aliases."""
     kept: list[Region] = []
     for region in sorted(regions, key=lambda region: -region.confidence):
-        others = [other.mask for other in kept if other.frame == region.frame]
-        if all(mask_iou(other, region.mask) < SAME for other in others):
+        for i, other in enumerate(kept):
+            if other.frame == region.frame and mask_iou(other.mask, region.mask) >= SAME:
+                if region.label not in (other.label, *dict(other.aliases)):
+                    kept[i] = replace(
+                        other, aliases=(*other.aliases, (region.label, region.confidence))
+                    )
+                break
+        else:
             kept.append(region)
     return kept

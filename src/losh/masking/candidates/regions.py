@@ -51,6 +51,8 @@ class Region:
     neighbours: tuple[Rle, ...] = ()
     rivals: tuple[tuple[int, Rle], ...] = ()
     """Both as those of a `Sighting`. Only an object's first region has rivals."""
+    aliases: tuple[tuple[str, float], ...] = ()
+    """Other labels under which it was detected, each with its confidence."""
 
     @property
     def box(self) -> Box:

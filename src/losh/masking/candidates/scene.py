@@ -5,91 +5,176 @@ what the sentence names (only if that detector has looked), `classed` is 1 if th
 found it, and `absence` is the share of the searched frames that do not show it.
 """
 
+from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from functools import cache
+from functools import cached_property
 from itertools import chain
 from statistics import fmean
 
 import numpy as np
 
-from losh.core.media.masks import mask_iou
+from losh.core.media.masks import mask_iou, share_within, union
 from losh.masking.candidates.candidate import Candidate, votes_of
 from losh.masking.candidates.cues import salience
-from losh.masking.candidates.proposals import SURE_CLASS, WHOLE, Proposer, distinct
+from losh.masking.candidates.proposals import WHOLE, Proposer, distinct
 from losh.masking.candidates.regions import Region
 from losh.networks.pretrained.detectors import SAME
-from losh.short_text.wording import WORN_OR_CARRIED, class_of, things_of
+from losh.short_text.classes import names
+from losh.short_text.wording import WORN_OR_CARRIED, things_of
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""
-OTHER_NAMES = {
-    **{"bike": "bicycle", "motorbike": "motorcycle", "plane": "airplane", "aeroplane": "airplane"},
-    **{"sofa": "couch", "television": "tv", "puppy": "dog", "kitten": "cat"},
-}
-"""Of COCO's classes. The phrase detector would only add pieces of what the class detector found."""
+DOUBTFUL, MISSING = 0.9, 0.6
+"""Scores of a named class below which the class detector looks closer, and below which the phrase
+detector is asked too. Above MISSING, its false boxes do more harm than its true ones help."""
+LASTING = 5
+"""Key frames from which an object counts as always there; in a long video all come and go."""
+COVERED, WEAKER = 0.7, 0.7
+"""A part or a merger has this share of its pixels in others of its kind, and at most this share of
+the detections of each of them, counted by their confidence."""
+
+Tracklet = list[Region]
+"""One object's regions, the fittest first."""
 
 
 def propose_scene(
     proposer: Proposer, sentences: Sequence[str], count: int
 ) -> list[list[Candidate]]:
     """Return the candidates of each sentence, in a video of `count` frames."""
-    things, classes = [things_of(sentence) for sentence in sentences], proposer.detect()
-    class_for = {
-        thing: class_of(OTHER_NAMES.get(thing, thing), classes) for thing in chain(*things)
-    }
-    frames = list(proposer.frames)
-    regions = proposer.classed({*class_for.values()})
-    objects = proposer.link(regions, frames)
-    sure = {one.label for one in regions if one.confidence >= SURE_CLASS}
-    unknown = sorted(thing for thing, name in class_for.items() if name not in sure)
-    phrased, searched = proposer.phrased(unknown)
-    most = proposer.params.max_objects * max(1, len(frames) // 5)  # objects come and go
-
-    def candidate(seen: Sequence[Region], among: Sequence[int], **cues: float) -> Candidate:
-        absence = 1 - len(seen) / len(among)
-        return replace(Candidate.of(seen, count), cues={"absence": absence, **cues})
-
-    @cache
-    def class_free() -> list[Region]:
-        found = distinct(proposer.without_class(searched[len(searched) // 2]))
-        new = [one for one in found if not any(_is_same(one, other) for other in regions)]
-        return [seen[0] for seen in _most_salient([[one] for one in new], UNNAMED)]
-
-    def of_sentence(named: list[str]) -> list[Candidate]:
-        labels, asked = {class_for[thing] for thing in named}, [t for t in named if t in unknown]
-        kept = [seen for seen in objects if any(one.label in labels for one in seen)]
-        kept = _most_salient(kept, most)
-        others = _most_salient([seen for seen in objects if seen not in kept], OTHERS)
-        kept = [_as_named(seen, labels) for seen in kept] + others
-        if not asked:
-            return [candidate(seen, frames, classed=1) for seen in kept]
-        found = [one for thing in asked for one in phrased[thing]]
-        proposed = [
-            candidate(seen, frames, classed=1, found=_found(seen, found, searched)) for seen in kept
-        ]
-        new = [r for r in found if not any(_is_same(r, one) for seen in kept for one in seen)]
-        for seen in _most_salient(proposer.link(distinct(new), searched), most):
-            proposed.append(candidate(seen, searched, found=fmean(r.confidence for r in seen)))
-        if not any(one.confidence >= 1 for one in found):  # no score reached SURE_PHRASE
-            proposed += [candidate([one], [one.frame], found=0) for one in class_free()]
-        return proposed
-
-    return [of_sentence(named) for named in things]
+    things = [things_of(sentence) for sentence in sentences]
+    search = _Search(proposer, {*chain(*things)}, count)
+    return [search.candidates(asked) for asked in things]
 
 
-def _most_salient(objects: list[list[Region]], most: int) -> list[list[Region]]:
+class _Search:
+    """One search of a video for the things of all its sentences, the cheapest detector first."""
+
+    def __init__(self, proposer: Proposer, things: Collection[str], count: int) -> None:
+        self.proposer, self.count, classes = proposer, count, proposer.detect()
+        self.most = proposer.params.max_objects * max(1, len(proposer.frames) // LASTING)
+        self.labels = {thing: {x for x in classes if names((thing,), x)} for thing in things}
+        proposer.look_closer(self._labels_of(self._scoring_below(DOUBTFUL)))
+        self.regions = proposer.classed(self._labels_of(things))
+        self.by_class = proposer.link(self.regions, list(proposer.frames))
+        self.phrased, self.searched = proposer.phrased(self._scoring_below(MISSING))
+        self.by_phrase = {
+            thing: proposer.link(distinct(regions), self.searched)
+            for thing, regions in self.phrased.items()
+        }
+
+    def candidates(self, things: list[str]) -> list[Candidate]:
+        """Return the candidates of a sentence that asks for these things."""
+        labels, phrases = self._labels_of(things), [x for x in things if x in self.phrased]
+        hits = [region for phrase in phrases for region in self.phrased[phrase]]
+        by_class, by_phrase = _joined(
+            [_as_named(seen, labels) for seen in self.by_class],
+            [seen for phrase in phrases for seen in self.by_phrase[phrase]],
+        )
+
+        def candidate(seen: Tracklet, searched: int, **cues: float) -> Candidate:
+            cues["absence"] = max(1 - len(seen) / min(searched, LASTING), 0)
+            if phrases:
+                cues.setdefault("found", _found(seen, hits, self.searched))
+            return replace(Candidate.of(seen, self.count), cues=cues)
+
+        named = [s for s in by_class if labels & {*votes_of(s)} or _found(s, hits, self.searched)]
+        others = [seen for seen in by_class if seen not in named]
+        kept = _most_salient(named, self.most) + _most_salient(others, OTHERS)
+        proposed = [candidate(seen, len(self.proposer.frames), classed=1) for seen in kept]
+        proposed += [candidate(s, len(self.searched)) for s in _most_salient(by_phrase, self.most)]
+        is_sure = any(one.confidence >= 1 for one in hits)  # a score reached SURE_PHRASE
+        if phrases and not is_sure and not any(map(self.proposer.score_of, labels)):
+            proposed += [candidate(seen, 1, found=0) for seen in self._class_free]
+        return _wholes(proposed, labels) if len(things) == 1 else proposed
+
+    def _labels_of(self, things: Collection[str]) -> set[str]:
+        return {label for thing in things for label in self.labels[thing]}
+
+    def _scoring_below(self, least: float) -> list[str]:
+        return sorted(
+            thing
+            for thing, labels in self.labels.items()
+            if all(self.proposer.score_of(label) < least for label in labels)
+        )
+
+    @cached_property
+    def _class_free(self) -> list[Tracklet]:
+        found = distinct(self.proposer.without_class(self.searched[len(self.searched) // 2]))
+        new = [[one] for one in found if not any(_is_same(one, other) for other in self.regions)]
+        return _most_salient(new, UNNAMED)
+
+
+def _most_salient(objects: list[Tracklet], most: int) -> list[Tracklet]:
     order = np.argsort(-salience(objects), kind="stable")[:most] if objects else ()
     return [objects[i] for i in order]
 
 
-def _as_named(seen: list[Region], labels: Collection[str | None]) -> list[Region]:
-    """Give an object the class that a sentence names, if the detector has no majority for any."""
-    votes = votes_of(seen)
-    if max(votes.values()) >= sum(votes.values()) / 2:
+def _as_named(seen: Tracklet, labels: Collection[str]) -> Tracklet:
+    """Give an object the class that a sentence names, if that has half the votes of the first."""
+    scores = [{region.label: region.confidence, **dict(region.aliases)} for region in seen]
+    votes = Counter[str]()
+    for of_region in scores:
+        votes.update(of_region)
+    label = max(sorted(labels), key=votes.__getitem__, default="")
+    if 2 * votes[label] < max(votes.values()):
         return seen
-    label = max(sorted(votes.keys() & labels), key=votes.__getitem__)
-    return [replace(region, label=label) for region in seen]
+    surest = max(of_region.get(label, 0) for of_region in scores)
+    return [replace(one, label=label, confidence=min(one.confidence, surest)) for one in seen]
+
+
+def _joined(
+    classed: list[Tracklet], phrased: list[Tracklet]
+) -> tuple[list[Tracklet], list[Tracklet]]:
+    """Join the two detectors' tracklets that coincide in most of the frames which have both.
+
+    Returns:
+        The class detector's with the frames that they have gained, and the other phrased ones.
+    """
+    classed, own = list(classed), []
+    for seen in phrased:
+        same = [other for other in classed if _coincide(seen, other)]
+        if not same:
+            own.append(seen)
+            continue
+        first, *rest = sorted(same, key=len, reverse=True)
+        regions = {one.frame: one for one in first}
+        for other in rest:  # the phrase bridges a gap, unless both were seen side by side
+            if regions.keys().isdisjoint(one.frame for one in other):
+                regions |= {one.frame: one for one in other}
+                classed.remove(other)
+        for one in seen:
+            label, confidence = first[0].label, min(one.confidence, first[0].confidence)
+            regions.setdefault(one.frame, replace(one, label=label, confidence=confidence))
+        classed[classed.index(first)] = [*regions.values()]
+    return classed, own
+
+
+def _coincide(phrased: Tracklet, classed: Tracklet) -> bool:
+    same = [_is_same(a, b) for a in phrased for b in classed if a.frame == b.frame]
+    return any(same) and 2 * sum(same) >= len(same)
+
+
+def _wholes(candidates: list[Candidate], labels: Collection[str]) -> list[Candidate]:
+    """Leave out the parts and the mergers of what a sentence names; see `COVERED`."""
+
+    def support(one: Candidate) -> float:
+        is_named = bool(one.cues.get("classed")) and one.label in labels
+        by_class = fmean(region.confidence for region in one.regions) * is_named
+        return max(by_class, one.cues.get("found", 0)) * (1 - one.cues["absence"])
+
+    supports = [*map(support, candidates)]
+
+    def is_covered(region: Region, own: float) -> bool:
+        better = (one for one, x in zip(candidates, supports, strict=True) if own < WEAKER * x)
+        masks = [mask for one in better if (mask := one.masks[region.frame])]
+        return bool(masks) and share_within(region.mask, union(masks)) > COVERED
+
+    return [
+        one
+        for one, own in zip(candidates, supports, strict=True)
+        if not (own and all(is_covered(region, own) for region in one.regions))
+    ]
 
 
 def _is_same(region: Region, classed: Region) -> bool:
@@ -98,8 +183,8 @@ def _is_same(region: Region, classed: Region) -> bool:
     return region.frame == classed.frame and mask_iou(region.mask, classed.mask) > limit
 
 
-def _found(seen: list[Region], found: list[Region], searched: Sequence[int]) -> float:
-    """Return the phrase detector's mean confidence in an object that the class detector found."""
+def _found(seen: Sequence[Region], found: list[Region], searched: Sequence[int]) -> float:
+    """Return the phrase detector's mean confidence in an object."""
     confidences = [
         max((one.confidence for one in found if _is_same(one, region)), default=0.0)
         for region in seen

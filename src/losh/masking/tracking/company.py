@@ -21,7 +21,7 @@ from losh.networks.pretrained.sam2 import Encoded, Sam2, Track
 
 SAME = 0.5
 """IoU from which two masks show one object, and the share of a mask that makes it a part."""
-NEIGHBOURS = 2
+NEIGHBOURS = 1
 """Most that are followed at once: each costs as much memory attention as an object."""
 
 Found = dict[int, tuple[Rle | None, float]]

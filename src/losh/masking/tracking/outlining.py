@@ -2,13 +2,16 @@
 
 import numpy as np
 
-from losh.core.media.masks import Box, Rle, box_of, decode, encode, mask_iou
-from losh.masking.tracking.pictures import reaches_edge, window_around
+from losh.core.media.masks import Box, Rle, box_of, decode, encode, encode_mask, mask_iou
+from losh.masking.tracking.pictures import filled, reaches_edge, window_around
 from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
 from losh.networks.pretrained.sam2 import Encoded, Sam2
 
 MARGIN = 0.25
 """Around the object in its close-up, as a share of its longer side."""
+SOLID = 0.9
+"""Expected IoU from which another of SAM 2's outputs may close holes. Those that cover a car's
+windows lie above it, and those that cover a bicycle's gaps below."""
 
 
 def outline(sam: Sam2, image: np.ndarray, prompt: Prompt) -> tuple[Rle | None, float]:
@@ -28,7 +31,17 @@ def outline(sam: Sam2, image: np.ndarray, prompt: Prompt) -> tuple[Rle | None, f
         mask, quality = _read(sam, frame, prompt, detected)
         if not mask or not reaches_edge(box_of(mask), frame.window, size):
             break
-    return mask, quality
+    return mask and _closed(sam, frame, mask), quality
+
+
+def _closed(sam: Sam2, frame: Encoded, mask: Rle) -> Rle:
+    """Add the holes of a mask that are part of the object; see `SOLID`."""
+    pixels = decode(mask)
+    if (holes := filled(pixels) & ~pixels).any():
+        for other, quality in sam.segment(frame, box_of(mask), several=True):
+            if quality >= SOLID:
+                pixels |= holes & decode(other)
+    return encode_mask(pixels)
 
 
 def _read(sam: Sam2, frame: Encoded, prompt: Prompt, box: Box | None) -> tuple[Rle | None, float]:

@@ -47,6 +47,13 @@ def colours_under(image: np.ndarray, mask: Rle) -> np.ndarray:
     return np.sqrt(counts / counts.sum())
 
 
+def filled(pixels: np.ndarray) -> np.ndarray:
+    """Return a mask, bool [H, W], with all that it encloses."""
+    solid = pixels.astype(np.uint8, order="C")
+    outlines, _ = cv2.findContours(solid, cv2.RETR_EXTERNAL, cv2.CHAIN_APPROX_SIMPLE)
+    return cv2.drawContours(solid, outlines, -1, 1, cv2.FILLED).view(bool)
+
+
 def cut_square(picture: np.ndarray, window: Window, side: int) -> np.ndarray:
     """Resize a window (left, top, right, bottom) of a picture [H, W, ...] to [side, side, ...]."""
     left, top, right, bottom = window

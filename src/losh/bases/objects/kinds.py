@@ -1,0 +1,48 @@
+"""The named thing wins: the long text's object lies among those of its subject's kind."""
+
+from losh.bases.objects.appearance import CUES
+from losh.bases.objects.inputs import FOUND, Object, Question, head_of, read
+from losh.core.media.masks import box_within
+from losh.short_text.classes import names
+from losh.short_text.things import WORN_OR_CARRIED
+from losh.short_text.words import DETERMINERS
+
+THERE, BRIEF = 0.8, 0.5
+"""Something of the named kind is there if either detector has this confidence in it, and it is
+absent from at most this share of the key frames."""
+RESEMBLES = -0.3
+"""The cue `kind` from which SigLIP finds the named thing about as likely as any class."""
+HOLDS = 0.7
+"""Share of a box within another, whose crop then shows it: SigLIP calls a table after its cake."""
+
+
+def is_named(one: Object, things: tuple[str, ...]) -> bool:
+    """Whether either detector takes an object for one of the things."""
+    return names(things, one.label) or one.found >= FOUND
+
+
+def contenders(question: Question) -> list[bool]:
+    """Return which objects may be chosen: all, unless something of the named kind is there.
+
+    An object is of that kind if a detector or SigLIP says so. But the class detector is trusted to
+    tell people from things. A bare "red shirt" may mean its wearer, as in RefCOCO.
+
+    Before the objects have cues, the result also holds those that SigLIP has yet to see.
+    """
+    (words, things, _), objects = read(question.long), question.objects
+    named = [one for one in objects if is_named(one, things)]
+    sure = [o for o in named if max(o.confidence * names(things, o.label), o.found) >= THERE]
+    sure = [one for one in sure if one.motion.absence <= BRIEF]
+    if len(things) != 1 or not sure:
+        return [True] * len(objects)
+    is_bare = head_of(things[0]) in WORN_OR_CARRIED and not {"'s", *DETERMINERS} & {*words[:2]}
+
+    def may_be(one: Object) -> bool:
+        if one.label == "person" and is_bare:
+            return True
+        if not question.searched and (one.label == "person" or names(things, "person")):
+            return False
+        holds = any(box_within(other.box, one.box) > HOLDS for other in sure)
+        return not holds and one.cues[CUES.index("kind")] >= RESEMBLES
+
+    return [one in named or may_be(one) for one in objects]

@@ -1,0 +1,68 @@
+"""Which of a detector's classes a noun names."""
+
+import re
+from collections.abc import Collection
+from functools import lru_cache
+
+from losh.short_text.words import ROLES, word_set
+
+PEOPLE = re.compile(
+    r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
+    r"(person|human|adult|boy|girl|guy|kid|toddler|teenager|mother|father|player|athlete)s?"
+)
+"""Nouns for the class that detectors call person."""
+OTHER_NAMES = {
+    "person": ROLES
+    | word_set(
+        "dude gal mom dad bride groom chef cook officer cop policeman soldier spectator biker "
+        "umpire catcher fighter singer teacher student doctor nurse waiter passenger customer"
+    ),
+    "airplane": word_set("plane aeroplane jet aircraft"),
+    "baseball bat": word_set("bat"),
+    "bicycle": word_set("bike"),
+    "boat": word_set("ship"),
+    "cat": word_set("kitten kitty"),
+    "cell phone": word_set("phone cellphone smartphone"),
+    "couch": word_set("sofa"),
+    "cup": word_set("mug glass"),
+    "dining table": word_set("table"),
+    "dog": word_set("puppy"),
+    "donut": word_set("doughnut"),
+    "fire hydrant": word_set("hydrant"),
+    "hot dog": word_set("hotdog"),
+    "motorcycle": word_set("motorbike bike"),
+    "oven": word_set("stove"),
+    "potted plant": word_set("plant"),
+    "refrigerator": word_set("fridge"),
+    "skis": word_set("ski"),
+    "sports ball": word_set("ball"),
+    "suitcase": word_set("luggage"),
+    "teddy bear": word_set("teddy bear"),
+    "tennis racket": word_set("racket racquet"),
+    "tv": word_set("television monitor"),
+    "wine glass": word_set("glass"),
+}
+"""COCO's class -> other nouns for it. Any further noun goes to the open-vocabulary detector."""
+
+
+def class_of(subject: str, classes: Collection[str]) -> str | None:
+    """Return the detector's class that a subject names outright, or None."""
+    if "person" in classes and PEOPLE.fullmatch(subject.rpartition(" ")[2]):
+        return "person"
+    within = (name for name in classes if name in subject)
+    named = [name for name in within if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
+    return max(named, key=len, default=None)
+
+
+@lru_cache(maxsize=2**16)
+def names(things: tuple[str, ...], label: str) -> bool:
+    """Whether one of the things, as `things_of` gives them, is a name for a detector's label.
+
+    "Bike" names two classes. "Hot dog" and "wine glass" name only their own.
+    """
+    for thing in (one.replace("-", "") for one in things):
+        outright = class_of(thing, [own := label.replace("-", ""), *OTHER_NAMES])
+        is_other_name = thing.rpartition(" ")[2] in OTHER_NAMES.get(label, ())
+        if outright == own or (is_other_name and not outright):
+            return True
+    return False

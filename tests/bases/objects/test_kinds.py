@@ -1,0 +1,29 @@
+"""Which objects a sentence may choose, by their kind."""
+
+import pytest
+
+from losh.bases.objects.appearance import CUES
+from losh.bases.objects.inputs import Motion, Object, Question
+from losh.bases.objects.kinds import contenders
+
+SMALL, AROUND, BESIDE = (0.1, 0.1, 0.2, 0.2), (0, 0, 0.5, 1), (0.5, 0, 1, 1)
+FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)
+
+
+@pytest.mark.parametrize(
+    ("text", "named", "label", "box", "resemblance", "contends"),
+    [
+        ("the white fork on the right", FORK, "bowl", BESIDE, -2, False),
+        ("the fork", FORK, "spoon", BESIDE, 0, True),
+        ("the fork", FORK, "bowl", AROUND, 0, False),
+        ("the fork", Object("fork", SMALL, 0.4), "bowl", BESIDE, -2, True),
+        ("the fork", Object("fork", SMALL, motion=Motion(0.8)), "bowl", BESIDE, -2, True),
+        ("the hammer", Object("hammer", SMALL, 0, 1), "truck", BESIDE, -2, False),
+        ("the phone", PHONE, "person", AROUND, 0, False),
+        ("red phone", PHONE, "person", AROUND, 0, True),
+        ("the left one", FORK, "bowl", BESIDE, -2, True),
+    ],
+)
+def test_another_class_contends_only_in_doubt(text, named, label, box, resemblance, contends):
+    other = Object(label, box, cues=tuple(resemblance * (cue == "kind") for cue in CUES * 2))
+    assert contenders(Question(text, text, [named, other], seen=True)) == [True, contends]
