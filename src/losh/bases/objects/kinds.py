@@ -10,8 +10,8 @@ from losh.short_text.words import DETERMINERS
 THERE, BRIEF = 0.8, 0.5
 """Something of the named kind is there if either detector has this confidence in it, and it is
 absent from at most this share of the key frames."""
-RESEMBLES = -0.3
-"""The cue `kind` from which SigLIP finds the named thing about as likely as any class."""
+RESEMBLES = -0.05
+"""The cue `kind` from which SigLIP prefers no class to the named thing: 0, less rounding."""
 HOLDS = 0.7
 """Share of a box within another, whose crop then shows it: SigLIP calls a table after its cake."""
 
