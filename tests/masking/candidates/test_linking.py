@@ -2,7 +2,6 @@
 
 import cv2
 import numpy as np
-from losh.masking.candidates.weighing import by_duration, over_time, weighed
 
 from losh.bases.objects.answers import Answer
 from losh.bases.objects.appearance import CUES
@@ -13,6 +12,7 @@ from losh.masking.candidates.key_frames import read_key_frames
 from losh.masking.candidates.linking import link
 from losh.masking.candidates.neighbours import kept_apart
 from losh.masking.candidates.regions import region_of
+from losh.masking.candidates.weighing import by_duration, over_time, weighed
 from losh.predict.clips import ArrayClip
 
 NOISE = np.random.default_rng(0).integers(0, 200, (24, 40, 3), np.uint8)
