@@ -155,14 +155,17 @@ stages:
         - src/losh/core/params/zero_shot.py
         - src/losh/core/runtime/precision.py
         - src/losh/data/clips/samples.py
+        - src/losh/masking/candidates/association.py
         - src/losh/masking/candidates/close_ups.py
+        - src/losh/masking/candidates/cues.py
         - src/losh/masking/candidates/key_frames.py
-        - src/losh/masking/candidates/linking.py
         - src/losh/masking/candidates/neighbours.py
+        - src/losh/masking/candidates/outlines.py
         - src/losh/masking/candidates/proposals.py
         - src/losh/masking/candidates/regions.py
         - src/losh/masking/tracking/cuts.py
         - src/losh/masking/tracking/pictures.py
+        - src/losh/masking/tracking/thresholds.py
         - src/losh/networks/losh/structures.py
         - src/losh/networks/pretrained/computing.py
         - src/losh/networks/pretrained/detectors.py
@@ -394,6 +397,7 @@ stages:
         - src/losh/masking/zero_shot/finders.py
         - src/losh/masking/zero_shot/losh_sam2.py
         - src/losh/masking/zero_shot/model.py
+        - src/losh/masking/zero_shot/targets.py
         - src/losh/networks
         - src/losh/short_text/classes.py
         - src/losh/short_text/colours.py

@@ -1,13 +1,13 @@
 """Types and functions of zero-shot models that earlier releases offered under other names."""
 
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 import torch
 
-from losh.core.media.masks import Rle
+from losh.core.media.masks import Rle, box_iou, box_of, share_within
 from losh.core.media.videos import F, Video
 from losh.core.params import ZeroShotParams
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking, Target
@@ -17,15 +17,18 @@ from losh.masking.inference.interface import TrackedObject
 from losh.masking.segmenters.segmenter import Segmenter
 from losh.masking.tracking.correcting import Masks
 from losh.masking.tracking.instances import stretches_of
+from losh.masking.tracking.mending import Follow
 from losh.masking.tracking.pictures import colours_under
+from losh.masking.tracking.thresholds import JOINED, STRANGER
 from losh.masking.tracking.track import images_of
-from losh.masking.tracking.trail import STRANGER
 from losh.masking.zero_shot.find import make_model
 from losh.masking.zero_shot.finders import judge
 from losh.networks.pretrained import grounding_dino
-from losh.networks.pretrained.prompts import Prompt
+from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
 
 View, view_of, Rule, live_tracker = Region, region_of, ChoiceRule, make_model
+FILLED = 0.9
+"""IoU of boxes from which a mask has all the parts of an object."""
 
 
 class _AnyCandidate(type):
@@ -90,3 +93,38 @@ def without_strangers(video: Video, masks: Masks, prompts: Sequence[Prompt]) -> 
         if (looks(frames) @ known.T).max() < STRANGER:
             kept[frames[0] : frames[-1] + 1] = [None] * len(frames)
     return kept
+
+
+def complete(
+    masks: Sequence[Rle | None],
+    prompts: Sequence[Prompt],
+    follow: Follow,
+    outline: Callable[[Prompt], Rle | None],
+) -> list[Rle | None]:
+    """Return an object's masks with the parts that were hidden where its track began.
+
+    SAM 2 never adds such a part. Where a detection shows one, the object is outlined there and
+    tracked both ways, until the old track has all of it.
+    """
+    completed = list(masks)
+    for prompt in prompts:
+        part, t = completed[prompt.frame], prompt.frame
+        box = isinstance(prompt, Sighting) and prompt.detected
+        if not (part and box) or box_iou(box_of(part), box) > JOINED:
+            continue
+        if not _lacks(part, prompt.mask) or not _lacks(part, whole := outline(prompt)):
+            continue
+        if whole and box_iou(box_of(whole), box) > FILLED:
+            for numbers in range(t, len(masks)), range(t, -1, -1):
+                for n, mask in follow([Outline(t, mask=whole), *prompts], numbers):
+                    if n != t and not _lacks(completed[n], mask):
+                        break
+                    completed[n] = mask
+    return completed
+
+
+def _lacks(part: Rle | None, whole: Rle | None) -> bool:
+    """Whether a mask lies within another that reaches further."""
+    if not (part and whole):
+        return False
+    return share_within(part, whole) > JOINED and box_iou(box_of(part), box_of(whole)) < FILLED

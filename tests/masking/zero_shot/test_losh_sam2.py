@@ -12,7 +12,7 @@ from fixtures.dataset_fixtures import one_line_error
 from losh.core.media.masks import box_of, decode, encode
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import write_json
-from losh.masking.candidates import proposals, rules
+from losh.masking.candidates import outlines, proposals, rules
 from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
 from losh.masking.candidates.regions import embed
 from losh.masking.candidates.rules import choose
@@ -95,7 +95,7 @@ def networks(monkeypatch):
     networks = Networks()
     for name in ("load_class_detector", "load_phrase_detector", "load_sam2"):
         monkeypatch.setattr(proposals, name, lambda *_: networks)
-    monkeypatch.setattr(proposals, "Track", SameColour)
+    monkeypatch.setattr(outlines, "Track", SameColour)
     monkeypatch.setattr(follower, "load_sam2", lambda *_: networks)
     monkeypatch.setattr(follower, "outline", lambda sam, image, prompt: (prompt.mask, 0.9))
     monkeypatch.setattr(rules, "load_matcher", lambda *_: networks)

@@ -21,6 +21,7 @@ from losh.core.media.masks import (
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.regions import Region, region_of
 from losh.masking.tracking.pictures import filled
+from losh.masking.tracking.thresholds import PART
 
 SURE = 0.9
 """The confidence in any key frame from which an object takes pixels from another."""
@@ -76,7 +77,7 @@ def _may_spread(one: Region, other: Region) -> bool:
 def _is_part(one: Region, whole: Region) -> bool:
     """Whether a region lies within another, and the detector's boxes do not say otherwise."""
     inner, outer = one.detected or one.box, whole.detected or whole.box
-    is_inside = share_within(one.mask, whole.mask) > 0.7 and one.area < whole.area
+    is_inside = share_within(one.mask, whole.mask) > PART and one.area < whole.area
     is_boxed = box_within(inner, outer) > 0.9
     return is_inside and is_boxed and one.label == whole.label
 
@@ -110,7 +111,7 @@ def _touching(one: Region, others: Sequence[Region]) -> tuple[Rle, ...]:
     rim, contacts = encode(grown.view(bool) & ~pixels), []
     for other in others:
         if rim and (contact := share_within(rim, other.mask)) > TOUCHING:
-            is_clear = other.area < one.area and share_within(other.mask, one.mask) < 0.7
+            is_clear = other.area < one.area and share_within(other.mask, one.mask) < PART
             if mask := other.mask if is_clear else encode(decode(other.mask) & ~pixels):
                 contacts.append((contact, mask))
     return tuple(mask for _, mask in sorted(contacts, key=lambda pair: -pair[0]))

@@ -1,9 +1,8 @@
 """The short text says what: regions of key frames that may show an expression's subject."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import cache
-from itertools import groupby, product
 
 import numpy as np
 import torch
@@ -17,14 +16,13 @@ from losh.core.media.masks import (
     decode,
     encode_mask,
     mask_iou,
-    union,
 )
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.progress import Progress
-from losh.masking.candidates.close_ups import outline_close_ups
+from losh.masking.candidates.association import distinct, link
 from losh.masking.candidates.key_frames import KeyFrames
-from losh.masking.candidates.linking import link
 from losh.masking.candidates.neighbours import kept_apart
+from losh.masking.candidates.outlines import UNNAMED, WHOLE, Outliner
 from losh.masking.candidates.regions import Region, region_of
 from losh.networks.pretrained.detectors import (
     SAME,
@@ -32,33 +30,20 @@ from losh.networks.pretrained.detectors import (
     load_class_detector,
     load_phrase_detector,
 )
-from losh.networks.pretrained.prompts import Outline
-from losh.networks.pretrained.sam2 import Encoded, Track, load_sam2
+from losh.networks.pretrained.sam2 import load_sam2
 from losh.short_text.wording import WORN_OR_CARRIED, class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
 CLOSER = 800
 """Shorter side in px of a closer look. DETR misses many small things at a lower one."""
-UNNAMED = 0.1
-"""Confidence in a region that no detector takes for the subject."""
-WHOLE = 0.85
-"""IoU above which the region of a garment is the whole person."""
-GRID = 7
-"""Points along each side of a frame that prompt class-free regions."""
-ON_DEVICE = 16
-"""Key frames whose features stay on a GPU, 21 MB each at 1024 px. Others wait on the host."""
 
 
-class Proposer:
+class Proposer(Outliner):
     """Proposes regions in one video. No frame or box goes through a network twice."""
 
     def __init__(self, frames: KeyFrames, params: ZeroShotParams, device: torch.device) -> None:
-        self.frames, self.params, self.device = frames, params, device
-        self.sam = load_sam2(params, device)
-        self.encoded: dict[int, Encoded] = {}
-        self.outlines: dict[tuple[int, Box], Rle | None] = {}
-        self.qualities: dict[tuple[int, Box], float] = {}
+        super().__init__(load_sam2(params, device), frames, params, device)
         self.detected: dict[int, list[Detection]] = {}
 
     def propose(self, subjects: Collection[str]) -> dict[str, list[list[Region]]]:
@@ -86,12 +71,6 @@ class Proposer:
     def link(self, regions: Sequence[Region], searched: Sequence[int]) -> list[list[Region]]:
         """Group regions into objects; see `link` and `kept_apart`."""
         return kept_apart(link(regions, searched, self.frames, self._followed), self.frames)
-
-    def _followed(self, region: Region, t: int) -> Rle | None:
-        """Return where SAM 2 finds the object of a region in key frame `t`."""
-        track = Track(self.sam, self._encode(region.frame), Outline(0, mask=region.mask), 2)
-        track.advance(self._encode(t))
-        return track.mask
 
     def detect(self) -> list[str]:
         """Fill `detected` by the class detector, once; return the names of its classes."""
@@ -231,46 +210,6 @@ class Proposer:
         least = self.params.least_prominence * max(map(_prominence, ranked), default=0)
         return [one for one in ranked if _prominence(one) >= least]
 
-    def _encode(self, t: int, later: Sequence[int] = ()) -> Encoded:
-        """Return a frame's features. A GPU encodes frames that are needed `later` with it."""
-        if t not in self.encoded:
-            new = [n for n in dict.fromkeys([t, *later]) if n not in self.encoded][: self.sam.batch]
-            images = [self.frames[n].image for n in new]
-            for n, frame in zip(new, self.sam.encode_all(images), strict=True):
-                stays = self.device.type == "cpu" or len(self.encoded) < ON_DEVICE
-                self.encoded[n] = frame if stays else frame.to(torch.device("cpu"))
-        return self.encoded[t] if self.device.type == "cpu" else self.encoded[t].to(self.device)
-
-    def _outline_all(self, boxes: list[tuple[int, Box]]) -> None:
-        """Add the masks of boxes, each with its frame's number, to `outlines`."""
-        new = [key for key in boxes if key not in self.outlines]
-        if self.params.close_ups:
-            masks = outline_close_ups(self.sam, [(self.frames[t].image, box) for t, box in new])
-        else:
-            masks = self._outline_in_frames(new)
-        if new:
-            shown = Progress(masks, "outline", len(new), unit="box", leave=False)
-            self.outlines.update(zip(new, shown, strict=True))
-
-    def _outline_in_frames(self, boxes: list[tuple[int, Box]]) -> Iterator[Rle | None]:
-        for t, group in groupby(boxes, key=lambda one: one[0]):
-            frame, own = self._encode(t, [n for n, _ in boxes]), [box for _, box in group]
-            for box, masks in zip(own, self.sam.segment_all(frame, own, several=True), strict=True):
-                self.qualities[t, box] = max((quality for _, quality in masks), default=0.0)
-                yield self._outline(box, masks)
-
-    @staticmethod
-    def _outline(box: Box, masks: list[tuple[Rle, float]]) -> Rle | None:
-        """Return the mask of a box: of SAM 2's readings, a sure one that fills it.
-
-        Readings that mostly agree with that one are added: each tends to miss another limb.
-        """
-        if not masks:
-            return None
-        merits = [quality + box_iou(box, box_of(mask)) for mask, quality in masks]
-        best = masks[np.argmax(merits)][0]
-        return union([mask for mask, _ in masks if mask_iou(mask, best) > SAME])
-
     def _without_people(self, t: int, box: Box, mask: Rle) -> Rle:
         """Take riders out of a thing's mask. What lies mostly on a person, such as a bag, stays."""
         people = {one.box: one.score for one in self.detected[t] if one.label == "person"}
@@ -283,19 +222,6 @@ class Proposer:
             if rider := self.outlines[key]:
                 rest &= ~decode(rider)
         return encode_mask(rest) if rest.sum() > area(mask) / 2 else mask
-
-    def without_class(self, t: int) -> list[Region]:
-        """Return the regions under a grid of points, but for those that span the frame."""
-        height, width = self._encode(t).size
-        regions = []
-        grid = product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2)
-        points = [(x * width, y * height) for x, y in grid]
-        for readings in self.sam.segment_all(self._encode(t), points, several=True):
-            for mask, quality in readings:
-                left, _, right, _ = box_of(mask)
-                if quality > 0.7 and right - left < 0.9 * width:
-                    regions.append(region_of(t, self.frames[t], mask, UNNAMED * quality))
-        return regions
 
 
 def _labelled(
@@ -328,19 +254,3 @@ def _merge(phrased: list[Detection], classed: list[Detection], sure: float) -> l
             box = box if overlap > SAME else found.box
             merged[box] = replace(found, box=box, score=found.score / sure)
     return list(merged.values())
-
-
-def distinct(regions: list[Region]) -> list[Region]:
-    """Keep the surest of regions that are nearly the same, with the others' labels as aliases."""
-    kept: list[Region] = []
-    for region in sorted(regions, key=lambda region: -region.confidence):
-        for i, other in enumerate(kept):
-            if other.frame == region.frame and mask_iou(other.mask, region.mask) >= SAME:
-                if region.label not in (other.label, *dict(other.aliases)):
-                    kept[i] = replace(
-                        other, aliases=(*other.aliases, (region.label, region.confidence))
-                    )
-                break
-        else:
-            kept.append(region)
-    return kept

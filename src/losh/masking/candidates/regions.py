@@ -13,12 +13,11 @@ from losh.core.media.masks import Box, Rle, box_of, decode
 from losh.core.runtime.progress import Progress
 from losh.masking.candidates.key_frames import FLOW_SIZE, KeyFrame, KeyFrames
 from losh.masking.tracking.pictures import colours_under
+from losh.masking.tracking.thresholds import RECOGNISED
 from losh.networks.pretrained.siglip import Matcher
 
 BATCH = 8
 """Regions that SigLIP embeds at once."""
-RECOGNISED = 0.92
-"""Likeness of colours that identifies an object after an absence."""
 
 
 @dataclass(frozen=True, eq=False)

@@ -14,14 +14,15 @@ from statistics import fmean
 
 import numpy as np
 
-from losh.core.media.masks import mask_iou, share_within, union
+from losh.core.media.masks import share_within, union
+from losh.masking.candidates.association import Tracklet, distinct, is_same, joined
 from losh.masking.candidates.candidate import Candidate, votes_of
 from losh.masking.candidates.cues import salience
-from losh.masking.candidates.proposals import WHOLE, Proposer, distinct
+from losh.masking.candidates.proposals import Proposer
 from losh.masking.candidates.regions import Region
-from losh.networks.pretrained.detectors import SAME
+from losh.masking.tracking.thresholds import PART, WEAKER
 from losh.short_text.classes import names
-from losh.short_text.wording import WORN_OR_CARRIED, things_of
+from losh.short_text.wording import things_of
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""
@@ -30,12 +31,6 @@ DOUBTFUL, MISSING = 0.9, 0.6
 detector is asked too. Above MISSING, its false boxes do more harm than its true ones help."""
 LASTING = 5
 """Key frames from which an object counts as always there; in a long video all come and go."""
-COVERED, WEAKER = 0.7, 0.7
-"""A part or a merger has this share of its pixels in others of its kind, and at most this share of
-the detections of each of them, counted by their confidence."""
-
-Tracklet = list[Region]
-"""One object's regions, the fittest first."""
 
 
 def propose_scene(
@@ -67,7 +62,7 @@ class _Search:
         """Return the candidates of a sentence that asks for these things."""
         labels, phrases = self._labels_of(things), [x for x in things if x in self.phrased]
         hits = [region for phrase in phrases for region in self.phrased[phrase]]
-        by_class, by_phrase = _joined(
+        by_class, by_phrase = joined(
             [_as_named(seen, labels) for seen in self.by_class],
             [seen for phrase in phrases for seen in self.by_phrase[phrase]],
         )
@@ -101,7 +96,7 @@ class _Search:
     @cached_property
     def _class_free(self) -> list[Tracklet]:
         found = distinct(self.proposer.without_class(self.searched[len(self.searched) // 2]))
-        new = [[one] for one in found if not any(_is_same(one, other) for other in self.regions)]
+        new = [[one] for one in found if not any(is_same(one, other) for other in self.regions)]
         return _most_salient(new, UNNAMED)
 
 
@@ -123,40 +118,8 @@ def _as_named(seen: Tracklet, labels: Collection[str]) -> Tracklet:
     return [replace(one, label=label, confidence=min(one.confidence, surest)) for one in seen]
 
 
-def _joined(
-    classed: list[Tracklet], phrased: list[Tracklet]
-) -> tuple[list[Tracklet], list[Tracklet]]:
-    """Join the two detectors' tracklets that coincide in most of the frames which have both.
-
-    Returns:
-        The class detector's with the frames that they have gained, and the other phrased ones.
-    """
-    classed, own = list(classed), []
-    for seen in phrased:
-        same = [other for other in classed if _coincide(seen, other)]
-        if not same:
-            own.append(seen)
-            continue
-        first, *rest = sorted(same, key=len, reverse=True)
-        regions = {one.frame: one for one in first}
-        for other in rest:  # the phrase bridges a gap, unless both were seen side by side
-            if regions.keys().isdisjoint(one.frame for one in other):
-                regions |= {one.frame: one for one in other}
-                classed.remove(other)
-        for one in seen:
-            label, confidence = first[0].label, min(one.confidence, first[0].confidence)
-            regions.setdefault(one.frame, replace(one, label=label, confidence=confidence))
-        classed[classed.index(first)] = [*regions.values()]
-    return classed, own
-
-
-def _coincide(phrased: Tracklet, classed: Tracklet) -> bool:
-    same = [_is_same(a, b) for a in phrased for b in classed if a.frame == b.frame]
-    return any(same) and 2 * sum(same) >= len(same)
-
-
 def _wholes(candidates: list[Candidate], labels: Collection[str]) -> list[Candidate]:
-    """Leave out the parts and the mergers of what a sentence names; see `COVERED`."""
+    """Leave out the parts and the mergers of what a sentence names; see `PART` and `WEAKER`."""
 
     def support(one: Candidate) -> float:
         is_named = bool(one.cues.get("classed")) and one.label in labels
@@ -168,7 +131,7 @@ def _wholes(candidates: list[Candidate], labels: Collection[str]) -> list[Candid
     def is_covered(region: Region, own: float) -> bool:
         better = (one for one, x in zip(candidates, supports, strict=True) if own < WEAKER * x)
         masks = [mask for one in better if (mask := one.masks[region.frame])]
-        return bool(masks) and share_within(region.mask, union(masks)) > COVERED
+        return bool(masks) and share_within(region.mask, union(masks)) > PART
 
     return [
         one
@@ -177,16 +140,10 @@ def _wholes(candidates: list[Candidate], labels: Collection[str]) -> list[Candid
     ]
 
 
-def _is_same(region: Region, classed: Region) -> bool:
-    is_part = classed.label == "person" and region.label.rpartition(" ")[2] in WORN_OR_CARRIED
-    limit = WHOLE if is_part else SAME
-    return region.frame == classed.frame and mask_iou(region.mask, classed.mask) > limit
-
-
 def _found(seen: Sequence[Region], found: list[Region], searched: Sequence[int]) -> float:
     """Return the phrase detector's mean confidence in an object."""
     confidences = [
-        max((one.confidence for one in found if _is_same(one, region)), default=0.0)
+        max((one.confidence for one in found if is_same(one, region)), default=0.0)
         for region in seen
         if region.frame in searched
     ]

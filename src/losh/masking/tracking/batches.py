@@ -7,8 +7,9 @@ from itertools import combinations, groupby, islice, product
 import numpy as np
 import torch
 
-from losh.masking.tracking.company import SAME, Found, kept_neighbours, share_pixels
+from losh.masking.tracking.company import Found, kept_neighbours, share_pixels
 from losh.masking.tracking.sweep import Sweep, has_neighbours
+from losh.masking.tracking.thresholds import SAME
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import Sam2, Track, paste_all
 

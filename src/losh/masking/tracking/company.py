@@ -15,12 +15,11 @@ import torch
 
 from losh.core.media.masks import Rle, box_iou, box_of, mask_iou, share_within
 from losh.masking.tracking.pictures import cut_square, window_around
+from losh.masking.tracking.thresholds import SAME
 from losh.masking.tracking.trail import Rivals, Trail
 from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
 from losh.networks.pretrained.sam2 import Encoded, Sam2, Track
 
-SAME = 0.5
-"""IoU from which two masks show one object, and the share of a mask that makes it a part."""
 NEIGHBOURS = 1
 """Most that are followed at once: each costs as much memory attention as an object."""
 

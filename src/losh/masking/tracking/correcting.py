@@ -9,7 +9,8 @@ import numpy as np
 
 from losh.core.media.masks import Rle, area, box_of, decode, encode_mask, mask_iou, union
 from losh.masking.tracking.clicks import CRUMB
-from losh.masking.tracking.mending import APART, JOINED, Follow
+from losh.masking.tracking.mending import Follow
+from losh.masking.tracking.thresholds import APART, JOINED
 from losh.networks.pretrained.prompts import Outline, Prompt
 
 Masks = Sequence[Rle | None]

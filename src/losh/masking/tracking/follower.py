@@ -15,17 +15,15 @@ from losh.core.params import ZeroShotParams
 from losh.masking.tracking.clicks import apply_clicks
 from losh.masking.tracking.correcting import Masks, correct
 from losh.masking.tracking.cuts import find_shots
-from losh.masking.tracking.mending import Follow, complete, mend
+from losh.masking.tracking.mending import Follow, mend
 from losh.masking.tracking.outlining import outline
 from losh.masking.tracking.pictures import colours_under
 from losh.masking.tracking.sweep import has_neighbours
+from losh.masking.tracking.thresholds import SAME_LOOKS
 from losh.masking.tracking.track import Scores, images_of, retrack, track
 from losh.networks.pretrained.computing import is_best
 from losh.networks.pretrained.prompts import Outline, Prompt
 from losh.networks.pretrained.sam2 import Sam2, Track, load_sam2
-
-SAME_LOOKS = 0.9
-"""Likeness of colours from which a mask after a cut shows the object from before it."""
 
 
 @dataclass(frozen=True)
@@ -153,11 +151,7 @@ class Follower:
         for i, prompts, own in zip(given, objects, tracks, strict=True):
             if prompts[0].mask:
                 own[prompts[0].frame] = prompts[0].mask  # tracking gives it back coarser
-            if mends:
-                again = self._again(shot)
-                own = mend(own, prompts, again)
-                own = complete(own, prompts, again, lambda one: self._outlined(shot, [one])[0].mask)
-            masks[i][shot.part] = own
+            masks[i][shot.part] = mend(own, prompts, self._again(shot)) if mends else own
 
     def _options(self, shot: Shot) -> dict[str, Any]:
         is_tight, guards = self.side is not None, bool(self.params.cuts)

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from itertools import combinations, groupby, product
 
 from losh.core.media.masks import Rle, mask_iou
-from losh.masking.tracking.company import SAME
+from losh.masking.tracking.thresholds import SAME
 
 
 def instances(

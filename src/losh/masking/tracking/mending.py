@@ -1,18 +1,14 @@
-"""Mend a track from the key frames in which its object was recognised (ours)."""
+"""Repair: mend a track from the key frames in which its object was detected (ours)."""
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import takewhile
 
-from losh.core.media.masks import Rle, box_iou, box_of, mask_iou, share_within
-from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
+from losh.core.media.masks import Rle, mask_iou
+from losh.masking.tracking.thresholds import APART, JOINED
+from losh.networks.pretrained.prompts import Prompt
 
 Follow = Callable[[Sequence[Prompt], range], Iterator[tuple[int, Rle | None]]]
 """Tracks one object from its first prompt through some frames; yields their numbers and masks."""
-
-APART, JOINED = 0.1, 0.7
-"""IoU below which two masks show different objects, and above which two tracks have met."""
-FILLED = 0.9
-"""IoU of boxes from which a mask has all the parts of an object."""
 
 
 def mend(
@@ -44,41 +40,6 @@ def mend(
             for t, mask in better.items():
                 mended[t] = mask
     return mended
-
-
-def complete(
-    masks: Sequence[Rle | None],
-    prompts: Sequence[Prompt],
-    follow: Follow,
-    outline: Callable[[Prompt], Rle | None],
-) -> list[Rle | None]:
-    """Return an object's masks with the parts that were hidden where its track began.
-
-    SAM 2 never adds such a part. Where a detection shows one, the object is outlined there and
-    tracked both ways, until the old track has all of it.
-    """
-    completed = list(masks)
-    for prompt in prompts:
-        part, t = completed[prompt.frame], prompt.frame
-        box = isinstance(prompt, Sighting) and prompt.detected
-        if not (part and box) or box_iou(box_of(part), box) > JOINED:
-            continue
-        if not _lacks(part, prompt.mask) or not _lacks(part, whole := outline(prompt)):
-            continue
-        if whole and box_iou(box_of(whole), box) > FILLED:
-            for numbers in range(t, len(masks)), range(t, -1, -1):
-                for n, mask in follow([Outline(t, mask=whole), *prompts], numbers):
-                    if n != t and not _lacks(completed[n], mask):
-                        break
-                    completed[n] = mask
-    return completed
-
-
-def _lacks(part: Rle | None, whole: Rle | None) -> bool:
-    """Whether a mask lies within another that reaches further."""
-    if not (part and whole):
-        return False
-    return share_within(part, whole) > JOINED and box_iou(box_of(part), box_of(whole)) < FILLED
 
 
 def _until_met(

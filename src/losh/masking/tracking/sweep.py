@@ -12,7 +12,6 @@ from losh.core.media.masks import Box, Rle, box_iou, box_of, mask_iou
 from losh.masking.tracking.carrying import Skipped
 from losh.masking.tracking.company import (
     NEIGHBOURS,
-    SAME,
     Followed,
     Found,
     kept_neighbours,
@@ -22,6 +21,7 @@ from losh.masking.tracking.company import (
 )
 from losh.masking.tracking.encoder import Encoder
 from losh.masking.tracking.pictures import cut_square, holds, reaches_edge, window_around
+from losh.masking.tracking.thresholds import SAME
 from losh.networks.pretrained.prompts import Prompt, Sighting
 from losh.networks.pretrained.sam2 import Encoded, Track
 

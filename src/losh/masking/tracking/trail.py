@@ -8,14 +8,12 @@ import numpy as np
 
 from losh.core.media.masks import Box, Rle, box_iou, box_of, decode, share_within, union
 from losh.masking.tracking.pictures import colours_under, holds, window_around
+from losh.masking.tracking.thresholds import STRANGER
 
 HORIZON = 8
 """Frames for which an object is expected to keep its velocity."""
 WIDENING = 0.02
 """Share of the frame by which the search for a lost object widens in each frame."""
-STRANGER = 0.8
-"""Likeness of colours below which what appears after an absence is another object. It is lenient,
-because an object that comes out from behind another shows only a part of itself."""
 
 Rivals = Mapping[int, Sequence[Rle]]
 """By key frame, the masks of others of an object's class."""

@@ -7,9 +7,9 @@ from losh.bases.objects.answers import Answer
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.inputs import Object
 from losh.core.media.masks import box_of, decode, encode
+from losh.masking.candidates.association import link
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.key_frames import read_key_frames
-from losh.masking.candidates.linking import link
 from losh.masking.candidates.neighbours import kept_apart
 from losh.masking.candidates.regions import region_of
 from losh.masking.candidates.weighing import by_duration, over_time, weighed
