@@ -53,6 +53,7 @@ def test_the_flow_of_a_real_clip_is_shown(tmp_path, capsys):
 
 
 @pytest.mark.skipif(not DAVIS.exists(), reason=f"the real dataset is not at {DAVIS}")
+@pytest.mark.integration
 def test_a_real_dataset_is_scored_as_its_masks_are(untrained, tmp_path, monkeypatch):
     """From download to scores, on a few frames of a video in which the sentence must choose."""
     source, data = tmp_path / "source", tmp_path / "data"

@@ -86,6 +86,7 @@ def test_the_shipped_choosers_word_encoder_is_among_the_models():
     ]
 
 
+@pytest.mark.integration
 def test_a_chooser_on_the_hub_is_fetched_and_counts_by_owner_and_commit(hub, tmp_path):
     model_file(hub.folder / "model.safetensors", "some/words", chooses_for="losh_sam2")
     changes = SAM2 | {f"zero_shot__{key}": str(hub.folder) for key in MODELS["losh_sam2"]}
@@ -100,6 +101,7 @@ def test_a_chooser_on_the_hub_is_fetched_and_counts_by_owner_and_commit(hub, tmp
     assert chooser("hf://one/chooser") == f"one/chooser@{hub.commit}"
 
 
+@pytest.mark.integration
 def test_what_a_given_model_file_names_is_fetched_and_its_base_is_watched(hub, tmp_path):
     frozen = {"model.backbone.checkpoint": f"some/frozen@{hub.commit}"}
     given = model_file(tmp_path / "given.safetensors", "some/words", frozen_encoders=frozen)
@@ -194,6 +196,7 @@ def test_a_digest_follows_names_and_contents_and_nothing_else(tmp_path):
     assert digest("a") != first
 
 
+@pytest.mark.integration
 def test_another_checkpoint_of_the_same_name_is_not_passed_over(tmp_path, monkeypatch):
     def convert(source: Path, out: Path) -> str:
         shutil.copy2(source, out)

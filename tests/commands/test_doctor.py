@@ -16,6 +16,7 @@ ROOT = Path(__file__).parents[2]
 
 @pytest.mark.parametrize("unbuffered", ["", "1"])
 @pytest.mark.parametrize("words", [["--help"], ["doctor"]])
+@pytest.mark.integration
 def test_a_reader_that_goes_ends_it_quietly(words, unbuffered):
     """`losh ... | head -1`: no traceback, whoever notices it first."""
     reading, writing = os.pipe()

@@ -29,6 +29,7 @@ def rows(capsys):
     return dict(re.split("  +", line, maxsplit=1) for line in out.splitlines())
 
 
+@pytest.mark.integration
 def test_a_sound_gpu_agrees_with_the_cpu(capsys):
     with pretend_gpu("cuda") as gpu:
         variables = dict(os.environ)
@@ -41,6 +42,7 @@ def test_a_sound_gpu_agrees_with_the_cpu(capsys):
     assert gpu.operations > 0
 
 
+@pytest.mark.integration
 def test_a_gpu_that_learns_nothing_is_found_out(capsys, monkeypatch):
     update = torch._fused_adamw_
 

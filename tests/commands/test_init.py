@@ -70,6 +70,7 @@ def test_a_failure_leaves_nothing(monkeypatch):
     assert contents() == before
 
 
+@pytest.mark.integration
 def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch, capsys):
     main(["init", "."])
     for name in ("stages/train.py", "stages/report.py"):

@@ -55,6 +55,7 @@ def write_sentences(source, lines):
         file.write_text("".join(f'{video} {number} "{text}"\n' for video, number, text in lines))
 
 
+@pytest.mark.integration
 def test_the_stages_give_the_masks_of_the_library(prepare, tmp_path):
     """With small random networks, which the shipped chooser would refuse."""
     source, data = make_refer_davis17(tmp_path / "davis", train=0, val=1), tmp_path / "data"

@@ -88,6 +88,7 @@ def test_a_file_that_is_not_there_or_not_ours_is_one_line(tmp_path: Path):
         tiny_params(train__start_without=[HEAD])
 
 
+@pytest.mark.integration
 def test_a_training_starts_from_it_and_reads_sentences_with_its_encoder(
     tiny_data: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):

@@ -63,6 +63,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.integration
 def test_workers_end_with_a_killed_parent(tmp_path: Path):
     (tmp_path / "killed.py").write_text(KILLED)
     variables = {"PYTHONPATH": os.pathsep.join(sys.path), "LOSH_PROBE": "x", "LOSH_WORKERS": "2"}

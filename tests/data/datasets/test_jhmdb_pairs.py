@@ -59,6 +59,7 @@ def test_a_source_video_may_have_an_action_in_its_name():
 
 
 @real
+@pytest.mark.integration
 def test_the_dev_half_is_split_by_source_video():
     videos = chosen(PublishedParams(kind="jhmdb_sentences", split="dev")).videos()
     assert len(videos) == 461 and all(part_of(v.sources[0]) != "test" for v in videos)

@@ -58,6 +58,7 @@ def mode() -> Iterator[FakeTensorMode]:
 
 @pytest.mark.parametrize("joint", [False, True])
 @pytest.mark.parametrize("base", PIPELINES)
+@pytest.mark.integration
 def test_a_prediction_stays_on_its_device(base: str, joint: bool, mode: FakeTensorMode) -> None:
     """The next test has a step of training."""
     model = small_model(base=base, backbone={"name": "resnet50", "checkpoint": None})
@@ -107,6 +108,7 @@ class Waits(TorchDispatchMode):
 
 
 @pytest.mark.parametrize("base", PIPELINES)
+@pytest.mark.integration
 def test_a_step_waits_for_the_gpu_at_the_matching_alone(
     base: str, mode: FakeTensorMode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
