@@ -1,6 +1,7 @@
 """Training on tiny data: outputs, switches, rates, the split, and losses that are not finite."""
 
 import json
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,7 @@ from losh.data.clips.samples import Sample
 from losh.data.train_data import describe_train_data
 from losh.networks.losh.checkpoint import build_model, load_model
 from losh.train.criterion import Criterion
-from losh.train.curves import draw_curves
+from losh.train.curves import draw_curves, write_curves
 from losh.train.inputs import validation_videos
 from losh.train.trainer import make_optimizer, rate_factor
 from losh.train.training import train
@@ -43,6 +44,14 @@ def test_it_writes_weights_curves_and_a_summary(tiny_data: Path, tmp_path: Path)
         assert [line.split()[0] for line in lines[1:]] == ["1", "2", "3"]
     assert (tmp_path / "metrics" / "train" / "curves.png").stat().st_size > 10_000
     assert weights(tmp_path, "model").keys() == weights(tmp_path).keys()
+
+
+def test_curves_are_written_in_a_repository_without_a_commit(tmp_path: Path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    subprocess.run(["git", "init", "-q"], check=True)
+    write_curves([{"loss/total": 0.5}], Path("curves"))
+    assert Path("curves/plots/metrics/loss/total.tsv").read_text().split()[2:] == ["1", "0.5"]
+    assert not Path(".dvc").exists()
 
 
 def test_the_curves_of_an_earlier_run_stay_in_dvcs_cache(tmp_path: Path):

@@ -1,6 +1,8 @@
 """The curves of a training: DVCLive's files for `dvc plots`, and a picture to look at."""
 
+from contextlib import chdir
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from losh.core.runtime.files import atomic_write
 
@@ -18,9 +20,11 @@ def write_curves(history: list[dict[str, float]], out: Path) -> None:
     logging.getLogger("dvclive").setLevel(logging.ERROR)
     from dvclive import Live
 
-    with Live(
-        str(out), dvcyaml=None, save_dvc_exp=False, report=None, monitor_system=False
-    ) as live:
+    folder = str(out.absolute())
+    # DVCLive opens the repository of the working folder, and fails if that has no commit.
+    with TemporaryDirectory() as elsewhere, chdir(elsewhere):
+        live = Live(folder, dvcyaml=None, save_dvc_exp=False, report=None, monitor_system=False)
+    with live:
         live.step = 1
         for row in history:
             for name, value in row.items():
