@@ -246,18 +246,13 @@ class Sweep:
                 return True
         return False
 
-    def _is_stranger(self, i: int, t: int, image: np.ndarray, prompt: Prompt) -> bool:
-        """Whether a detection, which may be linked wrongly, lacks a lost object's colours."""
-        trail, mask = self.objects[i].trail, isinstance(prompt, Sighting) and prompt.mask
-        return bool(self.guards and trail and mask and not trail.admits(t, image, mask))
-
     def _accept(self, t: int, image: np.ndarray, frames: list[Encoded]) -> Found:
         """Make a frame the latest, and start the objects and neighbours that it prompts."""
         sam, objects, still = self.encoder.sam, self.objects, self._still(image)
         for i, prompt in (starting := self._starting(t)).items():
             if i not in objects and self._join(i, prompt):
                 continue
-            if i not in objects or not (objects[i].mask or self._is_stranger(i, t, image, prompt)):
+            if i not in objects or not objects[i].mask:
                 track = Track(sam, _showing(prompt, frames), prompt, len(self.numbers))
                 objects[i] = Followed(track, track.mask, self.rivals[i])
         self.neighbours = kept_neighbours(self.neighbours, objects.values())
