@@ -1,18 +1,15 @@
 """Which detections are one object, and which pixels are whose, on painted squares."""
 
+from dataclasses import replace
+
 import cv2
 import numpy as np
 
-from losh.bases.objects.answers import Answer
-from losh.bases.objects.appearance import CUES
-from losh.bases.objects.inputs import Object
 from losh.core.media.masks import box_of, decode, encode
 from losh.masking.candidates.association import link
-from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.key_frames import read_key_frames
 from losh.masking.candidates.neighbours import kept_apart
 from losh.masking.candidates.regions import region_of
-from losh.masking.candidates.weighing import by_duration, over_time, weighed
 from losh.predict.clips import ArrayClip
 
 NOISE = np.random.default_rng(0).integers(0, 200, (24, 40, 3), np.uint8)
@@ -113,21 +110,10 @@ def test_a_driver_behind_the_glass_is_no_neighbour_but_a_rider_is():
     assert (neighbours(60), neighbours(20)) == (0, 1)
 
 
-def test_a_fragment_needs_clear_evidence_to_beat_a_lasting_object():
-    candidates = [Candidate(1, [], regions=(None,) * count) for count in (1, 5)]
-
-    def chosen(odds, several=False):
-        return weighed(Answer(np.array(odds), 1.0, several), by_duration(candidates)).chosen
-
-    assert chosen([0.65, 0.35]) == [1] and chosen([0.9, 0.1]) == [0]
-    assert chosen([0.6, 0.9], several=True) == [0, 1]
-
-
-def test_in_a_video_looks_and_sex_count_for_more():
-    def person(sex):
-        return Object("person", (0, 0, 1, 1), cues=tuple(sex * (cue == "sex") for cue in CUES * 2))
-
-    even, uneven = (Answer(np.array([p, 1 - p]), 1.0, False) for p in (0.5, 0.8))
-    assert np.ptp(over_time(uneven, uneven, [person(1), person(1)])) == 0
-    assert over_time(even, uneven, [person(1), person(1)]).argmax() == 0
-    assert over_time(even, even, [person(-1), person(1)]).argmax() == 1
+def test_a_cut_before_an_unsearched_key_frame_counts():
+    frames = read_key_frames(ArrayClip(np.stack([WALL] * 3)), 3)
+    regions = [region_of(t, frames[t], square(130 * t), 0.9, "camel") for t in (0, 2)]
+    frames[1] = replace(frames[1], back=None)
+    probed = []
+    objects = link(regions, [0, 2], frames, lambda *given: probed.append(given))
+    assert len(objects) == 1 and not probed

@@ -44,7 +44,7 @@ class Networks:
         names = {name: name for name in self.classes.values()}
         if len(arguments) == 2:
             self.searched += arguments[0]
-            names = {"camel": "horse", "jacket": "jacket"} | (
+            names = {"camel": "horse", "jacket": "jacket", "torch": "lamp", "lantern": "lamp"} | (
                 {"hat": "hat"} if image.shape[1] < 400 else {}
             )
             names = {phrase: name for phrase, name in names.items() if phrase in arguments[0]}
@@ -112,6 +112,10 @@ def test_an_object_that_the_class_detector_sees_once_is_one_candidate(networks):
     proposer.detected = {1: [], 2: []}
     (candidates,) = propose_scene(proposer, ["the camel"], 3)
     assert [len(one.regions) for one in candidates if one.cues["found"]] == [3]
+
+
+def test_an_object_that_two_phrases_find_is_one_candidate(networks):
+    assert proposed("the torch and the lantern")["lamp"][1] == 1
 
 
 def also_detecting(networks, monkeypatch, paint, score, label, at=None):

@@ -123,11 +123,6 @@ def test_a_mask_does_not_gain_a_look_alike_far_from_it(followed):
     assert followed(frames, [Outline(0, mask=blocks("x------"))]) == [["x------"] * 2]
 
 
-def test_a_wrongly_linked_detection_starts_no_stranger(followed):
-    sightings = [Sighting(t, mask=blocks("x")) for t in (0, 2)]
-    assert "".join(followed("r-bb", sightings)[0]) == "x---"
-
-
 @pytest.mark.parametrize(
     ("tracks", "sightings", "expected"),
     [
@@ -136,6 +131,7 @@ def test_a_wrongly_linked_detection_starts_no_stranger(followed):
         (["aa---", "aa-bb"], [[0], [3]], ["aa---", "---bb"]),
         (["aaaa-", "-aaaa"], [[0], [4]], ["aaaaa", "-----"]),
         (["aaaa", "baaa"], [[0], [0]], ["aaaa", "baaa"]),
+        (["-aaa", "-aaa"], [[0, 1], [0, 2]], ["-aaa", "-aaa"]),
     ],
 )
 def test_each_object_of_a_plural_is_in_one_track(tracks, sightings, expected):

@@ -7,7 +7,7 @@ import pytest
 
 from losh.core.media.masks import encode
 from losh.masking.tracking.outlining import outline
-from losh.networks.pretrained.prompts import Prompt
+from losh.networks.pretrained.prompts import Prompt, Sighting
 
 
 @pytest.mark.parametrize(("quality", "is_closed"), [(0.95, True), (0.8, False)])
@@ -22,3 +22,5 @@ def test_only_a_sure_output_closes_a_hole_and_it_adds_nothing_outside(quality, i
     )
     mask, _ = outline(sam, np.zeros((40, 40, 3), np.uint8), Prompt(0, mask=ring))
     assert mask == (encode(solid) if is_closed else ring)
+    held = Sighting(0, mask=ring, neighbours=(encode(np.pad(np.ones((8, 8), bool), 16)),))
+    assert outline(sam, np.zeros((40, 40, 3), np.uint8), held)[0] == ring

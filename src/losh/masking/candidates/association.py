@@ -28,7 +28,7 @@ from losh.masking.tracking.thresholds import (
     PART,
     RECOGNISED,
 )
-from losh.networks.pretrained.detectors import SAME
+from losh.networks.pretrained import detectors
 from losh.short_text.wording import WORN_OR_CARRIED
 
 Tracklet = list[Region]
@@ -74,8 +74,10 @@ def link(
         frames: all key frames, for their flow. None: objects are expected where they were.
     """
     objects: list[_Object] = []
+    is_cut = False  # since the last searched frame
     for t in sorted({*searched, *(frames or ())}):
         back = frames[t].back if frames else np.zeros((*FLOW_SIZE[::-1], 3), np.float32)
+        is_cut |= back is None
         live = [one for one in objects if one.missed < MAX_AGE]
         for one in live:
             one.cover = (
@@ -90,10 +92,11 @@ def link(
             continue
         new = {region: cover_of(decode(region.mask)) for region in regions if region.frame == t}
         live = [one for one in live if one.missed < MAX_AGE]
-        pairs = _pairs(t, new, live, None if back is None else follow)
+        pairs = _pairs(t, new, live, None if is_cut else follow)
         gone = [one for one in objects if one not in pairs.values()]
         rest = [region for region in new if region not in pairs]
-        pairs |= _matched({(r, o): _returned(r, o, back is None) for r in rest for o in gone})
+        pairs |= _matched({(r, o): _returned(r, o, is_cut) for r in rest for o in gone})
+        is_cut = False
         for one in objects:
             one.missed += 1
         for region, cover in new.items():
@@ -211,7 +214,7 @@ def _coincide(phrased: Tracklet, classed: Tracklet) -> bool:
 def is_same(region: Region, classed: Region) -> bool:
     """Whether a region shows the object of a classed one, and not just its clothes."""
     is_part = classed.label == "person" and region.label.rpartition(" ")[2] in WORN_OR_CARRIED
-    limit = WHOLE if is_part else SAME
+    limit = WHOLE if is_part else detectors.SAME
     return region.frame == classed.frame and mask_iou(region.mask, classed.mask) > limit
 
 
@@ -220,7 +223,7 @@ def distinct(regions: list[Region]) -> list[Region]:
     kept: list[Region] = []
     for region in sorted(regions, key=lambda region: -region.confidence):
         for i, other in enumerate(kept):
-            if other.frame == region.frame and mask_iou(other.mask, region.mask) >= SAME:
+            if other.frame == region.frame and mask_iou(other.mask, region.mask) >= detectors.SAME:
                 if region.label not in (other.label, *dict(other.aliases)):
                     kept[i] = replace(
                         other, aliases=(*other.aliases, (region.label, region.confidence))

@@ -40,7 +40,7 @@ CLOSER = 800
 
 
 class Proposer(Outliner):
-    """Proposes regions in one video. No frame or box goes through a network twice."""
+    """Proposes regions in one video. Its sentences share the detections and the outlines."""
 
     def __init__(self, frames: KeyFrames, params: ZeroShotParams, device: torch.device) -> None:
         super().__init__(load_sam2(params, device), frames, params, device)

@@ -2,7 +2,7 @@
 
 A candidate's `cues` say how it was found: `found` is the phrase detector's confidence that it is
 what the sentence names (only if that detector has looked), `classed` is 1 if the class detector
-found it, and `absence` is the share of the searched frames that do not show it.
+found it, and `absence` is the share of the searched frames, at most `LASTING`, that lack it.
 """
 
 from collections import Counter
@@ -53,18 +53,17 @@ class _Search:
         self.regions = proposer.classed(self._labels_of(things))
         self.by_class = proposer.link(self.regions, list(proposer.frames))
         self.phrased, self.searched = proposer.phrased(self._scoring_below(MISSING))
-        self.by_phrase = {
-            thing: proposer.link(distinct(regions), self.searched)
-            for thing, regions in self.phrased.items()
-        }
+        self.by_phrases: dict[tuple[str, ...], list[Tracklet]] = {}
 
     def candidates(self, things: list[str]) -> list[Candidate]:
         """Return the candidates of a sentence that asks for these things."""
-        labels, phrases = self._labels_of(things), [x for x in things if x in self.phrased]
+        labels, phrases = self._labels_of(things), tuple(x for x in things if x in self.phrased)
         hits = [region for phrase in phrases for region in self.phrased[phrase]]
+        if phrases not in self.by_phrases:
+            self.by_phrases[phrases] = self.proposer.link(distinct(hits), self.searched)
+        hits += chain(*self.by_phrases[phrases])  # association may have trimmed them
         by_class, by_phrase = joined(
-            [_as_named(seen, labels) for seen in self.by_class],
-            [seen for phrase in phrases for seen in self.by_phrase[phrase]],
+            [_as_named(seen, labels) for seen in self.by_class], self.by_phrases[phrases]
         )
 
         def candidate(seen: Tracklet, searched: int, **cues: float) -> Candidate:

@@ -34,7 +34,8 @@ def instances(
                 loser, frames = (first, one) if is_second_own else (second, other)
                 loser[frames.start : frames.stop] = [None] * len(frames)
             elif all(
-                mask_iou(first[t], second[t]) > SAME for t in {*sightings[i]} & {*sightings[j]}
+                first[t] and mask_iou(first[t], second[t]) > SAME
+                for t in {*sightings[i]} & {*sightings[j]}
             ):
                 first[:] = [mask or more for mask, more in zip(first, second, strict=True)]
                 second[:] = [None] * len(second)

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from losh.core.media.masks import Box, Rle, box_of, decode, encode, encode_mask, mask_iou
+from losh.core.media.masks import Box, Rle, box_of, decode, encode, encode_mask, mask_iou, union
 from losh.masking.tracking.pictures import filled, reaches_edge, window_around
 from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
 from losh.networks.pretrained.sam2 import Encoded, Sam2
@@ -31,13 +31,14 @@ def outline(sam: Sam2, image: np.ndarray, prompt: Prompt) -> tuple[Rle | None, f
         mask, quality = _read(sam, frame, prompt, detected)
         if not mask or not reaches_edge(box_of(mask), frame.window, size):
             break
-    return mask and _closed(sam, frame, mask), quality
+    neighbours = prompt.neighbours if isinstance(prompt, Sighting) else ()
+    return mask and _closed(sam, frame, mask, neighbours), quality
 
 
-def _closed(sam: Sam2, frame: Encoded, mask: Rle) -> Rle:
+def _closed(sam: Sam2, frame: Encoded, mask: Rle, neighbours: tuple[Rle, ...]) -> Rle:
     """Add the holes of a mask that are part of the object; see `SOLID`."""
     pixels = decode(mask)
-    if (holes := filled(pixels) & ~pixels).any():
+    if (holes := filled(pixels) & ~decode(union([mask, *neighbours]))).any():
         for other, quality in sam.segment(frame, box_of(mask), several=True):
             if quality >= SOLID:
                 pixels |= holes & decode(other)

@@ -1,4 +1,4 @@
-"""The thresholds that decide which masks show one object, and the reason for each (ours).
+"""The main thresholds that decide which masks show one object, and the reason for each (ours).
 
 Association joins the detections of key frames into tracklets. Propagation carries a mask through
 the frames between them. Repair corrects the track where it disagrees with its tracklet.
@@ -40,6 +40,8 @@ STRANGER = 0.8
 object that comes out from behind another shows only a part of itself."""
 SAME_LOOKS = 0.9
 """Likeness that re-identifies an object after a cut. It is stricter, as its place says nothing."""
+ON_OTHERS = 0.6
+"""Share of a mask on distractors from which it is theirs: most of it, with room for a touch."""
 
 # Repair
 

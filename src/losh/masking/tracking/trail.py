@@ -8,7 +8,7 @@ import numpy as np
 
 from losh.core.media.masks import Box, Rle, box_iou, box_of, decode, share_within, union
 from losh.masking.tracking.pictures import colours_under, holds, window_around
-from losh.masking.tracking.thresholds import STRANGER
+from losh.masking.tracking.thresholds import ON_OTHERS, STRANGER
 
 HORIZON = 8
 """Frames for which an object is expected to keep its velocity."""
@@ -89,4 +89,4 @@ class Trail:
     def _is_rival(self, mask: Rle, keys: Sequence[int]) -> bool:
         """Whether a mask lies on look-alikes in all these key frames that show any."""
         shown = [self.rivals[key] for key in keys if key in self.rivals]
-        return bool(shown) and all(share_within(mask, union(masks)) > 0.6 for masks in shown)
+        return bool(shown) and all(share_within(mask, union(masks)) > ON_OTHERS for masks in shown)

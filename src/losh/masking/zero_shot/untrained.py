@@ -81,7 +81,8 @@ def _probes(store: FrameStore, table: pd.DataFrame, covered: set[str]) -> dict[s
         if subject in covered or not shown[best]:
             continue
         video = own["video"][best]
-        rows.setdefault(video, []).extend(own.index[own["video"] == video][:PROBED])
+        is_shown = (own["video"] == video) & (own["instance"] == own["instance"][best])
+        rows.setdefault(video, []).extend(own.index[is_shown][:PROBED])
         parts = np.array_split(sorted(shown[best]), PROBED)
         frames.setdefault(video, set()).update(int(p[len(p) // 2]) for p in parts if len(p))
     return {video: Search(table.loc[rows[video]], sorted(frames[video])) for video in sorted(rows)}
