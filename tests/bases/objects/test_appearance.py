@@ -97,3 +97,11 @@ def test_the_surroundings_show_what_is_near_and_not_what_is_far(left):
 def test_calibration_error():
     probabilities = np.array([0.95, 0.95, 0.25, 0.25, 0.25, 0.25])
     assert calibration_error(probabilities, np.array([1, 0, 1, 0, 0, 0])) == pytest.approx(0.15)
+
+
+def test_what_the_subject_lacks_counts_against_whoever_has_it():
+    axes = np.eye(len(PROBES))
+    captions, seen = {"a man": axes[0], "a man with a hat": axes[1]}, 0.1 * axes[[1, 2]]
+    looks = Looks(["person"] * 2, seen, seen, np.zeros((2, 11)))
+    hatted, bare = cues_of(looks, "the man without a hat", captions.__getitem__, axes)[:, 0]
+    assert bare > hatted

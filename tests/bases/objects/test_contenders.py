@@ -1,6 +1,7 @@
 """Which objects a sentence may choose, by their kind."""
 
 import pytest
+from fixtures.phrasings import STREET
 
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.inputs import Motion, Object, Question
@@ -27,3 +28,15 @@ FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)
 def test_another_class_contends_only_in_doubt(text, named, label, box, resemblance, contends):
     other = Object(label, box, cues=tuple(resemblance * (cue == "kind") for cue in CUES * 2))
     assert contenders(Question(text, text, [named, other], seen=True)) == [True, contends]
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("the boy's bicycle", [False, True, False]),
+        ("the boy and his bicycle", [True, True, False]),
+        ("the boy and his dog", [True, True, True]),
+    ],
+)
+def test_without_pixels_only_the_labels_tell_the_named_kinds(text, expected):
+    assert contenders(Question(text, text, STREET)) == expected

@@ -20,7 +20,7 @@ READERS = {
     ),
     "bases/objects": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9", 3: "5a1c1927370e"}
+DIGESTS = {2: "9f60c72f23e9", 3: "a0b43eb5d367"}
 
 
 def literals(source):
@@ -63,6 +63,7 @@ def test_no_word_list_or_threshold_changes_unnoticed():
 @pytest.fixture
 def stored(tmp_path):
     model, config = load_chooser(EMBEDDED)
+    del config["inputs"]
 
     def write(**more):
         write_stored(tmp_path / "mine.safetensors", model, config | more)

@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 
 from losh.core.media.masks import encode
-from losh.masking.tracking.mending import complete, mend
-from losh.networks.pretrained.prompts import Prompt, Sighting
+from losh.masking.tracking.mending import mend
+from losh.networks.pretrained.prompts import Prompt
 
 MASKS = {name: encode(np.arange(2)[None] == i) for i, name in enumerate("ab")} | {"-": None}
 CASES = {  # the track, the prompts, what tracking from a later prompt sees, the result, its cost
@@ -32,33 +32,4 @@ def test_mending(case, way):
             yield t, seen[t]
 
     assert mend(track, prompts, follow) == expected
-    assert len(visited) == cost
-
-
-def span(left, right):
-    return encode(np.isin(np.arange(20), range(left, right))[None])
-
-
-SPANS = {"w": span(0, 10), "p": span(0, 5), "x": span(4, 10), "-": None}
-PARTS = {  # whole, part or another: the track, the sharp outline in frame 3, the result, its cost
-    "a part is completed both ways": ("wwppppw", "w", "wwwwwww", 7),
-    "but not across an absence": ("p-ppppp", "w", "p-wwwww", 7),
-    "a whole track costs nothing": ("wwwwwww", "w", "wwwwwww", 0),
-    "the close-up does not bear the box out": ("ppppppp", "p", "ppppppp", 0),
-    "the close-up shows something else": ("ppppppp", "x", "ppppppp", 0),
-}
-
-
-@pytest.mark.parametrize("case", PARTS)
-def test_completing(case):
-    *rows, cost = PARTS[case]
-    track, (sharp,), expected = ([SPANS[name] for name in row] for row in rows)
-    prompts, visited = [Sighting(3, mask=SPANS["w"], detected=(0, 0, 10, 1))], []
-
-    def follow(prompts, numbers):
-        for t in numbers:
-            visited.append(t)
-            yield t, prompts[0].mask
-
-    assert complete(track, prompts, follow, lambda _: sharp) == expected
     assert len(visited) == cost

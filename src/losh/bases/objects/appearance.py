@@ -4,17 +4,17 @@ Few training sentences have a picture. They suffice to weigh these cues, but not
 768 channels of an embedding.
 """
 
-import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import chain
 
 import cv2
 import numpy as np
 from scipy.special import logsumexp
 
 from losh.bases.objects.words import words_of
-from losh.short_text.wording import affirmed, as_caption, things_of
+from losh.short_text.wording import affirmed, as_caption, split_lack, things_of
 
 CUES = ("match", "colour", "pixels", "sex", "kind", "surroundings")
 """SigLIP's match with the text; the named colour by SigLIP and by the pixels; man or woman; how
@@ -59,8 +59,8 @@ SCALE = 100.0
 """Turns a cosine into about SigLIP's log odds."""
 USUAL = 8.0
 """The scaled cosine of a caption that fits."""
-CLEARLY = 4.0
-"""Log odds by which SigLIP overrules the class detector."""
+DISCERNIBLE = 2500
+"""Pixels. In RefCOCO's smaller figures SigLIP mistakes man and woman far more often."""
 HUES = {
     12: "red",
     40: "orange",
@@ -87,15 +87,26 @@ class Looks:
     """The same of each with what lies around it."""
     colours: np.ndarray
     """[N, 11]: see `colour_shares`."""
+    pixels: np.ndarray | float = np.inf
+    """[N]: the area of each, if it is known."""
 
 
-@lru_cache(maxsize=2**16)
 def captions_of(text: str) -> tuple[str, ...]:
     """Return what SigLIP gets of a text: the whole, then each thing that it asks for.
 
-    SigLIP cannot read negation, so the network does.
+    SigLIP cannot read negation, so the network does. But what the subject lacks is left out of the
+    whole, and two more captions follow: the subject with that thing, and alone.
     """
-    return tuple(map(as_caption, [affirmed(text), *things_of(text)[:MOST_THINGS]]))
+    return tuple(chain(*_captions(text)[1:]))
+
+
+@lru_cache(maxsize=2**16)
+def _captions(text: str) -> tuple[str, list[str], list[str]]:
+    rest, lacked = split_lack(text)
+    things = things_of(rest)[:MOST_THINGS]
+    subject = things[0] if things else "person"
+    contrast = [f"{subject} with {lacked}", subject] if lacked else []
+    return rest, [*map(as_caption, [affirmed(rest), *things])], [*map(as_caption, contrast)]
 
 
 def cues_of(
@@ -108,13 +119,18 @@ def cues_of(
         probes: the unit vectors of `PROBES`, [P, C].
     """
     cues = np.zeros((len(looks.labels), len(CUES)), np.float32)
+    text, captions, contrast = _captions(text)
     words, is_person = words_of(text), np.array([label == "person" for label in looks.labels])
     logits = SCALE * looks.embeddings @ probes.T
     ends = np.cumsum([len(COLOURS), len(COLOURS), 2, 2])
     worn, painted, men, women, classes = np.split(logits, ends, 1)
-    match, *things = (SCALE * looks.embeddings @ embed(one) for one in captions_of(text))
+    match, *things = (SCALE * looks.embeddings @ embed(one) for one in captions)
     cues[:, 0] = (match - USUAL) / 4
-    cues[:, 5] = (SCALE * looks.surroundings @ embed(captions_of(text)[0]) - USUAL) / 4
+    cues[:, 5] = (SCALE * looks.surroundings @ embed(captions[0]) - USUAL) / 4
+    if contrast:
+        views = (looks.embeddings + looks.surroundings) / 2
+        has = SCALE * views @ (embed(contrast[0]) - embed(contrast[1]))
+        cues[:, [0, 5]] -= (has - has.mean())[:, None] / 4
     if things:
         cues[:, 4] = np.clip((np.max(things, 0) - classes.max(1)) / 3, -2.5, 1)
     odds, groups = np.where(is_person[:, None], worn, painted), colour_groups(words)
@@ -125,21 +141,8 @@ def cues_of(
         cues[:, 2] += (3 * np.sqrt(looks.colours[:, named].sum(1)) - 1) / len(groups) ** 0.5
     if sex := sex_of(words):
         cues[:, 3] = sex * is_person * np.tanh((men.max(1) - women.max(1)) / 4) * 2
+        cues[:, 3] *= np.minimum(looks.pixels / DISCERNIBLE, 1) ** 2
     return cues
-
-
-def having(looks: Looks, thing: str, embed: Callable[[str], np.ndarray]) -> np.ndarray:
-    """Return by how many log odds each object is more like one with a thing than like any: [N]."""
-    named = [(f"{label} with {thing}", label) for label in looks.labels]
-    gains = np.stack([embed(as_caption(one)) - embed(as_caption(bare)) for one, bare in named])
-    return SCALE * ((looks.embeddings + looks.surroundings) / 2 * gains).sum(1)
-
-
-def classes_of(looks: Looks, probes: np.ndarray) -> list[str]:
-    """Return each object's label, or else the one of `CLASSES` that SigLIP clearly prefers."""
-    odds = SCALE * (looks.embeddings + looks.surroundings) / 2 @ probes[-len(CLASSES) :].T
-    odds += CLEARLY * (np.array(looks.labels)[:, None] == CLASSES)
-    return [CLASSES[best] for best in odds.argmax(1)]
 
 
 def colour_groups(words: Sequence[str]) -> list[list[int]]:
@@ -160,11 +163,6 @@ def colours_of(words: Sequence[str]) -> list[int]:
 def sex_of(words: Sequence[str]) -> int:
     """Return 1 if the first such word names a male, -1 a female, else 0."""
     return next((1 if word in MEN else -1 for word in words if word in MEN or word in WOMEN), 0)
-
-
-def without_sex(text: str) -> str:
-    """Return a text in lower case, with "person" for each word that names a male or a female."""
-    return re.sub(rf"\b({'|'.join(sorted(MEN | WOMEN))})\b", "person", text.lower())
 
 
 def colour_shares(image: np.ndarray, mask: np.ndarray) -> np.ndarray:

@@ -13,6 +13,7 @@ from losh.bases.objects.inputs import (
     names,
     read,
 )
+from losh.bases.objects.kinds import THERE
 from losh.bases.objects.scenes import area
 from losh.bases.objects.vocabulary import PARTS
 from losh.short_text.things import WORN_OR_CARRIED
@@ -47,6 +48,18 @@ def zoom_out(objects: list[Object], rng: Random) -> None:
     x, y = (rng.triangular(0, 1 - scale) for _ in range(2))
     for one in objects:
         one.box = inside((x, y, x + scale, y + scale), one.box)
+
+
+def is_small(one: Object) -> bool:
+    """Whether an object is of a size at which detectors and SigLIP begin to doubt."""
+    return area(one.box) < 0.02
+
+
+def shrink(objects: list[Object], rng: Random) -> None:
+    """Shrink objects where they are, all alike: people rarely described a small one for RefCOCO."""
+    half = rng.uniform(0.08, 0.35)
+    for one in objects:
+        one.box = inside(one.box, (0.5 - half, 0.5 - half, 0.5 + half, 0.5 + half))
 
 
 def set_beside(example: Example, others: list[Object], rng: Random) -> None:
@@ -93,38 +106,62 @@ def as_detected(example: Example, rng: Random, labels: list[str], exact: bool) -
     for one in objects:
         one.box = jittered(one.box, rng, 0.06)
         if one.confidence:
-            doubt = 0.03 if exact or area(one.box) > 0.02 else 0.15
+            doubt = 0.25 if is_small(one) and not example.several else 0.04
             one.confidence = max(0.3, 1 - rng.expovariate(1 / doubt) * rng.random())
         if not exact and one.confidence and rng.random() < 0.08:
             one.confidence = rng.uniform(0.3, 1)
             one.label = rng.choice(labels) if rng.random() < 0.4 else one.label
     for _ in range(rng.choice((0, 0, 1, 1, 2, 3))):
-        source = rng.choice(objects)
+        source = rng.choice(objects + example.right)
         label = source.label if source.confidence and rng.random() < 0.6 else rng.choice(labels)
-        confidence = rng.uniform(0.3, 0.6 if exact else 0.85)
-        objects.append(Object(label, piece_of(source, rng), confidence))
+        confidence = rng.uniform(0.3, 0.7 if exact else 0.85) * (source.confidence or 1)
+        objects.append(Object(label, false_box(source, objects, rng), confidence))
+
+
+def false_box(source: Object, objects: list[Object], rng: Random) -> Box:
+    """Return what a detector may mistake for an object: a part, a merger, or something else."""
+    draw, other = rng.random(), rng.choice(objects)
+    if draw < 0.5:
+        return piece_of(source, rng)
+    if draw < 0.75 and other is not source:
+        left, top, right, bottom = zip(source.box, other.box, strict=True)
+        return min(left), min(top), max(right), max(bottom)
+    return elsewhere(source.box, rng, rng.uniform(0.5, 2.5))
+
+
+def elsewhere(box: Box, rng: Random, scale: float) -> Box:
+    """Return a scaled box at a random place."""
+    width, height = (min(scale * (box[i + 2] - box[i]), 1) for i in (0, 1))
+    x, y = rng.uniform(0, 1 - width), rng.uniform(0, 1 - height)
+    return x, y, x + width, y + height
 
 
 def as_searched(example: Example, rng: Random) -> None:
-    """Add what the phrase detector would find, if a human sentence names no object's class.
+    """Add what the phrase detector would find, if a sentence names no sure object's class.
 
     In "red shirt" it finds shirts, though the person is meant.
     """
     question, objects = example.question, example.objects
     things = read(question.long).things
-    if not things or any(names(things, one.label) for one in objects):
+    if not things or any(names(things, o.label) and o.confidence >= THERE for o in objects):
         return
     question.searched, noun = True, head_of(things[0])
     kind = example.right[0].label if example.right else None
     is_part = kind == "person" and noun in WORN_OR_CARRIED
     strength = rng.uniform(0.2, 1) ** 0.3 if kind else rng.uniform(0.1, 1) ** 0.6
-    for one in objects[:6]:
+    is_missed = kind != "person" and rng.random() < 0.4  # by the class detector
+    for one in dict.fromkeys(objects[:6] + example.right):
         own = one.label == kind
-        if rng.random() < (0.6 if own and not is_part else 0.2):
-            one.found = strength * rng.uniform(0.5 if own else 0.2, 1)
-        if rng.random() < (0.7 if own and is_part else 0.12):
-            box = jittered(inside(one.box, TORSO), rng, 0.2) if is_part else piece_of(one, rng)
+        if own and is_missed:
+            one.label, one.confidence, one.found = noun, 0, strength * rng.uniform(0.6, 1)
+        elif rng.random() < (0.7 if own and not is_part else 0.15):
+            one.found = strength * (rng.uniform(0.5, 1) if own else rng.uniform(0.1, 0.7))
+        if own and is_part and rng.random() < 0.7:
+            box = jittered(inside(one.box, TORSO), rng, 0.2)
             objects.append(Object(noun, box, 0, strength * rng.uniform(0.2, 1), cues=one.cues))
+        elif rng.random() < 0.2:
+            found = strength * rng.uniform(0.35, 1) ** 2
+            objects.append(Object(noun, false_box(one, objects, rng), 0, found, cues=one.cues))
 
 
 def without_labels(example: Example, rng: Random, labels: list[str]) -> None:
@@ -151,18 +188,49 @@ def set_in_motion(example: Example, rng: Random, ways: dict[Object, str] | None 
         moves = rng.random() < (0.75 if one in example.right else 0.35)
         one.motion = _motion(ways.get(one) or (rng.choice(WAYS) if moves else "still"), rng)
         lasts = one in example.right or one in ways
-        if rng.random() < (0.2 if lasts else 0.45) or 0 < one.confidence < 0.6:
-            one.motion = one.motion._replace(absence=rng.uniform(0.1, 0.8 if lasts else 0.9))
+        if rng.random() < (0.3 if lasts else 0.5) or 0 < one.confidence < 0.6:
+            one.motion = _seen(one.motion, rng.triangular(0.1, 0.9, 0.1 if lasts else 0.8))
     followed = rng.choice(example.right or example.objects).motion.across
     pan = rng.choice((0, 0, 0, rng.gauss(0, 0.1), followed * rng.uniform(0.6, 1.1)))
     for one in example.objects:
-        one.motion = one.motion._replace(across=one.motion.across - pan)
-    if rng.random() < 0.3:  # one key frame's view of an object was not linked to the others
-        source = rng.choice(example.objects)
-        motion = source.motion._replace(absence=rng.uniform(0.7, 0.9), across=0, down=0, growth=0)
-        example.objects.append(replace(source, box=jittered(source.box, rng, 0.3), motion=motion))
+        one.motion = _seen(one.motion._replace(across=one.motion.across - pan), one.motion.absence)
+    sources = [*example.objects, *example.right * 2]
+    for source in rng.choices(sources, k=rng.choice((0, 0, 1, 1, 2, 3))):
+        # A detection that was not associated with the others. It has the looks of its source.
+        is_whole = example.several or rng.random() < 0.4
+        box = jittered(source.box, rng, 0.4) if is_whole else false_box(source, sources, rng)
+        motion = _seen(source.motion, rng.uniform(0.6, 0.9))
+        cues = tuple(cue and cue + rng.gauss(0, 0.2) for cue in source.cues)
+        example.objects.append(replace(source, box=box, motion=motion, cues=cues))
         if example.several and source in example.right:
             example.right.append(example.objects[-1])
+
+
+def as_filmed(example: Example, rng: Random) -> None:
+    """Blur the places of a scene in motion, steady its cues, and add bystanders.
+
+    People name an object's place at one moment, and the network gets its mean place. They also
+    overlook the small figures that stand around an action. And a mean over frames makes up for an
+    unlucky view of the right object.
+    """
+    best = [*map(max, zip(*(one.cues for one in example.objects), strict=True))]
+    for one in () if read(example.question.long).flag("negated") else example.right:
+        one.cues = tuple(x + 0.4 * (top - x) for x, top in zip(one.cues, best, strict=True))
+    for one in example.objects:
+        left, top, right, bottom = one.box
+        shift = min(max(rng.gauss(0, 0.08 * one.motion.liveliness), -left), 1 - right)
+        one.box = left + shift, top, right + shift, bottom
+    others = [one for one in example.objects if one not in example.right]
+    for one in example.right[:1] * rng.choice((0, 0, 1, 2)):
+        alike = [other for other in others if other.label == one.label] or [one]
+        box, cues = elsewhere(one.box, rng, rng.uniform(0.3, 0.7)), rng.choice(alike).cues
+        example.objects.append(replace(one, box=box, motion=_motion("still", rng), cues=cues))
+
+
+def _seen(motion: Motion, absence: float) -> Motion:
+    """Set an absence. What is seen in one key frame of five has no path."""
+    path = {"across": 0.0, "down": 0.0, "growth": 0.0} if absence > 0.7 else {}
+    return motion._replace(absence=absence, **path)
 
 
 def _motion(way: str, rng: Random) -> Motion:

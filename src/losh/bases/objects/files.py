@@ -16,7 +16,6 @@ from losh.networks.losh.header import CHOOSES_FOR
 
 INPUTS = "inputs"
 """The key of `inputs.VERSION` at the time of training."""
-PACKAGE = Path(__file__).resolve().parents[2]
 ADVICE = "Give embedded, rules, or a model file of the recipe losh_objects"
 
 
@@ -43,7 +42,7 @@ def read_chooser(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict
 def load_chooser(path: Path) -> tuple[ChooserNetwork, dict[str, Any]]:
     """Rebuild a chooser on the CPU, in eval mode, with its configuration.
 
-    A file that was trained on earlier inputs gets a note. The shipped one is tested with today's.
+    A file that was trained on earlier inputs gets a note.
 
     Raises:
         UserError: the file is missing, holds something else, or needs later inputs.
@@ -55,7 +54,7 @@ def load_chooser(path: Path) -> tuple[ChooserNetwork, dict[str, Any]]:
             f"{path} reads its inputs as a later release does (version {version}, not {VERSION})",
             "Upgrade losh, or train the chooser again",
         )
-    if version < VERSION and not path.resolve().is_relative_to(PACKAGE):
+    if version < VERSION:
         print(
             f"note: {path} was trained on version {version} of the chooser's inputs. It now gets "
             f"the corrected readings of version {VERSION}, so some answers may differ",

@@ -12,9 +12,10 @@ from random import Random
 
 from losh.bases.objects import vocabulary as words
 from losh.bases.objects.appearance import COLOURS, colours_of, sex_of
-from losh.bases.objects.examples import WAYS, Example, inside, jittered, piece_of
+from losh.bases.objects.examples import WAYS, Example, false_box, inside, is_small, jittered, shrink
 from losh.bases.objects.inputs import UNLABELLED, Object, Question, read
 from losh.bases.objects.scenes import area
+from losh.short_text.wording import split_lack
 
 MEASURES: dict[str, Callable[[Object], float]] = {
     "left": lambda one: -(one.box[0] + one.box[2]) / 2,
@@ -58,13 +59,19 @@ class Generator:
 
     Attributes:
         ways: how objects move where the sentence says so, for `set_in_motion`.
+        mistaken: an object that `add_cues` gives a wrong label, so that only its looks tell.
     """
 
     def __init__(self, objects: list[Object], rng: Random, labels: list[str]) -> None:
         self.rng, self.labels = rng, labels
         self.objects = objects[: rng.choice((1, 2, 3, 4, 6, 9))]
         self.label = rng.choice(self.objects[:5] if rng.random() < 0.7 else self.objects).label
-        if rng.random() < 0.35:
+        if rng.random() < 0.3:  # a small thing beside large ones
+            self.label = rng.choice(objects[-3:]).label
+            self.objects = [o for o in objects if o in objects[:4] or o.label == self.label]
+            shrink([o for o in self.objects if o.label == self.label and area(o.box) > 0.03], rng)
+            self.objects.sort(key=lambda one: -area(one.box))
+        elif rng.random() < 0.45:
             self._line_up()
         largest = {one.label: area(one.box) for one in reversed(self.objects)}
         self.objects = [one for one in self.objects if area(one.box) > largest[one.label] / 8]
@@ -76,10 +83,18 @@ class Generator:
         self.ways: dict[Object, str] = {}
         self.searched = False
         self.actor: Object | None = None
+        self.mistaken: Object | None = None
 
     def write(self, absent: bool) -> Example:
         """Return a sentence with its answer; `absent`: one that nothing fits."""
-        weights = {self._one: 18, self._several: 10, self._counted: 8, self._joined: 8}
+        weights = {
+            self._one: 24,
+            self._sized: 6,
+            self._lacking: 4 * (not absent),
+            self._several: 10,
+            self._counted: 8,
+            self._joined: 8,
+        }
         weights |= {self._related: 3, self._part: 4 * (not absent), self._acting: 9 * (not absent)}
         for _ in range(TRIES):
             self.ways = {}
@@ -96,6 +111,9 @@ class Generator:
         alike = [one for one in self._of(self.kinds[right[0]]) if one not in right]
         if self.other_noun and writer != self._part:
             self._rename()
+        elif self.rng.random() < (0.15 if several else 0.04):
+            one = self.rng.choice(right)
+            self.mistaken = one if one.confidence and one.label != "person" else None
         if absent:
             self._remove(right, long)
             right, alike = [], []
@@ -111,23 +129,30 @@ class Generator:
         texts = [read(text).words for text in (question.long, question.short)]
         said = [({COLOURS[i] for i in colours_of(text)}, sex_of(text)) for text in texts]
         level, question.seen = rng.gauss(-1.75, 0.5), True
+        lacks = [bool(split_lack(text)[1]) for text in (question.long, question.short)]
+        if self.mistaken:
+            self.mistaken.label = rng.choice(self.labels)
         for one in example.objects:
-            noise, cues = [rng.gauss(0, 1) for _ in range(6)], list[float]()
+            noise, cues = [rng.gauss(0, 1) for _ in range(7)], list[float]()
             is_person = self.kinds.get(one) == "person" == one.label
-            for (colours, sex), names_action in zip(said, (1, 0.5), strict=True):
+            # A false box looks much like what it is taken for, so its confidence has to tell.
+            is_false = one not in self.kinds and one.label in {*meant, self.other_noun}
+            fits = 0.65 if is_false else (self.kinds.get(one) in meant) * (1 - 0.15 * is_small(one))
+            for (colours, sex), names_action, lack in zip(said, (1, 0.5), lacks, strict=True):
                 has, agrees = (
                     self.colours.get(one) in colours,
                     sex * is_person * self.sexes.get(one, 0),
                 )
-                match = level + 1.2 * (self.kinds.get(one) in meant) + 0.3 * agrees
+                match = level + 1.2 * fits + 0.3 * agrees
                 match += (0.5 * has - 0.35) * bool(colours)
+                match += lack * (0.7 * (one in example.right) - 0.35 + 0.3 * noise[6])
                 acts, spread = names_action * (one is self.actor), 0.4 if self.actor else 0.2
                 around = match + 0.7 * acts + 0.3 * noise[0] + 0.4 * noise[5] + rng.gauss(0, spread)
                 match += 0.45 * acts + 0.45 * noise[0] + rng.gauss(0, spread)
                 colour = min(max((0.65 if has else -1.0) + 0.7 * noise[1], -2), 1)
                 pixels = max((0.6 if has else -0.4) + 0.6 * noise[2] + 0.2 * noise[1], -1)
                 cues += [match, colour * bool(colours), pixels * bool(colours)]
-                kind = (-0.15 if self.kinds.get(one) in meant else -1.6) + 0.6 * noise[4]
+                kind = 1.45 * fits - 1.6 + 0.6 * noise[4]
                 cues += [agrees * min(1.4 + 0.85 * noise[3], 2), kind, around]
             one.cues = tuple(cues)
 
@@ -239,15 +264,47 @@ class Generator:
             phrase.objects = rng.choices(phrase.objects, [area(o.box) ** 2 for o in phrase.objects])
         elif len(phrase.objects) > 1:
             deny = len(phrase.objects) == 2 and rng.random() < 0.5
+            contrast = _Phrase(phrase.noun, phrase.objects)
             self._place(phrase, deny=deny)
             short = short if deny or rng.random() < 0.3 else phrase.text("the")
+            if not deny and rng.random() < 0.25:  # "the left one, not the right one"
+                self._place(contrast, deny=True)
+                phrase.after += contrast.after * (phrase.objects[0] in contrast.objects)
             if not deny and rng.random() < 0.45:  # the place decides, and the motion is just so
                 way = rng.choice([*WAYS, "still"])
                 self.ways = {one: way for one in self._of(self.label) if rng.random() < 0.6}
                 self.ways[phrase.objects[0]] = way if rng.random() < 0.8 else rng.choice(WAYS)
                 self._say_motion(phrase, way, phrase.objects)
+        elif draw < 0.75:  # the noun decides, and the place is just so
+            phrase.add(rng.choice(words.PLACES[side_of(phrase.objects[0])]), phrase.objects)
+            short = phrase.text("the")
         article = rng.choice(("the", "the", "the", "a", "a", "", "this"))
         return phrase.text(article), short, phrase.objects, False
+
+    def _sized(self) -> tuple[str, str, list[Object], bool]:
+        """Name the largest or the smallest of a kind."""
+        phrase, size = self._phrase(self.label, plain=True), self.rng.choice(("big", "small"))
+        order = sorted(phrase.objects, key=MEASURES[size], reverse=True)
+        areas = [area(one.box) for one in order[:2]]
+        if max(areas) < 1.15 * min(areas):
+            raise _Unclear
+        phrase.add(self.rng.choice(words.PLACES[size]), order[:1])
+        text = phrase.text(self.rng.choice(("the", "the", "a", "")))
+        return text, text, order[:1], False
+
+    def _lacking(self) -> tuple[str, str, list[Object], bool]:
+        """Name a person by what the others have, which only the appearance cues tell."""
+        if len(self._of("person")) < 2 or self.other_noun:
+            raise _Unclear
+        rng, phrase = self.rng, self._phrase("person", plain=True)
+        short = phrase.text(article := rng.choice(("the", "a", "")))
+        phrase.add(f"without a {rng.choice(words.GARMENTS)}", [rng.choice(phrase.objects)])
+        return (
+            phrase.text(article),
+            rng.choice((short, phrase.text(article))),
+            phrase.objects,
+            False,
+        )
 
     def _acting(self) -> tuple[str, str, list[Object], bool]:
         """Name a person by an action, which only the appearance cues tell."""
@@ -416,7 +473,7 @@ class Generator:
             elif how == "missed":
                 one.label, one.confidence = rng.choice(((mistaken, 0.9), (UNLABELLED, 0)))
             else:
-                one.found = rng.uniform(0.4, 1)
+                one.found = rng.triangular(0.2, 1, 1)
                 is_mistaken = how == "mistaken" and rng.random() < 0.8
                 one.label, one.confidence = (mistaken, 0.9) if is_mistaken else (self.other_noun, 0)
         if self.searched:
@@ -426,8 +483,11 @@ class Generator:
         rng, sources = self.rng, [*self.objects, Object(UNLABELLED, (0, 0, 1, 1))]
         for _ in range(rng.randint(0, 4 if nothing_found else 2)):
             is_named = self.other_noun and (not nothing_found or rng.random() < 0.3)
-            label, found = (self.other_noun, rng.uniform(0.1, 0.4)) if is_named else (UNLABELLED, 0)
-            self.objects.append(Object(label, piece_of(rng.choice(sources), rng), 0, found))
+            label, found = (
+                (self.other_noun, rng.triangular(0.1, 0.9, 0.1)) if is_named else (UNLABELLED, 0)
+            )
+            box = false_box(rng.choice(sources), self.objects, rng)
+            self.objects.append(Object(label, box, 0, found))
 
     def _remove(self, right: list[Object], long: str) -> None:
         """Make the sentence fit nothing: change the looks that it names, or remove the classes."""
@@ -451,6 +511,11 @@ class Generator:
         for one in self.objects:  # the phrase detector takes a dog for a cat
             one.found = rng.uniform(0.1, 1) * (rng.random() < 0.3)
         self._add_false_finds(nothing_found=True)
+
+
+def side_of(one: Object) -> str:
+    """Return the third of the frame in which an object lies."""
+    return ("left", "middle", "right")[min(int(3 * MEASURES["right"](one)), 2)]
 
 
 def _nearest(objects: list[Object], other: Object) -> Object:

@@ -24,6 +24,7 @@ from losh.short_text.wording import (
     is_negated,
     places_of,
     rest_of,
+    split_lack,
     things_of,
     without_contrast,
 )
@@ -32,7 +33,7 @@ VERSION = 3
 """Of all that turns sentences and objects into inputs; a chooser's file records it.
 
 1: files that record none. 2: left and right by their role, what a negation denies, and no rest on
-a vehicle. 3: other names of classes, and only what is said of the subject.
+a vehicle. 3: other names of classes, only what is said of the subject, and a lack in the cues.
 """
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
@@ -186,7 +187,9 @@ def words_read(text: str) -> list[str]:
 @lru_cache(maxsize=2**18)
 def read(text: str) -> _Reading:
     """Return a text's words, the things that it asks for, and the `FLAGS` that the text decides."""
-    words, things = words_read(text)[:MOST_WORDS], tuple(things_of(text)[:MOST_THINGS])
+    text, lacked = split_lack(text)  # the cues hold what is lacked; one word tells the network so
+    words = (words_read(text) + ["lacking"] * bool(lacked))[:MOST_WORDS]
+    things = tuple(things_of(text)[:MOST_THINGS])
     # Things are singular, so one that the text lacks stood there in the plural.
     plural = any(head not in words_of(text) for thing in things for head in words_of(thing)[-1:])
     ordinal, text = next((ORDINALS[w] for w in words if w in ORDINALS), 0), without_contrast(text)

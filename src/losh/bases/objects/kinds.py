@@ -10,8 +10,8 @@ from losh.short_text.words import DETERMINERS
 THERE, BRIEF = 0.8, 0.5
 """Something of the named kind is there if either detector has this confidence in it, and it is
 absent from at most this share of the key frames."""
-RESEMBLES = -0.05
-"""The cue `kind` from which SigLIP prefers no class to the named thing: 0, less rounding."""
+RESEMBLES = -0.3
+"""The cue `kind` from which SigLIP finds the named thing about as likely as any class."""
 HOLDS = 0.7
 """Share of a box within another, whose crop then shows it: SigLIP calls a table after its cake."""
 
@@ -33,16 +33,19 @@ def contenders(question: Question) -> list[bool]:
     named = [one for one in objects if is_named(one, things)]
     sure = [o for o in named if max(o.confidence * names(things, o.label), o.found) >= THERE]
     sure = [one for one in sure if one.motion.absence <= BRIEF]
-    if len(things) != 1 or not sure:
+    # The phrase detector does not say which of several things it found.
+    each = all(any(names((thing,), one.label) for one in sure) for thing in things)
+    if not (things and sure and (each or len(things) == 1)):
         return [True] * len(objects)
     is_bare = head_of(things[0]) in WORN_OR_CARRIED and not {"'s", *DETERMINERS} & {*words[:2]}
+    are_people = all(names((thing,), "person") for thing in things)
 
     def may_be(one: Object) -> bool:
         if one.label == "person" and is_bare:
             return True
-        if not question.searched and (one.label == "person" or names(things, "person")):
+        if not question.searched and (one.label == "person" or are_people):
             return False
         holds = any(box_within(other.box, one.box) > HOLDS for other in sure)
-        return not holds and one.cues[CUES.index("kind")] >= RESEMBLES
+        return question.seen and not holds and one.cues[CUES.index("kind")] >= RESEMBLES
 
     return [one in named or may_be(one) for one in objects]

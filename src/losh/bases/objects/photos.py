@@ -1,13 +1,16 @@
 """Examples from the sentences that have a photo: detected objects, with real appearance cues."""
 
+from collections import Counter
 from dataclasses import dataclass
 from random import Random
 
 from losh.bases.objects import examples as change
-from losh.bases.objects.appearance import CUES
+from losh.bases.objects.appearance import CUES, captions_of
 from losh.bases.objects.examples import Example
+from losh.bases.objects.generator import side_of
 from losh.bases.objects.inputs import Question, read
 from losh.bases.objects.scenes import RIGHT, TRIES, SceneStore, Sentence, foreign
+from losh.bases.objects.vocabulary import PLACES
 from losh.core.media.masks import box_iou
 from losh.short_text.wording import places_of
 
@@ -41,6 +44,30 @@ class Photos:
         if rng.random() < 0.12:
             change.without_labels(example, rng, self.labels)
         return example
+
+    def named(self, sentence: Sentence, rng: Random) -> Example | None:
+        """Ask a sentence's photo for a lone thing of its class, whatever label it was given.
+
+        None if no such thing was detected.
+        """
+        scene, store = sentence.scene, self.stores[sentence.dataset]
+        counts = Counter(label for label, _ in scene.truth.values())
+        lone = [
+            (label, box)
+            for label, box in scene.truth.values()
+            if counts[label] == 1 and {*captions_of(f"the {label}")} <= store.captions.keys()
+            if any(box_iou(one["box"], box) >= RIGHT for one in scene.regions or ())
+        ]
+        if not lone:
+            return None
+        label, box = rng.choice(lone)
+        question = store.on_detections(scene, f"the {label}", f"the {label}", store)
+        right = [one for one in question.objects if box_iou(one.box, box) >= RIGHT]
+        for one in question.objects:
+            one.box = change.jittered(one.box, rng, 0.1)
+        if (place := rng.choice(PLACES[side_of(right[0])]))[0] != "<":
+            question.long = question.short = f"the {label} {place}"
+        return Example(question, right)
 
     def _ask(self, said: Sentence, of: Sentence) -> Question:
         """Ask a sentence of the photo of another."""

@@ -41,8 +41,10 @@ from losh.networks.pretrained.weights import find_weights
 
 PARTS = (0, 0.5, 0.88, 1)
 """A CPU takes a step's short, middling and long questions apart, since padding costs it time."""
-VIDEOS = 0.25
+VIDEOS = 0.3
 """Share of the examples that are set in motion."""
+NAMED = 0.04
+"""Share of the generated sentences that ask a photo for a thing by its name."""
 
 
 class Training(OwnTraining):
@@ -123,8 +125,10 @@ class Training(OwnTraining):
         (sentence, is_generated), rng = self.items[request.index], Random(hash(request.seed))
         absent = rng.random() < self.own.absent
         if is_generated:
-            return self._generated(sentence, rng, absent)
-        if sentence.scene.regions:
+            on_photo = self.seen and rng.random() < NAMED
+            if not (on_photo and (example := self.photos.named(rng.choice(self.seen), rng))):
+                return self._generated(sentence, rng, absent)
+        elif sentence.scene.regions:
             # Only these sentences have real cues, by which absence is judged.
             example = self.photos.example(sentence, rng, rng.random() < 3 * self.own.absent)
         else:
@@ -133,20 +137,23 @@ class Training(OwnTraining):
             change.as_searched(example, rng)
         if rng.random() < VIDEOS:
             change.set_in_motion(example, rng)
+            change.as_filmed(example, rng)
         if rng.random() < self.params.train.flip:
             mirror(example.question)
         return example
 
     def _generated(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
-        objects = list(true_objects(sentence.scene, self.own.num_queries).values())
-        generator = Generator(objects, rng, self.labels)
+        every = list(true_objects(sentence.scene, len(sentence.scene.truth)).values())
+        large = max(self.own.num_queries - 3, 1)
+        small = rng.sample(every[large:], len(every[large : self.own.num_queries]))
+        generator = Generator(every[:large] + small, rng, self.labels)
         example = generator.write(absent)
         if rng.random() < 0.3:
             change.zoom_out(example.objects, rng)
         if rng.random() < self.own.noise:
             change.as_detected(example, rng, self.labels, exact=True)
         said = read(example.question.long).words
-        needs_cues = generator.actor or not example.right
+        needs_cues = generator.actor or "lacking" in said or not example.right
         if rng.random() < 0.8 or colours_of(said) or sex_of(said) or needs_cues:
             generator.add_cues(example)
         if generator.ways or rng.random() < 2 * VIDEOS:
@@ -165,6 +172,8 @@ class Training(OwnTraining):
             example.alike = [objects[key] for key in sentence.alike if key in objects]
         if rng.random() < 0.1:
             change.zoom_out(question.objects, rng)
+        elif rng.random() < 0.15 and sentence.label != "person":
+            change.shrink([one for one in question.objects if one.label == sentence.label], rng)
         if rng.random() < self.own.noise:
             change.as_detected(example, rng, self.labels, exact=False)
         return example

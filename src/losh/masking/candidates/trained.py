@@ -1,10 +1,9 @@
 """Choose by LoSh over objects (`losh.bases.objects`): the shipped weights, or a user's own."""
 
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from itertools import product, starmap
 from pathlib import Path
 from typing import Any
 
@@ -13,19 +12,16 @@ import torch
 
 from losh.bases.objects.answers import Answer, answer
 from losh.bases.objects.appearance import (
-    CLASSES,
     Looks,
-    classes_of,
     colour_shares,
     cues_of,
-    having,
-    without_sex,
 )
 from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
-from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, names, read
+from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
+from losh.bases.objects.kinds import contenders, is_named
 from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.words import WordVectors
-from losh.core.media.masks import area, box_iou, decode
+from losh.core.media.masks import area, decode
 from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
@@ -33,22 +29,15 @@ from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
 from losh.masking.candidates.cues import NOISE
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.neighbours import SURE
-from losh.masking.candidates.regions import Region, embed
-from losh.masking.candidates.rules import LOOKS
-from losh.masking.candidates.weighing import LACKING, by_duration, over_time, weighed
+from losh.masking.candidates.regions import embed
 from losh.networks.pretrained.siglip import VIEWS, load_matcher
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.things import ALL, BODY_PARTS, CLOTHES
-from losh.short_text.wording import count_of, split_lack
+from losh.short_text.wording import count_of
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
-HOPELESS = 0.002
-"""SigLIP does not see an object that class, place and motion make less likely than this."""
-CLOSE, MORE_LOOKS = 0.9, 5
-"""Below this probability of the best answer, SigLIP sees so many regions of each contender."""
-DISCERNIBLE = 2500
-"""Pixels. In RefCOCO's smaller figures SigLIP mistakes man and woman far more often. So it may
-choose among them by that, but not rule all of them out."""
+LOOKS = 3
+"""Regions of an object of the named kind that SigLIP sees."""
 
 
 def chooser_file(name: str) -> Path:
@@ -83,7 +72,7 @@ class TrainedChooser:
         long = sentence[0]
         if not candidates:
             return Ranking(long, [], fits=False)
-        labelled = self._relabelled(long, [one for one in candidates if one.label], frames)
+        labelled = [one for one in candidates if one.label]
         every = [*labelled, *(one for one in candidates if not one.label)]
         result = self._answer(sentence, labelled or every, frames)
         if not result.chosen and len(result.if_present) < len(every):
@@ -97,81 +86,25 @@ class TrainedChooser:
         scores = np.pad(result.probabilities, (0, len(every) - len(result.if_present)))
         return Ranking.of(long, every, scores.tolist(), result.chosen)
 
-    def _relabelled(
-        self, sentence: str, candidates: list[Candidate], frames: KeyFrames
-    ) -> list[Candidate]:
-        """Give a plural's class to others that SigLIP takes for one of them.
-
-        DETR calls a car from above a phone. It is right about people, and what touches a named
-        object is left alone: SigLIP would call a table after the cakes on it.
-        """
-        reading = read(sentence)
-        things = {one.label for one in candidates} & {*CLASSES} - {"person"}
-        named = {label for label in things if names(reading.things, label)}
-        if not (reading.flag("plural") and named):
-            return candidates
-        known = [region for one in candidates if one.label in named for region in one.regions]
-        others = [
-            i
-            for i, one in enumerate(candidates)
-            if one.label in things - named
-            if not any(starmap(_touch, product(one.regions, known)))
-        ]
-        if not others:
-            return candidates
-        model, _, config = self.loaded()
-        doubted, side = [candidates[i] for i in others], config["pipeline"]["crop_side"]
-        looks = self._looks(doubted, [1] * len(others), frames, side)
-        corrected = list(candidates)
-        for i, label in zip(others, classes_of(looks, model.base.probes.numpy()), strict=True):
-            if label in named:
-                regions = tuple(replace(region, label=label) for region in candidates[i].regions)
-                corrected[i] = replace(candidates[i], regions=regions)
-        return corrected
-
     def _answer(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
     ) -> Answer:
-        long = sentence[0]
         model, vectors, config = self.loaded()
         objects = [_object_of(one, frames) for one in candidates]
-        question = Question(*sentence, objects, searched=any("found" in c.cues for c in candidates))
-        (blind,) = answer(model, vectors, [question])
-        rest, lacked = (long, "") if blind.several else split_lack(long)
-        if rest != long:
-            sentence = rest, split_lack(sentence[1])[0]
-            question = replace(question, long=sentence[0], short=sentence[1])
-            (blind,) = answer(model, vectors, [question])
-        order = np.argsort(-blind.if_present, kind="stable")[: self.params.max_objects].tolist()
-        shown = [i for i in order if blind.if_present[i] >= HOPELESS or blind.several] or order
+        searched = any("found" in one.cues for one in candidates)
+        question = Question(*sentence, objects, seen=True, searched=searched)
+        shown, things = np.flatnonzero(contenders(question)).tolist(), read(sentence[0]).things
+        counts = [LOOKS if not things or is_named(objects[i], things) else 1 for i in shown]
+        most = 2 * self.params.max_objects  # in a crowd, the others get one look
+        counts[most:] = [1] * len(counts[most:])
         side = config["pipeline"]["crop_side"]
-        looks = self._looks([candidates[i] for i in shown], [LOOKS] * len(shown), frames, side)
+        looks = self._looks([candidates[i] for i in shown], counts, frames, side)
         caption = load_matcher(self.params.matcher, self.device).caption
         probes = model.base.probes.numpy()
-
-        def ask(texts: Iterable[str], updated: Iterable[int]) -> Answer:
-            cues = np.hstack([cues_of(looks, text, caption, probes) for text in texts])
-            for i in updated:
-                objects[i].cues = tuple(cues[shown.index(i)] if i in shown else cues.mean(0))
-            (seen,) = answer(model, vectors, [replace(question, seen=True)])
-            odds = by_duration(candidates)
-            if lacked:
-                has = having(looks, lacked, caption)
-                odds[shown] += LACKING * (has.max() - has)
-            if len(frames) > 1:
-                odds += over_time(blind, seen, objects)
-            return weighed(seen, odds)
-
-        result = ask(sentence, range(len(objects)))
-        if not result.several and result.probabilities.max() < CLOSE:
-            counts = [MORE_LOOKS if result.if_present[i] > 0.01 else LOOKS for i in shown]
-            looks = self._looks([candidates[i] for i in shown], counts, frames, side)
-            result = ask(sentence, range(len(objects)))
-        people = {i for i in shown if objects[i].label == "person"}
-        small = [i for i in people if area(candidates[i].regions[0].mask) < DISCERNIBLE]
-        if small and people.isdisjoint(result.chosen) and without_sex(long) != long.lower():
-            result = ask(map(without_sex, sentence), small)
-        return result
+        cues = np.hstack([cues_of(looks, text, caption, probes) for text in sentence])
+        for i, one in enumerate(objects):
+            one.cues = tuple(cues[shown.index(i)] if i in shown else cues.min(0))
+        return answer(model, vectors, [question])[0]
 
     @property
     def word_encoder(self) -> str:
@@ -196,7 +129,8 @@ class TrainedChooser:
 
         alone, around = (means(embed(every, frames, matcher, side, view)) for view in VIEWS)
         shares = means([colour_shares(frames[r.frame].image, decode(r.mask)) for r in every])
-        return Looks([one.label for one in candidates], alone, around, shares)
+        pixels = means([area(region.mask) for region in every])
+        return Looks([one.label for one in candidates], alone, around, shares, pixels)
 
 
 @lru_cache(maxsize=1)
@@ -221,15 +155,11 @@ def _means_all(sentence: str, candidates: Sequence[Candidate], chosen: Sequence[
     return is_open and len(chosen) > 1 and sure <= {*chosen}
 
 
-def _touch(one: Region, other: Region) -> bool:
-    return one.frame == other.frame and box_iou(one.box, other.box) > 0
-
-
 def _object_of(candidate: Candidate, frames: KeyFrames) -> Object:
     regions = sorted(candidate.regions, key=lambda region: region.frame)
     height, width = frames[regions[0].frame].image.shape[:2]
     boxes = np.array([region.box for region in regions]) / (width, height, width, height)
-    confidence = float(np.mean(sorted(region.confidence for region in regions)[-LOOKS:]))
+    confidence = float(np.mean(sorted(region.confidence for region in regions)[-2:]))
     one = Object(candidate.label or UNLABELLED, tuple(boxes.mean(0)), confidence)
     one.found = candidate.cues.get("found", 0.0)
     if not candidate.cues.get("classed"):
