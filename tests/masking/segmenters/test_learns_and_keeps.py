@@ -18,11 +18,16 @@ QUICK = {"key_frames": 1}
 
 
 def painted(images, seed):
-    """Paint two patches into each frame but the last; return the frames and their masks."""
+    """Paint two patches into each frame but the last; return the frames and their masks.
+
+    A third patch of another colour is not meant, which only the labels can teach.
+    """
     rng, frames = np.random.default_rng(seed), np.stack(images)
     objects = np.zeros(frames.shape[:3], np.uint8)
     y, x = np.indices(frames.shape[1:3]) / frames.shape[1]
     for frame, mask in zip(frames[:-1], objects, strict=False):
+        decoy = np.hypot(x - 0.5, (y - 0.2) / 1.5) < 0.11
+        frame[decoy] = np.where(np.sin(90 * (x - y))[decoy, None] > 0, (60, 150, 220), 230)
         for centre in rng.uniform(0.15, 0.3), rng.uniform(0.7, 0.85):
             mask[np.hypot(x - centre, (y - rng.uniform(0.3, 0.7)) / 1.5) < 0.12] = 1
         frame[mask > 0] = np.where(np.sin(90 * (x + y))[mask > 0, None] > 0, (190, 150, 60), 70)
