@@ -5,7 +5,7 @@ from fixtures.phrasings import STREET
 
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.inputs import Motion, Object, Question
-from losh.bases.objects.kinds import contenders
+from losh.bases.objects.kinds import confirmed, contenders
 
 SMALL, AROUND, BESIDE = (0.1, 0.1, 0.2, 0.2), (0, 0, 0.5, 1), (0.5, 0, 1, 1)
 FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)
@@ -40,3 +40,23 @@ def test_another_class_contends_only_in_doubt(text, named, label, box, resemblan
 )
 def test_without_pixels_only_the_labels_tell_the_named_kinds(text, expected):
     assert contenders(Question(text, text, STREET)) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "other", "resemblance", "is_confirmed"),
+    [
+        ("all the cars", Object("cell phone", BESIDE), 0, True),
+        ("all the cars", Object("car", BESIDE, 0.5), 0, True),
+        ("all the cars", Object("cell phone", BESIDE), -0.2, False),
+        ("the car", Object("cell phone", BESIDE), 0, False),
+        ("all the cars", Object("person", BESIDE), 0, False),
+        ("the cars and the dogs", Object("cell phone", BESIDE), 0, False),
+        ("all the cars", Object("clock", SMALL), 0, False),
+        ("all the cars", Object("clock", SMALL, motion=Motion(0.6)), 0, True),
+    ],
+)
+def test_siglip_counts_a_doubtful_thing_among_a_plural(text, other, resemblance, is_confirmed):
+    other.cues = tuple(resemblance * (cue == "kind") for cue in CUES * 2)
+    objects = [Object("car", AROUND, motion=Motion(0.4)), other]
+    expected = {1: "car"} if is_confirmed else {}
+    assert confirmed(Question(text, text, objects, seen=True)) == expected

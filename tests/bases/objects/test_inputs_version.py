@@ -20,7 +20,7 @@ READERS = {
     ),
     "bases/objects": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9", 3: "a0b43eb5d367"}
+DIGESTS = {2: "9f60c72f23e9", 3: "7ade27cd0f91"}
 
 
 def literals(source):

@@ -12,6 +12,8 @@ THERE, BRIEF = 0.8, 0.5
 absent from at most this share of the key frames."""
 RESEMBLES = -0.3
 """The cue `kind` from which SigLIP finds the named thing about as likely as any class."""
+AGREES = -0.05
+"""The cue `kind` from which no class fits better, but for rounding."""
 HOLDS = 0.7
 """Share of a box within another, whose crop then shows it: SigLIP calls a table after its cake."""
 
@@ -49,3 +51,29 @@ def contenders(question: Question) -> list[bool]:
         return question.seen and not holds and one.cues[CUES.index("kind")] >= RESEMBLES
 
     return [one in named or may_be(one) for one in objects]
+
+
+def confirmed(question: Question) -> dict[int, str]:
+    """Return the doubted or mislabelled things that SigLIP counts among a plural, with its class.
+
+    DETR calls a car from above a phone. Where one object is asked for, the best still wins, but a
+    plural would lose that car. A part of a surer object, or what holds one, is left alone.
+    """
+    reading, objects = read(question.long), question.objects
+    things = [one for one in objects if one.confidence and one.label != "person"]
+    sure = [one for one in things if names(reading.things, one.label) and one.confidence >= THERE]
+    if not (sure and reading.flag("plural") and len(reading.things) == 1):
+        return {}
+
+    def is_nested(one: Object, other: Object) -> bool:
+        # Objects that come and go have their boxes from different times.
+        is_brief = one.motion.absence and other.motion.absence
+        shares = box_within(one.box, other.box), box_within(other.box, one.box)
+        return max(shares) > HOLDS and not is_brief
+
+    return {
+        i: one.label if names(reading.things, one.label) else sure[0].label
+        for i, one in enumerate(objects)
+        if one in things and one not in sure and one.cues[CUES.index("kind")] >= AGREES
+        if not any(is_nested(one, other) for other in sure)
+    }

@@ -18,7 +18,7 @@ from losh.bases.objects.appearance import (
 )
 from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
 from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
-from losh.bases.objects.kinds import contenders, is_named
+from losh.bases.objects.kinds import THERE, confirmed, contenders, is_named
 from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import area, decode
@@ -38,6 +38,8 @@ from losh.short_text.wording import count_of
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 LOOKS = 3
 """Regions of an object of the named kind that SigLIP sees."""
+SUREST = 2
+"""Regions whose mean confidence is an object's: one lucky frame is not enough."""
 
 
 def chooser_file(name: str) -> Path:
@@ -74,9 +76,12 @@ class TrainedChooser:
             return Ranking(long, [], fits=False)
         labelled = [one for one in candidates if one.label]
         every = [*labelled, *(one for one in candidates if not one.label)]
-        result = self._answer(sentence, labelled or every, frames)
+        result, classes = self._answer(sentence, labelled or every, frames)
         if not result.chosen and len(result.if_present) < len(every):
-            result = self._answer(sentence, every, frames)
+            result, classes = self._answer(sentence, every, frames)
+        for i, label in classes.items():
+            regions = tuple(replace(region, label=label) for region in every[i].regions)
+            every[i] = replace(every[i], regions=regions)
         if self.params.absent_below == NEVER_ABSENT:
             result = replace(result, present=1.0)
         _note_missed_part(long, [every[i] for i in result.chosen])
@@ -88,7 +93,8 @@ class TrainedChooser:
 
     def _answer(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
-    ) -> Answer:
+    ) -> tuple[Answer, dict[int, str]]:
+        """Return the network's answer, and the classes that SigLIP has `confirmed` for it."""
         model, vectors, config = self.loaded()
         objects = [_object_of(one, frames) for one in candidates]
         searched = any("found" in one.cues for one in candidates)
@@ -104,7 +110,9 @@ class TrainedChooser:
         cues = np.hstack([cues_of(looks, text, caption, probes) for text in sentence])
         for i, one in enumerate(objects):
             one.cues = tuple(cues[shown.index(i)] if i in shown else cues.min(0))
-        return answer(model, vectors, [question])[0]
+        for i, label in (classes := confirmed(question)).items():
+            objects[i].label, objects[i].confidence = label, max(objects[i].confidence, THERE)
+        return answer(model, vectors, [question])[0], classes
 
     @property
     def word_encoder(self) -> str:
@@ -159,7 +167,7 @@ def _object_of(candidate: Candidate, frames: KeyFrames) -> Object:
     regions = sorted(candidate.regions, key=lambda region: region.frame)
     height, width = frames[regions[0].frame].image.shape[:2]
     boxes = np.array([region.box for region in regions]) / (width, height, width, height)
-    confidence = float(np.mean(sorted(region.confidence for region in regions)[-2:]))
+    confidence = float(np.mean(sorted(region.confidence for region in regions)[-SUREST:]))
     one = Object(candidate.label or UNLABELLED, tuple(boxes.mean(0)), confidence)
     one.found = candidate.cues.get("found", 0.0)
     if not candidate.cues.get("classed"):
