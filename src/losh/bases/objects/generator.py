@@ -292,26 +292,23 @@ class Generator:
         text = phrase.text(self.rng.choice(("the", "the", "a", "")))
         return text, text, order[:1], False
 
-    def _lacking(self) -> tuple[str, str, list[Object], bool]:
-        """Name a person by what the others have, which only the appearance cues tell."""
+    def _among_people(self, plain: bool = False) -> tuple[_Phrase, str, str]:
+        """Begin a sentence about one of several people: its phrase, article and short text."""
         if len(self._of("person")) < 2 or self.other_noun:
             raise _Unclear
-        rng, phrase = self.rng, self._phrase("person", plain=True)
-        short = phrase.text(article := rng.choice(("the", "a", "")))
+        phrase, article = self._phrase("person", plain), self.rng.choice(("the", "a", ""))
+        return phrase, article, phrase.text(article)
+
+    def _lacking(self) -> tuple[str, str, list[Object], bool]:
+        """Name a person by what the others have, which only the appearance cues tell."""
+        rng, (phrase, article, short) = self.rng, self._among_people(plain=True)
         phrase.add(f"without a {rng.choice(words.GARMENTS)}", [rng.choice(phrase.objects)])
-        return (
-            phrase.text(article),
-            rng.choice((short, phrase.text(article))),
-            phrase.objects,
-            False,
-        )
+        long = phrase.text(article)
+        return long, rng.choice((short, long)), phrase.objects, False
 
     def _acting(self) -> tuple[str, str, list[Object], bool]:
         """Name a person by an action, which only the appearance cues tell."""
-        if len(self._of("person")) < 2 or self.other_noun:
-            raise _Unclear
-        rng, phrase = self.rng, self._phrase("person")
-        short = phrase.text(article := rng.choice(("the", "a", "")))
+        rng, (phrase, article, short) = self.rng, self._among_people()
         (self.actor,) = rng.choices(phrase.objects, [area(o.box) ** 0.5 for o in phrase.objects])
         phrase.add(rng.choice(("", "", "is ", "who is ")) + rng.choice(words.ACTIONS), [self.actor])
         return phrase.text(article), short, phrase.objects, False

@@ -10,28 +10,28 @@ from typing import Any
 
 import numpy as np
 import torch
-from scipy.ndimage import distance_transform_edt
 from torch import Tensor
+from torch.nn.functional import normalize
 
 STRIDE = 2
 """Of the cells that stand for the background."""
 
 
 @contextmanager
-def focused(attention: Any, near: np.ndarray) -> Iterator[None]:
+def focused(attention: Any, features: Tensor, near: np.ndarray) -> Iterator[None]:
     """Give memory attention the same few cells of the frame and of each memory.
 
-    A cell that is left out gets the output of the nearest one that is kept.
+    A cell that is left out gets the output of the kept cell that `stands_for` it.
 
     Args:
         attention: transformers' `Sam2VideoMemoryAttention`, on the CPU.
+        features: [h * w, C], of the frame.
         near: bool [h, w], the cells that must be kept.
     """
     is_kept = near.copy()
     is_kept[STRIDE // 2 :: STRIDE, STRIDE // 2 :: STRIDE] = True
-    nearest = distance_transform_edt(~is_kept, return_distances=False, return_indices=True)
     kept = torch.from_numpy(np.flatnonzero(is_kept))
-    sources = torch.from_numpy((is_kept.cumsum() - 1).reshape(near.shape)[*nearest].ravel())
+    sources = stands_for(features, kept, torch.from_numpy(near[is_kept]))
 
     def pruned(tokens: Tensor, pointers: int = 0) -> Tensor:
         cells, rest = tokens.tensor_split([len(tokens) - pointers])
@@ -51,3 +51,18 @@ def focused(attention: Any, near: np.ndarray) -> Iterator[None]:
         attention.register_forward_hook(lambda *call: call[2][..., sources, :]),
     ):
         yield
+
+
+def stands_for(features: Tensor, kept: Tensor, is_near: Tensor) -> Tensor:
+    """Return for each cell a position in `kept`: its own, or that of the most similar background.
+
+    A cell near the object stands for no other, because the mask would spread there.
+
+    Args:
+        features: [N, C].
+        kept, is_near: [K] each; the indices of the kept cells, and which are near the object.
+    """
+    unit = normalize(features.float() - features.float().mean(0))
+    sources = (unit @ unit[kept].T - 2 * is_near).argmax(1)
+    sources[kept] = torch.arange(len(kept))
+    return sources

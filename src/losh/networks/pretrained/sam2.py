@@ -342,7 +342,7 @@ class Track:
         box = (np.reshape(box_of(self._last), (2, 2)) - corner) / (end - corner) * len(cells)
         left, top, right, bottom = box.clip(0).astype(int).ravel()
         cells[top : bottom + 1, left : right + 1] = True
-        return binary_dilation(cells)
+        return binary_dilation(cells, np.ones((3, 3)))
 
     def _cells(self) -> np.ndarray:
         """Return the cells of the last level that the mask touches: bool [h, w]."""
@@ -356,7 +356,8 @@ class Track:
 
     def _find(self, frame: Encoded, near: np.ndarray | None) -> None:
         model, ious = self.sam.model, []
-        focus = nullcontext() if near is None else focused(model.memory_attention, near)
+        cells = frame.levels[-1][:, 0]
+        focus = nullcontext() if near is None else focused(model.memory_attention, cells, near)
         # The network's output lacks the IoU that its decoder expects of the mask.
         hook = model.mask_decoder.register_forward_hook(lambda *call: ious.append(call[2][1].max()))
         with hook, focus, self.sam.computing():
