@@ -32,7 +32,7 @@ Refine = Literal["sam2"]
 Quality = Literal["fast", "best"]
 FOR_OWN_VIDEO: dict[str, Any] = {"chooser": "embedded", "precision": "auto", "cuts": True}
 """What null means in the section zero_shot, outside the stages."""
-UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 384}
+UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 320}
 """The same, if the keys of `TUNING` have their defaults."""
 TUNING = {"sam2_side", "sam2_track_side", "sam2_memory", "sam2_step"}
 

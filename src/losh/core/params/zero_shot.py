@@ -46,7 +46,7 @@ class ZeroShotParams(Section):
     """SAM 2's input side in px; null: 448, or 1024 for grounded_sam2."""
     sam2_track_side: Sam2Side | None = None
     """Track in a tighter window, and at this smaller side in px unless objects touch. null: off in
-    the stages; 384 in losh predict unless a sam2_ key is changed."""
+    the stages; 320 in losh predict unless a sam2_ key is changed."""
     sam2_memory: Annotated[int, Field(ge=1, le=6)] | None = None
     """Recent frames that SAM 2 attends to; null: 2, for grounded_sam2 6."""
     sam2_step: int = Field(default=4, ge=1, le=16)

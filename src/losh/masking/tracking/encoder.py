@@ -13,7 +13,7 @@ from losh.networks.pretrained.sam2 import Encoded, Sam2
 
 BUFFER = 200 << 20
 """Bytes of frames that wait for the backward pass, and as many of features."""
-MARGIN, TIGHT = 0.15, 0.1
+MARGIN, TIGHT = 0.15, 0.07
 """Share of the frame around the objects that is encoded with them, and that of a tight window."""
 WINDOWS, DETAIL = 3, 3.0
 """Most windows of a frame, and how many times its own area an object's window may have."""
