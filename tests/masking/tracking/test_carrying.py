@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from losh.core.media.masks import decode, encode
-from losh.masking.tracking import sweep
+from losh.masking.tracking import propagation
 from losh.masking.tracking import track as tracking
 from losh.networks.pretrained.prompts import Prompt
 from losh.predict.clips import ArrayClip
@@ -34,7 +34,7 @@ class RedTrack:
 @pytest.fixture
 def frames_encoded(monkeypatch):
     """Track a square at these places, check every mask, and return the frames that SAM 2 saw."""
-    monkeypatch.setattr(sweep, "Track", RedTrack)
+    monkeypatch.setattr(propagation, "Track", RedTrack)
 
     def run(lefts, start=0, step=4, scores=None):
         frames, seen = np.stack([TEXTURE] * len(lefts)), []

@@ -7,7 +7,7 @@ import pytest
 import torch
 
 from losh.core.media.masks import decode, encode
-from losh.masking.tracking import company, sweep
+from losh.masking.tracking import company, propagation
 from losh.masking.tracking.instances import instances
 from losh.masking.tracking.track import track
 from losh.networks.pretrained.prompts import Outline, Sighting
@@ -57,7 +57,7 @@ class Greedy:
 
 @pytest.fixture
 def followed(monkeypatch):
-    for module in sweep, company:
+    for module in propagation, company:
         monkeypatch.setattr(module, "Track", Greedy)
 
     def run(frames, *objects, step=1):
@@ -96,7 +96,7 @@ def test_colours_count_only_after_an_absence(followed, script, expected):
 
 def test_an_object_that_was_two_candidates_is_followed_once(followed, monkeypatch):
     started = []
-    monkeypatch.setattr(sweep, "Track", lambda *given: started.append(1) or Greedy(*given))
+    monkeypatch.setattr(propagation, "Track", lambda *given: started.append(1) or Greedy(*given))
     early, late = ([Sighting(t, mask=blocks("x"), detected=(0, 0, 10, 10))] for t in (0, 2))
     assert followed("rrrr", early, late) == [["x"] * 4] * 2 and len(started) == 1
 

@@ -10,7 +10,7 @@ import torch
 from losh.core.media.masks import encode
 from losh.core.params import ZeroShotParams
 from losh.masking.candidates.key_frames import read_key_frames
-from losh.masking.tracking import follower, sweep
+from losh.masking.tracking import follower, propagation
 from losh.masking.tracking.cuts import find_shots
 from losh.networks.pretrained.prompts import Prompt
 from losh.predict.clips import ArrayClip
@@ -81,7 +81,7 @@ def test_an_object_crosses_a_cut_only_by_its_looks(monkeypatch, script, prompted
     monkeypatch.setattr(follower.Follower, "sam", sam)
     monkeypatch.setattr(follower, "load_sam2", lambda *_: sam)
     monkeypatch.setattr(follower, "outline", lambda sam, image, prompt: (prompt.mask, 0.7))
-    for module in follower, sweep:
+    for module in follower, propagation:
         monkeypatch.setattr(module, "Track", StaysPut)
     params = ZeroShotParams(cuts=cuts, sam2_step=1)
     following = follower.Follower(ArrayClip(film(script)), params, torch.device("cpu"))

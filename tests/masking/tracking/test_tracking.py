@@ -11,7 +11,7 @@ from losh.core.media.masks import box_of, encode
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.stored import CandidateTracker
 from losh.masking.segmenters.refined import RefiningTracker, confident_prompts
-from losh.masking.tracking import sweep
+from losh.masking.tracking import propagation
 from losh.masking.tracking import track as tracking
 from losh.masking.tracking.encoder import WINDOWS, Encoder
 from losh.masking.tracking.follower import Follower
@@ -62,7 +62,7 @@ def test_only_a_lost_object_is_prompted_again(params, monkeypatch):
         def forget(self):
             pass
 
-    monkeypatch.setattr(sweep, "Track", Forgetful)
+    monkeypatch.setattr(propagation, "Track", Forgetful)
     prompts = [Prompt(t, mask=square(t)) for t in (0, 1, 4)]
     (masks,) = tracking.track(load_sam2(params, CPU), CLIP, [prompts])
     assert masks == [square(0), square(0), None, None, square(4), square(4)]

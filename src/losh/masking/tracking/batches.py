@@ -8,7 +8,7 @@ import numpy as np
 import torch
 
 from losh.masking.tracking.company import Found, kept_neighbours, share_pixels
-from losh.masking.tracking.sweep import Sweep, has_neighbours
+from losh.masking.tracking.propagation import Propagation, has_neighbours
 from losh.masking.tracking.thresholds import SAME
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import Sam2, Track, paste_all
@@ -38,14 +38,14 @@ def follow_in_batches(
         yield from found.items()
 
 
-class BatchedSweep(Sweep):
-    """A `Sweep` of every whole frame that checks its masks once per batch.
+class BatchedSweep(Propagation):
+    """A pass through every whole frame that checks its masks once per batch.
 
     Where a check fails, the batch is propagated again frame by frame, from the same features.
     """
 
     def through(self, images: Iterator[np.ndarray]) -> Iterator[tuple[int, Found]]:
-        """See Sweep."""
+        """Yield each frame's number and the objects started so far."""
         numbered = zip(self.numbers, self.encoder.ahead(self.numbers, images), strict=True)
         while batch := [*islice(numbered, self.encoder.sam.batch)]:
             for may_start, group in groupby(batch, lambda one: self._may_start(one[0])):
@@ -54,14 +54,14 @@ class BatchedSweep(Sweep):
                     yield from found.items()
                     continue
                 for t, image in run.items():
-                    yield t, self._accept(t, image, self._look(t, image))
+                    yield t, self.accept(t, image, self.look(t, image))
 
     def _may_start(self, t: int) -> bool:
         return t in self.starts or any(has_neighbours(prompt) for _, prompt in self.prompts[t])
 
     def _at_once(self, run: dict[int, np.ndarray]) -> dict[int, Found] | None:
         """Propagate through some frames; None, and nothing changes, unless all objects go on."""
-        company = [*self.objects.values(), *self.neighbours]
+        company = self.company
         trails = [deepcopy(one.trail) for one in company if one.trail and one.mask]
         if not company or len(trails) < len(company):
             return None

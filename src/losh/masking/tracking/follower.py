@@ -18,7 +18,7 @@ from losh.masking.tracking.cuts import find_shots
 from losh.masking.tracking.mending import Follow, mend
 from losh.masking.tracking.outlining import outline
 from losh.masking.tracking.pictures import colours_under
-from losh.masking.tracking.sweep import has_neighbours
+from losh.masking.tracking.propagation import has_neighbours
 from losh.masking.tracking.thresholds import SAME_LOOKS
 from losh.masking.tracking.track import Scores, images_of, retrack, track
 from losh.networks.pretrained.computing import is_best

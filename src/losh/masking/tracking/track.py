@@ -13,7 +13,8 @@ from losh.core.runtime.progress import Progress
 from losh.masking.tracking.batches import BatchedSweep, follow_in_batches
 from losh.masking.tracking.company import Found
 from losh.masking.tracking.encoder import BUFFER, Encoder
-from losh.masking.tracking.sweep import Sweep, has_neighbours
+from losh.masking.tracking.propagation import has_neighbours
+from losh.masking.tracking.sweep import Sweep
 from losh.networks.pretrained.prompts import Prompt
 from losh.networks.pretrained.sam2 import Sam2
 
