@@ -43,20 +43,31 @@ def test_without_pixels_only_the_labels_tell_the_named_kinds(text, expected):
 
 
 @pytest.mark.parametrize(
-    ("text", "other", "resemblance", "is_confirmed"),
+    ("text", "label", "confidence", "resemblance", "is_confirmed"),
     [
-        ("all the cars", Object("cell phone", BESIDE), 0, True),
-        ("all the cars", Object("car", BESIDE, 0.5), 0, True),
-        ("all the cars", Object("cell phone", BESIDE), -0.2, False),
-        ("the car", Object("cell phone", BESIDE), 0, False),
-        ("all the cars", Object("person", BESIDE), 0, False),
-        ("the cars and the dogs", Object("cell phone", BESIDE), 0, False),
-        ("all the cars", Object("clock", SMALL), 0, False),
-        ("all the cars", Object("clock", SMALL, motion=Motion(0.6)), 0, True),
+        ("all the cars", "cell phone", 1, 0, True),
+        ("all the cars", "car", 0.5, 0, True),
+        ("all the cars", "cell phone", 1, -0.2, False),
+        ("the car", "cell phone", 1, 0, False),
+        ("all the cars", "person", 1, 0, False),
+        ("the cars and the dogs", "cell phone", 1, 0, False),
     ],
 )
-def test_siglip_counts_a_doubtful_thing_among_a_plural(text, other, resemblance, is_confirmed):
-    other.cues = tuple(resemblance * (cue == "kind") for cue in CUES * 2)
-    objects = [Object("car", AROUND, motion=Motion(0.4)), other]
-    expected = {1: "car"} if is_confirmed else {}
-    assert confirmed(Question(text, text, objects, seen=True)) == expected
+def test_siglip_counts_a_doubtful_thing_among_a_plural(
+    text, label, confidence, resemblance, is_confirmed
+):
+    cues = tuple(resemblance * (cue == "kind") for cue in CUES * 2)
+    objects = [Object("car", AROUND), Object(label, BESIDE, confidence, cues=cues)]
+    found = confirmed(Question(text, text, objects, seen=True), [0, 1], lambda *_: False)
+    assert found == ({1: "car"} if is_confirmed else {})
+
+
+@pytest.mark.parametrize(
+    ("seen", "nested", "expected"),
+    [([0, 2], (), [2]), ([0, 1, 2], {0, 2}, [1]), ([0, 1, 2], {1, 2}, [2])],
+    ids=["unseen", "on a sure one", "on a confirmed one"],
+)
+def test_nothing_unseen_and_no_part_of_a_member_is_confirmed(seen, nested, expected):
+    objects = [Object("car", AROUND), Object("clock", SMALL), Object("car", BESIDE, 0.5)]
+    question = Question("all the cars", "the cars", objects, seen=True)
+    assert [*confirmed(question, seen, lambda i, j: {i, j} == nested)] == expected

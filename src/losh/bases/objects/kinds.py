@@ -1,5 +1,7 @@
 """The named thing wins: the long text's object lies among those of its subject's kind."""
 
+from collections.abc import Callable, Iterable
+
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.inputs import FOUND, Object, Question, head_of, read
 from losh.core.media.masks import box_within
@@ -53,27 +55,27 @@ def contenders(question: Question) -> list[bool]:
     return [one in named or may_be(one) for one in objects]
 
 
-def confirmed(question: Question) -> dict[int, str]:
+def confirmed(
+    question: Question, seen: Iterable[int], is_nested: Callable[[int, int], bool]
+) -> dict[int, str]:
     """Return the doubted or mislabelled things that SigLIP counts among a plural, with its class.
 
     DETR calls a car from above a phone. Where one object is asked for, the best still wins, but a
-    plural would lose that car. A part of a surer object, or what holds one, is left alone.
+    plural would lose that car. A part of a surer member, or what holds one, is left alone.
+
+    Args:
+        seen: the indices of the objects that SigLIP has seen.
+        is_nested: whether one of two objects lies within the other.
     """
     reading, objects = read(question.long), question.objects
-    things = [one for one in objects if one.confidence and one.label != "person"]
-    sure = [one for one in things if names(reading.things, one.label) and one.confidence >= THERE]
+    things = [i for i in seen if objects[i].confidence and objects[i].label != "person"]
+    named = [i for i in things if names(reading.things, objects[i].label)]
+    sure = [i for i in named if objects[i].confidence >= THERE]
     if not (sure and reading.flag("plural") and len(reading.things) == 1):
         return {}
-
-    def is_nested(one: Object, other: Object) -> bool:
-        # Objects that come and go have their boxes from different times.
-        is_brief = one.motion.absence and other.motion.absence
-        shares = box_within(one.box, other.box), box_within(other.box, one.box)
-        return max(shares) > HOLDS and not is_brief
-
-    return {
-        i: one.label if names(reading.things, one.label) else sure[0].label
-        for i, one in enumerate(objects)
-        if one in things and one not in sure and one.cues[CUES.index("kind")] >= AGREES
-        if not any(is_nested(one, other) for other in sure)
-    }
+    classes: dict[int, str] = {}
+    for i in sorted(things, key=lambda i: (i not in named, -objects[i].confidence)):
+        agrees = i not in sure and objects[i].cues[CUES.index("kind")] >= AGREES
+        if agrees and not any(is_nested(i, member) for member in (*sure, *classes)):
+            classes[i] = objects[i if i in named else sure[0]].label
+    return classes

@@ -18,10 +18,10 @@ from losh.bases.objects.appearance import (
 )
 from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
 from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
-from losh.bases.objects.kinds import THERE, confirmed, contenders, is_named
+from losh.bases.objects.kinds import HOLDS, THERE, confirmed, contenders, is_named
 from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.words import WordVectors
-from losh.core.media.masks import area, decode
+from losh.core.media.masks import area, box_within, decode
 from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
@@ -110,7 +110,8 @@ class TrainedChooser:
         cues = np.hstack([cues_of(looks, text, caption, probes) for text in sentence])
         for i, one in enumerate(objects):
             one.cues = tuple(cues[shown.index(i)] if i in shown else cues.min(0))
-        for i, label in (classes := confirmed(question)).items():
+        classes = confirmed(question, shown, lambda i, j: _is_nested(candidates[i], candidates[j]))
+        for i, label in classes.items():
             objects[i].label, objects[i].confidence = label, max(objects[i].confidence, THERE)
         return answer(model, vectors, [question])[0], classes
 
@@ -161,6 +162,16 @@ def _means_all(sentence: str, candidates: Sequence[Candidate], chosen: Sequence[
     sure = {i for i, one in enumerate(candidates) if one.label in labels and one.score >= SURE}
     is_open = bool(read(sentence).flag("plural")) and count_of(sentence) in (0, ALL)
     return is_open and len(chosen) > 1 and sure <= {*chosen}
+
+
+def _is_nested(one: Candidate, other: Candidate) -> bool:
+    """Whether either's box lies within the other's in a key frame that shows both."""
+    return any(
+        max(box_within(a.box, b.box), box_within(b.box, a.box)) > HOLDS
+        for a in one.regions
+        for b in other.regions
+        if a.frame == b.frame
+    )
 
 
 def _object_of(candidate: Candidate, frames: KeyFrames) -> Object:

@@ -56,7 +56,7 @@ def focused(attention: Any, features: Tensor, near: np.ndarray) -> Iterator[None
 def stands_for(features: Tensor, kept: Tensor, is_near: Tensor) -> Tensor:
     """Return for each cell a position in `kept`: its own, or that of the most similar background.
 
-    A cell near the object stands for no other, because the mask would spread there.
+    A cell near the object stands for others only if no background is kept: the mask would spread.
 
     Args:
         features: [N, C].
