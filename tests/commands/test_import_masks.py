@@ -158,6 +158,13 @@ def test_an_export_becomes_a_folder_without_faults(tool, export, objects, tmp_pa
     assert masks.get("2") == ({} if export is cvat else None), "nobody drew there"
 
 
+def test_the_originals_are_no_part_of_the_folder_that_dvc_will_protect(tmp_path):
+    (tmp_path / "export").mkdir()
+    import_masks("coco", coco(tmp_path / "export"), tmp_path / "mine")
+    frames = list((tmp_path / "mine/videos/walk").iterdir())
+    assert frames and all(frame.stat().st_nlink == 1 for frame in frames)
+
+
 def test_label_studios_run_lengths():
     """The bits are written here by hand: 2 x 2 pixels, of which the second is painted."""
     runs = [

@@ -184,6 +184,12 @@ def test_a_full_disk_is_one_line_and_leaves_no_output(command, clip, option):
     assert "cannot be written" in line and list(Path().iterdir()) == [clip]
 
 
+def test_a_dataset_gets_a_copy_of_the_video_which_dvc_may_protect(command, clip):
+    command(f"in.mkv {BOTH} --dataset d")
+    copy = Path("d/videos/in.mkv")
+    assert copy.read_bytes() == clip.read_bytes() and not copy.samefile(clip)
+
+
 def test_memory_stays_flat_at_ten_times_the_frames(command):
     peaks = []
     for count in (2, 20, 200):  # the first run imports

@@ -7,7 +7,7 @@ from pathlib import Path
 from PIL import Image
 
 from losh.core.media.decoding import read_image
-from losh.core.runtime.files import link, write_json
+from losh.core.runtime.files import copy_file, write_json
 from losh.core.runtime.spreadsheets import write_table
 from losh.data.datasets.folder import MASKS, VIDEOS
 from losh.data.download.check_folder import MADE_BY, TABLE
@@ -107,10 +107,10 @@ def _write(folder: Path, videos: dict[str, Video], objects: dict[str, list[Objec
         write_json(folder / MASKS / f"{name}.json", masks)
         target = folder / VIDEOS / f"{name}{video.suffix}"
         if video.file:
-            link(video.file.resolve(), target)
+            copy_file(video.file, target)
         for key, file in video.stills.items():
             if file.suffix.lower() in IMAGES:
-                link(file.resolve(), target / f"{key}{file.suffix}")
+                copy_file(file, target / f"{key}{file.suffix}")
             else:
                 target.mkdir(exist_ok=True)
                 Image.fromarray(read_image(file)).save(target / f"{key}.png")

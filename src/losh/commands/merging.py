@@ -5,8 +5,8 @@ from typing import Any
 
 from ruamel.yaml import YAML, YAMLError
 
-RETIRED = {"/checkpoints/", "/data/*"}
-"""Lines of earlier versions' .gitignore, which hide the files of `dvc add`."""
+RETIRED = {"/checkpoints/", "/data/*", "scratch/", "*.egg-info/"}
+"""Lines of earlier versions' .gitignore and .dvcignore, which hide files from `dvc add`."""
 
 
 def merged(name: str, theirs: bytes, ours: bytes) -> tuple[bytes, str] | None:

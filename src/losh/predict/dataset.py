@@ -13,7 +13,7 @@ import numpy as np
 
 from losh.core.media.decoding import NOTHING, natural
 from losh.core.media.masks import encode_mask
-from losh.core.runtime.files import atomic_write, content_digest, link
+from losh.core.runtime.files import atomic_write, content_digest, copy_file
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import Table, read_typed_table, tidy
 from losh.data.datasets.folder import MASKS, VIDEOS, read_runs
@@ -118,7 +118,7 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
         cells = [[row.get(key, "") for key in (*old.columns, *added)] for row in rows]
         kept = [[*row, *[""] * len(added)] for row in others]
         write_table(table, [*kept, *cells], [*old.header, *added], old.separator)
-        _link(video, folder / VIDEOS / video.name)
+        _copy(video, folder / VIDEOS / video.name)
 
 
 def _remove_if_empty(folder: Path) -> None:
@@ -208,14 +208,14 @@ def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row
     ]
 
 
-def _link(video: Path, target: Path) -> None:
+def _copy(video: Path, target: Path) -> None:
     """Put a video file, or a folder of frames, into the dataset unless it is there."""
     if target.exists():
         return
     if video.is_file():
-        link(video.resolve(), target)
+        copy_file(video, target)
         return
     with tempfile.TemporaryDirectory(dir=target.parent, prefix=".part-") as part:
         copy = Path(part, "frames")
-        shutil.copytree(video, copy, copy_function=lambda a, b: link(Path(a).resolve(), Path(b)))
+        shutil.copytree(video, copy, copy_function=shutil.copyfile)
         copy.rename(target)

@@ -140,18 +140,31 @@ def link(source: Path, target: Path) -> None:
     try:
         os.link(source, target)
     except OSError:  # another disk, or no hard links
-        with atomic_write(target) as part:
-            shutil.copyfile(source, part)
+        copy_file(source, target)
+
+
+def copy_file(source: Path, target: Path) -> None:
+    """Copy a file, whole or not at all.
+
+    A user's file is copied and not linked: `dvc add` would make the original read-only too.
+    """
+    with atomic_write(target) as part:
+        shutil.copyfile(source, part)
 
 
 def resolve_in_repo(path: Path) -> Path:
-    """Resolve a user's path; if DVC runs in a temporary copy that lacks it, in the original.
+    """Resolve a user's path; if DVC runs in a temporary copy that lacks it, in the original."""
+    if path.is_absolute() or path.exists() or (project := project_folder()) == Path.cwd():
+        return path
+    return project / path
+
+
+def project_folder() -> Path:
+    """Return the working folder; if that is DVC's temporary copy of a project, the original.
 
     DVC runs queued experiments in <DVC root>/.dvc/tmp/exps/<name>, and those of `--temp` in
     <DVC root>/.dvc/tmp/exps/standalone/<name>: clones without the files that git ignores.
     """
-    if path.is_absolute() or path.exists():
-        return path
     folder = Path.cwd()
     for root in folder.parents:
         parts = folder.relative_to(root).parts
@@ -159,8 +172,8 @@ def resolve_in_repo(path: Path) -> Path:
             inner = parts[5:] if parts[3] == "standalone" else parts[4:]
             # The clone is of the whole git repository, of which the project may be a sub-folder.
             git = next((top for top in (root, *root.parents) if (top / ".git").exists()), root)
-            return git.joinpath(*inner, path)
-    return path
+            return git.joinpath(*inner)
+    return folder
 
 
 def load_tensors(path: Path, mmap: bool = False) -> Any:
