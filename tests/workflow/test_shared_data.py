@@ -95,6 +95,29 @@ def test_a_deleted_row_reruns_download_and_a_lost_folder_deletes_nothing(tmp_pat
 
 
 @pytest.mark.integration
+def test_a_correction_that_a_run_has_read_outlives_another_experiment(tmp_path):
+    init_project(root := tmp_path / "study")
+    values = tiny_raw({"my_clips": {"kind": "folder"}}, train__datasets=["my_clips"])
+    (root / "params.yaml").write_text(yaml.safe_dump(values, sort_keys=False))
+    table = make_own_folder(root / SOURCE) / "expressions.csv"
+    call(root, "git", "config", "user.name", "t")
+    call(root, "git", "config", "user.email", "t@example.invalid")
+    dvc(root, "add", SOURCE)
+    commit(root)
+    table.unlink()
+    write_rows(root / SOURCE, *ROWS[:-1])
+    corrected = table.read_text()
+    assert f"`dvc add {SOURCE}`" in dvc(root, "exp", "run", "--temp", "download", fails=True)
+    dvc(root, "add", SOURCE)
+    dvc(root, "exp", "run", "--temp", "-n", "fixed", "download")
+    call(root, "git", "checkout", ".")
+    dvc(root, "checkout", f"{SOURCE}.dvc")
+    assert table.read_text() != corrected
+    dvc(root, "exp", "apply", "fixed", fails=True)  # DVC misses the later stages' outputs
+    assert table.read_text() == corrected
+
+
+@pytest.mark.integration
 def test_git_sees_the_files_of_dvc_add_and_none_of_the_data(tmp_path, monkeypatch):
     from dvc.repo import Repo
 

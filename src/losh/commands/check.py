@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from losh.commands.added import require_stored
 from losh.commands.models import (
     fetch_from_libraries,
     is_flow_file,
@@ -72,8 +73,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
 
     Raises:
         UserError: a file is missing, a model cannot be fetched, an environment variable is not a
-            number, OpenCV cannot be imported, or a folder of outputs is a link out of the
-            repository.
+            number, OpenCV cannot be imported, a folder of outputs is a link out of the
+            repository, or edits of a file under `dvc add` are not stored.
     """
     require_watched_params()
     check_numbers()
@@ -115,6 +116,18 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             content["train"] = params.train.model_dump(include=keys)
         write_json(out / f"{stage}.json", content)
     watch_sources(params, out)
+    require_stored([*(file.path for file in named), *_further_files(params)])
+
+
+def _further_files(params: Params) -> Iterator[Path]:
+    """Yield what a run reads besides the `named_files`: a conversion, and datasets' own files."""
+    if params.train.start_from is not None:
+        yield params.start_file
+    for name, dataset in params.datasets.items():
+        if not isinstance(dataset, MovingShapesParams):
+            from losh.data.download.versions import place_of  # imports OpenCV
+
+            yield from filter(None, [place_of(name, dataset)])
 
 
 def watch_sources(params: Params, out: Path) -> None:

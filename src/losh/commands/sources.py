@@ -2,12 +2,12 @@
 
 import json
 import os
-import shlex
 import time
 from contextlib import suppress
 from pathlib import Path
 
-from losh.data.datasets.sources import HUB, SOURCES, variable_of
+from losh.data.datasets.sources import HUB, SOURCES, open_reader, variable_of
+from losh.data.download.prepare import require_faultless
 from losh.data.download.versions import (
     SEEN,
     Version,
@@ -40,10 +40,12 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
                 return _anew(now)
             raise UserError(
                 f"{_missing(name, params)}, and {stage} needs them to run again",
-                f"{_remedy(name, params)}, or undo the change; nothing was deleted",
+                f"{_remedy(name, params)}, or undo the change that `dvc status` names; "
+                "nothing was deleted",
             )
         if seen:
-            print(f"note: {_missing(name, params)}, so its outputs stay. {_remedy(name, params)}")
+            stay = "so its outputs stay unless you force a run"
+            print(f"note: {_missing(name, params)}, {stay}. {_remedy(name, params)}")
         return checked
     if now.items() <= read.items():
         is_packed = "unpacked" in read.keys() - now.keys()
@@ -54,9 +56,22 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
             f"{_remedy(name, params)}; nothing was deleted",
         )
     if read:
-        print(f"note: the files of {name} have changed{_sharing(name, params)}")
+        if params.kind == "folder":
+            _check_losses(data / "raw" / name)
+        print(f"note: the files of {name} have changed")
     is_repacked = "unpacked" in now and now.get("given") != read.get("given")
     return _anew(now) if seen and (is_repacked or now == checked) else now
+
+
+def _check_losses(raw: Path) -> None:
+    """Check a user's folder now if it has lost a file: DVC deletes `raw` before download does.
+
+    Raises:
+        UserError: the folder has faults.
+    """
+    reader = open_reader(raw)
+    if not all(path.exists() for video in reader.videos() for path in (video.media, *video.files)):
+        require_faultless(reader.root)
 
 
 def _anew(version: Version) -> Version:
@@ -82,17 +97,19 @@ def _seen(path: Path, may_pull: bool) -> dict[str, Version]:
 
 
 def _about_to_run(name: str, data: Path) -> str | None:
-    """Return a stage of READERS that has outputs, and whose code or parameters have changed."""
+    """Return a stage of READERS that has outputs, and that DVC will run again."""
     made = [f"{stage}@{name}" for stage, out in READERS.items() if (data / out / name).exists()]
     if not made or not Path("dvc.lock").is_file():
         return None
     from dvc.repo import Repo  # takes a second
 
-    own = f"{data}/inputs/sources/{name}.json", f"{data}/raw/{name}"
+    version, raw = f"{data}/inputs/sources/{name}.json", data / "raw" / name
+    own = {version} if raw.exists() else {version, str(raw)}  # `dvc repro --pull` brings it
     with Repo() as repo:
         for stage in (one for one in repo.index.stages if one.addressing in made):
-            deps = (dep for dep in stage.deps if dep.def_path not in own)
-            if not stage.frozen and (stage.changed_stage() or any(dep.status() for dep in deps)):
+            # An output counts as changed too where DVC's cache lacks it.
+            files = [*(dep for dep in stage.deps if dep.def_path not in own), *stage.outs]
+            if not stage.frozen and (stage.changed_stage() or any(one.status() for one in files)):
                 return stage.addressing
     return None
 
@@ -110,11 +127,3 @@ def _remedy(name: str, params: WithFiles) -> str:
     if Path(f"{_place(name, params)}.dvc").is_file():
         return "`dvc pull` fetches them"
     return f"Put them there or name their folder in {variable_of(name)}"
-
-
-def _sharing(name: str, params: WithFiles) -> str:
-    """Remind of `dvc add`: no stage depends on the .dvc file, so `dvc repro` leaves it as it is."""
-    place = _place(name, params)
-    if not Path(f"{place}.dvc").is_file():
-        return ""
-    return f". Before you push, `dvc add {shlex.quote(str(place))}` must have recorded that"

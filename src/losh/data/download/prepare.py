@@ -29,7 +29,7 @@ from losh.data.datasets.sources import (
     variable_of,
     video_versions,
 )
-from losh.data.download.check_folder import check_folder
+from losh.data.download.check_folder import Checked, check_folder
 from losh.data.download.copies import COPIES, fetch_copies
 from losh.data.download.fetch import fetch, fetch_repository, unpack_all
 from losh.data.download.validate import SHOWN, validate
@@ -210,6 +210,23 @@ def _generate(name: str, params: MovingShapesParams, out: Path) -> dict[str, Any
     return _write(out, reader, [video for video, _ in report.videos], dataset, report.text())
 
 
+def require_faultless(source: Path) -> Checked:
+    """Check a user's folder.
+
+    Raises:
+        UserError: it has faults, which are printed first.
+    """
+    checked = check_folder(source)
+    if checked.faults:
+        for fault in checked.faults[:SHOWN]:
+            print(fault.text(str(source)))
+        raise UserError(
+            f"{source} has {len(checked.faults)} fault(s), the first: {checked.faults[0].text()}",
+            f"`losh check-data {source}` lists them all",
+        )
+    return checked
+
+
 def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> dict[str, Any]:
     """Check a user's folder as `losh check-data` does.
 
@@ -223,14 +240,7 @@ def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> d
             f"Put it at {sources / name}, or name it in datasets.{name}.source or "
             f"{variable_of(name)}; docs/own_data.md says what it holds",
         )
-    checked = check_folder(source)
-    if checked.faults:
-        for fault in checked.faults[:SHOWN]:
-            print(fault.text(str(source)))
-        raise UserError(
-            f"{source} has {len(checked.faults)} fault(s), the first: {checked.faults[0].text()}",
-            f"`losh check-data {source}` lists them all",
-        )
+    checked = require_faultless(source)
     reader = FolderReader(name, "folder", source, checked.record())
     text = "\n".join(checked.lines()) + "\n"
     print(f"{name}: {text}", end="")

@@ -10,7 +10,6 @@ from pathlib import Path
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.runtime.digests import files_below, remembered
 from losh.core.runtime.progress import Progress
-from losh.data.datasets.folder import TABLE, VIDEOS
 from losh.data.datasets.reader import reader_class
 from losh.data.datasets.sources import (
     HUB,
@@ -69,16 +68,29 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
     return version
 
 
+def place_of(name: str, params: WithFiles) -> Path | None:
+    """Return the folder or archive that the user gave for a dataset; None if there is none."""
+    try:
+        if not isinstance(params, FolderParams):
+            name, params = files_of(name, params)
+        return given_source(name, params.source)
+    except UserError:  # download names the place
+        return None
+
+
 def lacking_parts(name: str, params: WithFiles) -> list[str]:
-    """Return the files and folders without which download refuses a source that exists."""
-    if not isinstance(params, FolderParams):
-        name, params = files_of(name, params)
-    source, reader = given_source(name, params.source), reader_class(params.kind)
+    """Return the missing or empty parts without which download refuses a source that exists."""
+    source, reader = place_of(name, params), reader_class(params.kind)
     if source is None or needs_unpacking(source, params.kind):
         return []
     if params.kind == "folder":
-        return [part for part in (TABLE, VIDEOS) if not (source / part).exists()]
-    return reader.layout.missing(source)
+        return [part for part in reader.watched() if not files_below(source, [part])]
+    parts = reader.layout.parts
+    filled = {part for part, paths in parts.items() if files_below(source, paths)}
+    groups = (
+        [parts[part][0] for part in one if part not in filled] for one in reader.layout.groups
+    )
+    return min(groups, key=len)
 
 
 def can_be_fetched(name: str, params: WithFiles) -> bool:
