@@ -380,6 +380,7 @@ stages:
         - src/losh/evaluate/davis.py
         - src/losh/evaluate/diagnostics.py
         - src/losh/evaluate/evaluation.py
+        - src/losh/evaluate/main_scores.py
         - src/losh/evaluate/oracles.py
         - src/losh/evaluate/outcomes.py
         - src/losh/evaluate/protocols.py
@@ -418,6 +419,8 @@ stages:
       outs:
         - data/evaluate/${key}
       metrics:
+        - metrics/main/${key}.json: # `dvc metrics diff --targets metrics/main`
+            cache: false
         - metrics/eval/${key}.json:
             cache: false
       plots:

@@ -90,6 +90,15 @@ def test_moving_shapes_is_scored_by_kind_of_expression(scored: Path) -> None:
     assert found == pytest.approx(whole, abs=1e-4)
 
 
+def test_the_main_scores_have_a_file_of_their_own(scored: Path) -> None:
+    scores, main = (
+        json.loads((scored / "metrics" / part / "shapes.json").read_text())
+        for part in ("eval", "main")
+    )
+    keys = ("mean_iou", "overall_iou", "map_all_queries")
+    assert main == {"main": {"shapes": {key: scores[key] for key in keys}}}
+
+
 def test_summary_shows_interval_and_kinds(scored: Path, capsys, monkeypatch) -> None:
     metrics = json.loads((scored / "metrics" / "eval" / "shapes.json").read_text())
     params = Path("params.yaml").read_text().replace("[moving_shapes]", "[shapes]")

@@ -31,6 +31,7 @@ DISPENSABLE = {
     "data/inputs/sources in the outs of check",
     "data/inputs/sources/${key}.json in the deps of download",
     "data/candidates in the deps of train_data",
+    "metrics/main/${key}.json in the metrics of evaluate",
     "train.start_from in the params of evaluate",
 }
 """An earlier project runs without these, as it did with its own version."""
@@ -107,7 +108,8 @@ def write_code_digests() -> None:
                 f"dvc.yaml is of another version of losh, and lacks {min(lacking - DISPENSABLE)}",
                 f"Run {UPGRADE}",
             )
-        risk = ", and DVC may miss changes of your data" if lacking else ""
+        is_blind = any(not link.startswith("metrics/") for link in lacking)
+        risk = ", and DVC may miss changes of your data" if is_blind else ""
         print(f"note: this project is of another version of losh{risk}. Run {UPGRADE}")
     sections = load_params().model_dump()
     for name in _our_graph()["stages"]:

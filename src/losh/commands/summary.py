@@ -9,6 +9,7 @@ from tabulate import tabulate
 
 from losh.commands.ablation.results import MAIN_SCORES, params_digest
 from losh.core.params import Params, load_params
+from losh.evaluate.main_scores import BRIEF, main_keys, parts_of
 from losh.evaluate.report.dataset import Workspace
 from losh.evaluate.report.likeness import RunData, caveat_among
 from losh.evaluate.report.scores import (
@@ -30,7 +31,6 @@ SHOWN = (
     "map_all_queries",
     "map_best_query",
 )
-BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box_accuracy")
 ORACLE = "best_single_frame_guess"
 NEXT = {
     "data/evaluate/*/pictures/": "cases (green: truth, red: prediction)",
@@ -127,9 +127,9 @@ def _print_effect(base: str, alone: dict[str, Any], scores: dict[str, Any], data
 def _print_main_scores(scores: dict[str, Any], model: str) -> None:
     """Print three scores each of the model, of its splits or sets, and of trivial predictors."""
     trivial = {name: row for name, row in scores.get("trivial", {}).items() if name != ORACLE}
-    rows = _with_untrained(_parts(scores), _parts(scores.get(UNTRAINED, {})), model)
+    rows = _with_untrained(parts_of(scores), parts_of(scores.get(UNTRAINED, {})), model)
     rows |= {_label(name): row for name, row in trivial.items()}
-    keys = [key for key in BRIEF if any(key in row for row in rows.values())][:3]
+    keys = main_keys(rows.values())
     table = {"": keys} | {
         label: [f"{row[key]:.3f}" if key in row else "-" for key in keys]
         for label, row in rows.items()
@@ -137,14 +137,6 @@ def _print_main_scores(scores: dict[str, Any], model: str) -> None:
     }
     for label, cells in table.items():
         print(f"{label:>30}" + "".join(f"{cell:>16}" for cell in cells))
-
-
-def _parts(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
-    """Return the scores of all samples under "", and those of each split or set."""
-    # DAVIS's parts hold their mean over the expression sets.
-    parts = {name: row.get("mean", row) for name, row in scores.items() if isinstance(row, dict)}
-    parts.pop(UNTRAINED, None)
-    return {"": scores} | parts | scores.get("sets", {})
 
 
 def _with_untrained(

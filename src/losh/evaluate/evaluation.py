@@ -22,6 +22,7 @@ from losh.data.clips.samples import read_expressions
 from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
+from losh.evaluate.main_scores import main_scores
 from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
@@ -45,9 +46,9 @@ def evaluate(
 ) -> dict[str, Any]:
     """Score data/model/model.safetensors (or `model`) on dataset `name`.
 
-    Writes metrics/eval/<name>.json, metrics/plots/<name>/ (for `dvc plots`) and
-    data/evaluate/<name>/: the table of samples, each score's interval, pictures, strips for the
-    report, a submission.
+    Writes metrics/eval/<name>.json, its main scores to metrics/main/, metrics/plots/<name>/ (for
+    `dvc plots`) and data/evaluate/<name>/: the table of samples, each score's interval, pictures,
+    strips for the report, a submission.
 
     Args:
         name: of the dataset.
@@ -147,6 +148,7 @@ def _write(setup: EvaluationSetup, result: Result, name: str, metrics: Path) -> 
     write_cases(setup, result.rows)
     summary = rounded(scores)
     write_json(metrics / "eval" / f"{name}.json", summary)
+    write_json(metrics / "main" / f"{name}.json", main_scores(name, summary))
     return summary
 
 

@@ -1,0 +1,34 @@
+"""The few scores that a reader meets first: in `losh summary --brief`, and in DVC's tables."""
+
+from collections.abc import Iterable
+from typing import Any
+
+BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box_accuracy")
+"""In the order of preference."""
+
+
+def main_keys(rows: Iterable[dict[str, Any]]) -> list[str]:
+    """Return the first three scores of BRIEF that any of the rows has."""
+    present = {key for row in rows for key in row}
+    return [key for key in BRIEF if key in present][:3]
+
+
+def parts_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the scores of all samples under "", and those of each split or set."""
+    # DAVIS's parts hold their mean over the expression sets.
+    parts = {name: row.get("mean", row) for name, row in scores.items() if isinstance(row, dict)}
+    parts.pop("untrained", None)
+    return {"": scores} | parts | scores.get("sets", {})
+
+
+def main_scores(dataset: str, scores: dict[str, Any]) -> dict[str, Any]:
+    """Return what metrics/main/<dataset>.json holds, of the scores of metrics/eval/<dataset>.json.
+
+    DVC's tables show them as main.DATASET.SCORE or main.DATASET.SPLIT.SCORE. No other file has such
+    a key, so `dvc exp show` renames no column.
+    """
+    parts = parts_of({key: value for key, value in scores.items() if key != "sets"})
+    keys = main_keys(parts.values())
+    rows = {name: {key: row[key] for key in keys if key in row} for name, row in parts.items()}
+    whole = rows.pop("")
+    return {"main": {dataset: whole | {name: row for name, row in rows.items() if row}}}
