@@ -25,9 +25,10 @@ from losh.core.runtime.files import (
     sha256_of,
     write_json,
 )
+from losh.core.runtime.items import prune_items, shared_items
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
+from losh.core.runtime.stage import SCRATCH, fingerprint, stage_digest
 from losh.data.datasets.reader import DatasetReader, Video
 from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
 from losh.errors import UserError
@@ -53,9 +54,14 @@ def extract_frames(
             then it is named in the index's `skipped`. An annotation beyond the video's end is no
             error but is named in `clamped`.
     """
+    with shared_items(scratch / "extract_frames" / open_reader(raw).name) as items:
+        return _extract(raw, out, params, scratch, items)
+
+
+def _extract(
+    raw: Path, out: Path, params: FramesParams, scratch: Path, items: Path
+) -> dict[str, Any]:
     reader, videos = open_reader(raw), downloaded_videos(raw)
-    items = scratch / "extract_frames" / reader.name
-    items.mkdir(parents=True, exist_ok=True)
     rows: dict[str, dict[str, Any]] = {}
     skipped: list[tuple[str, str]] = []
     clamped: list[tuple[str, str]] = []
@@ -89,7 +95,7 @@ def extract_frames(
     packed = {video: items / row.pop("scratch") for video, row in rows.items()}
     for name, path in packed.items():
         link(path, out / f"{quoted(name)}.zip")
-    prune(items, {file.name for path in packed.values() for file in (path, _row_of(path))})
+    prune_items(items, {file.name for path in packed.values() for file in (path, _row_of(path))})
     index = {
         "name": reader.name,
         "kind": reader.kind,
@@ -129,12 +135,18 @@ def _pack_or_explain(
         if video.lacking:
             raise UserError(video.lacking, video.advice)
         recipe = params.model_dump(exclude={"on_error"})
-        mark = fingerprint(code, recipe, reader.protocol, video, version)
+        # An experiment's copy reaches the same files by another path.
+        root = f"{reader.root}/"
+        mark = fingerprint(code, recipe, reader.protocol, str(video).replace(root, ""), version)
         target = items / f"{quoted(video.video)}.{mark}.zip"
         if not (target.exists() and _row_of(target).exists()):
             row = pack_video(reader, video, params, target) | {"scratch": target.name}
-            write_json(_row_of(target), row)
-        return json.loads(_row_of(target).read_text(encoding="utf-8")), ""
+            write_json(_row_of(target), row | {"root": root})
+        row = json.loads(_row_of(target).read_text(encoding="utf-8"))
+        packed_in = row.pop("root")
+        for notes in ("without_pixels", "clamped"):
+            row[notes] = [why.replace(packed_in, root) for why in row[notes]]
+        return row, ""
     except UserError as error:
         return {}, str(error)
 

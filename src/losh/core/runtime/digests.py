@@ -9,21 +9,25 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from losh.core.runtime.files import atomic_write, resolve_in_repo, sha256_of
+from losh.core.runtime.files import atomic_write, project_folder, resolve_in_repo, sha256_of
 from losh.core.runtime.stage import SCRATCH, fingerprint
 
 SETTLED = 2 * 10**9
 """Nanoseconds after a change in which another one may leave a file's times as they are."""
+COPIES = ".dvc/tmp/exps/"
+"""Where DVC makes the copies of a project."""
 
 
 class Digests:
     """Digests of files, remembered by size, inode, and times of modification and change.
 
-    No copying tool can set the time of change, so a file whose date was restored is read too.
+    No copying tool can set the time of change, so a file whose date was restored is read too. That
+    time does not count for read-only links, as into DVC's cache: each checkout changes it.
     """
 
     def __init__(self, known: dict[str, str]) -> None:
         self.known, self.is_changed = known, False
+        self.project = os.fspath(project_folder())
 
     def of(self, files: Iterable[tuple[str, str | Path]]) -> str:
         """Digest files, each a name and a path, in order: 16 hex digits. Missing ones count not."""
@@ -38,13 +42,17 @@ class Digests:
             status = os.stat(path)
             if not stat.S_ISREG(status.st_mode):
                 return ""
-            stamp = f"{status.st_size} {status.st_ino} {status.st_mtime_ns} {status.st_ctime_ns}"
-            before, _, content = self.known.get(path, "").rpartition(" ")
+            is_link = not status.st_mode & 0o222 and (status.st_nlink > 1 or os.path.islink(path))
+            changed = status.st_mtime_ns if is_link else status.st_ctime_ns
+            stamp = f"{status.st_size} {status.st_ino} {status.st_mtime_ns} {changed}"
+            # A copy's links are the project's files; its other files are its own.
+            name = os.path.join(self.project if is_link else os.getcwd(), path)
+            before, _, content = self.known.get(name, "").rpartition(" ")
             if before != stamp:
-                is_settled = abs(time.time_ns() - status.st_ctime_ns) > SETTLED
+                is_settled = abs(time.time_ns() - changed) > SETTLED
                 content = sha256_of(Path(path))[:32]
                 if is_settled:
-                    self.known[path], self.is_changed = f"{stamp} {content}", True
+                    self.known[name], self.is_changed = f"{stamp} {content}", True
         except OSError:  # the stage that reads it says why
             return ""
         return content
@@ -52,19 +60,22 @@ class Digests:
 
 @contextmanager
 def remembered(root: Path, scratch: Path = SCRATCH) -> Iterator[Digests]:
-    """Yield the digests of a folder's files. They are kept in scratch/, also after Ctrl-C."""
-    folder = scratch / "digests"
-    # An experiment's copy of the repository shares the original's, but for its own files.
-    folder = resolve_in_repo(folder) if root.is_absolute() else folder
-    file, digests = folder / f"{fingerprint(root)}.json", Digests({})
+    """Yield the digests of a folder's files. They are kept in scratch/, also after Ctrl-C.
+
+    An experiment's copy shares the project's.
+    """
+    project, digests = project_folder(), Digests({})
+    file = resolve_in_repo(scratch / "digests") / f"{fingerprint(project / root)}.json"
     with suppress(OSError, ValueError, TypeError):
         digests.known = dict(json.loads(file.read_bytes()))
     try:
         yield digests
     finally:
         if digests.is_changed:
+            ours = f"{Path.cwd()}/"  # what other copies left is gone with them
+            known = {n: d for n, d in digests.known.items() if COPIES not in n.removeprefix(ours)}
             with suppress(OSError), atomic_write(file) as part:
-                part.write_text(json.dumps(digests.known), encoding="ascii")
+                part.write_text(json.dumps(known), encoding="ascii")
 
 
 def files_below(root: Path, names: Iterable[str]) -> list[tuple[str, str]]:

@@ -27,13 +27,13 @@ from losh.core.runtime.files import (
     quoted,
     read_ahead,
     read_json,
-    resolve_in_repo,
     sha256_of,
     write_json,
 )
+from losh.core.runtime.items import prune_items, shared_items
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, prune, stage_digest
+from losh.core.runtime.stage import SCRATCH, fingerprint, stage_digest
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -80,8 +80,14 @@ def compute_flow(
             params.on_error is `skip`: then the pair is left out, in both directions, and listed in
             the index's `skipped`.
     """
+    with shared_items(scratch / "compute_flow" / frames_root.name) as items:
+        return _compute(frames_root, out, params, items, wanted)
+
+
+def _compute(
+    frames_root: Path, out: Path, params: FlowParams, items: Path, wanted: bool
+) -> dict[str, Any]:
     frames = FrameStore(frames_root)
-    items = scratch / "compute_flow" / frames_root.name
     wanted = wanted and frames.index["protocol"] != "refcoco"  # pictures
     pairs_of = {
         video: neighbour_pairs(row["annotated"], row["stored"])
@@ -98,12 +104,6 @@ def compute_flow(
     for video, pairs in pairs_of.items():
         mark = fingerprint(code, recipe, frames.frames_digest(video), pairs)
         tasks.append(Task(video, pairs, items / f"{quoted(video)}.{mark}.h5"))
-    # In an experiment's copy of the repository, the original may have finished flow.
-    elsewhere = resolve_in_repo(items)
-    for target in (task.target for task in tasks if elsewhere != items):
-        for path in (target, target.with_suffix(".json")):
-            if (elsewhere / path.name).exists():
-                link(elsewhere / path.name, path)
     rows = _finished(items, tasks, params)
     missing = [task for task in tasks if task.video not in rows]
     work = partial(_compute_videos, frames_root.absolute(), params, recipe.get("weights", ""))
@@ -122,7 +122,8 @@ def compute_flow(
     for task in tasks:
         link(task.target, out / f"{quoted(task.video)}.h5")
     if tasks:  # finished flow outlives runs that want none
-        prune(items, {p.name for t in tasks for p in (t.target, t.target.with_suffix(".json"))})
+        kept = {p.name for t in tasks for p in (t.target, t.target.with_suffix(".json"))}
+        prune_items(items, kept)
     skipped = [
         {"file": task.video, "pair": pair, "why": why}
         for task in tasks
@@ -160,7 +161,7 @@ def _recipe(params: FlowParams) -> dict[str, Any]:
 def _finished(items: Path, tasks: list[Task], params: FlowParams) -> dict[str, dict[str, Any]]:
     """Return the rows of the finished videos; those with skipped pairs only under `skip`."""
     # One listing instead of many exists(): a network file system may cache that a file is absent.
-    present = {path.name for path in items.iterdir()} if items.is_dir() else set()
+    present = {path.name for path in items.iterdir()}
     rows = {
         task.video: read_json(task.target.with_suffix(".json"), "dvc repro")
         for task in tasks

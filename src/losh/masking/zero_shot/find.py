@@ -13,10 +13,11 @@ from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import link, quoted, read_json, write_json
+from losh.core.runtime.items import prune_items, shared_items
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements, map_items
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, library_versions, prune, stage_digest
+from losh.core.runtime.stage import SCRATCH, fingerprint, library_versions, stage_digest
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
@@ -67,7 +68,8 @@ def find_candidates(
     """Write the candidates of a dataset's videos to data/candidates/<name>, one file per video.
 
     Finished videos are kept in scratch/find_candidates/<name>/ under the fingerprint of their
-    frames, their expressions, the weights and the code: a killed run continues there.
+    frames, their expressions, the weights and the code: a killed run continues there, and other
+    experiments take them.
 
     Args:
         model: of `MODELS`; None: nothing is looked for.
@@ -78,7 +80,7 @@ def find_candidates(
     Raises:
         UserError: weights cannot be loaded, or a frame cannot be read.
     """
-    out, items = root / "candidates" / name, scratch / "find_candidates" / name
+    out = root / "candidates" / name
     if model is None:
         write_json(out / "index.json", {"model": None})
         return
@@ -95,24 +97,27 @@ def find_candidates(
     # At a window of 1, the frames beside the annotated ones are stored for flow alone.
     is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
     code, skips = stage_digest("find_candidates"), is_sparse and not finder.needs_neighbours
-    recipe = [code, libraries, model, weights, params.model_dump(), skips, finder.index]
+    recipe = fingerprint(code, libraries, model, weights, params.model_dump(), skips, finder.index)
     is_fallback, tasks = fallback is not None, []
     searches = {video: Search(rows) for video, rows in table.groupby("video")}
-    for video, search in (searches if fallback is None else fallback).items():
-        rows, annotated = search.rows, sorted(set(store.videos[video]["annotated"]))
-        expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
-        frames = search.frames or (skips and annotated) or None
-        mark = fingerprint(recipe, store.frames_digest(video), frames, expressions, is_fallback)
-        tasks.append(Task(video, expressions, items / f"{quoted(video)}.{mark}.json.gz", frames))
-    missing = [task for task in tasks if not task.target.exists()]
-    work = partial(_find_in_stored_video, store.root.absolute(), model, params, is_fallback)
-    with map_items(work, missing, REQUIREMENTS) as done:
-        for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
-            pass
-    out.mkdir(parents=True, exist_ok=True)
-    for task in tasks:
-        link(task.target, out / f"{quoted(task.video)}.json.gz")
-    prune(items, {task.target.name for task in tasks})
+    with shared_items(scratch / "find_candidates" / name) as items:
+        for video, search in (searches if fallback is None else fallback).items():
+            rows, annotated = search.rows, sorted(set(store.videos[video]["annotated"]))
+            expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
+            frames = search.frames or (skips and annotated) or None
+            mark = fingerprint(store.frames_digest(video), frames, expressions, is_fallback)
+            target = items / f"{quoted(video)}.{recipe}.{mark}.json.gz"
+            tasks.append(Task(video, expressions, target, frames))
+        missing = [task for task in tasks if not task.target.exists()]
+        work = partial(_find_in_stored_video, store.root.absolute(), model, params, is_fallback)
+        with map_items(work, missing, REQUIREMENTS) as done:
+            for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
+                pass
+        out.mkdir(parents=True, exist_ok=True)
+        for task in tasks:
+            link(task.target, out / f"{quoted(task.video)}.json.gz")
+        # Not only this run's: another seed holds out other videos.
+        prune_items(items, {path.name for path in items.glob(f"*.{recipe}.*")})
     index = {"model": None, "fallback": model} if is_fallback else {"model": model}
     write_json(out / "index.json", index | {"weights": weights} | finder.index)
 
