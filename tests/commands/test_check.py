@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 from pathlib import Path
 
 import pytest
@@ -194,29 +193,6 @@ def test_a_digest_follows_names_and_contents_and_nothing_else(tmp_path):
     assert digest("b") != first
     (tmp_path / "a" / "two").rename(tmp_path / "a" / "three")
     assert digest("a") != first
-
-
-@pytest.mark.integration
-def test_another_checkpoint_of_the_same_name_is_not_passed_over(tmp_path, monkeypatch):
-    def convert(source: Path, out: Path) -> str:
-        shutil.copy2(source, out)
-        return "a model"
-
-    monkeypatch.setattr("losh.bases.released.convert.import_checkpoint", convert)
-    monkeypatch.setattr("losh.bases.released.convert.refresh_import", lambda *_: False)
-    checkpoint, made = tmp_path / "m.pth", tmp_path / "m.safetensors"
-    params = params_with(train__start_from=str(checkpoint))
-    checkpoint.write_text("first")
-    for _ in range(2):
-        check_inputs(params, tmp_path / "out")
-        assert made.read_text() == "first"
-    checkpoint.write_text("second")
-    os.utime(checkpoint, (1, 1))  # an older file, moved here
-    with one_line_error("m.safetensors", "not made of"):
-        check_inputs(params, tmp_path / "out")
-    made.unlink()
-    check_inputs(params, tmp_path / "out")
-    assert made.read_text() == "second"
 
 
 def test_in_an_experiments_copy_an_ignored_file_is_found_in_the_repository(tmp_path, monkeypatch):

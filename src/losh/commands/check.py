@@ -190,17 +190,17 @@ def import_released(params: Params) -> None:
     source, out = params.start_source, params.start_file
     if source == out:
         return
-    # `import_checkpoint` gives its output the time of its source.
-    if out.exists() and out.stat().st_mtime_ns != source.stat().st_mtime_ns:
+    from losh.bases.released.convert import (  # slow, and seldom needed
+        import_checkpoint,
+        is_made_of,
+        refresh_import,
+    )
+
+    if out.exists() and not is_made_of(source, out):
         raise UserError(
             f"{out} exists, but is not made of {source} as it is now",
             "Name it in train.start_from, or remove it",
         )
-    from losh.bases.released.convert import (  # slow, and seldom needed
-        import_checkpoint,
-        refresh_import,
-    )
-
     if not out.exists():
         print(f"{source}: {import_checkpoint(source, out)}")
         print(f"wrote {out}. Other sizes: `losh import-checkpoint`")

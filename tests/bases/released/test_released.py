@@ -26,6 +26,7 @@ from losh.bases.released.convert import (
 )
 from losh.bases.released.formats import FORMATS, MTTR_LOSSES, ONE_OBJECT_LOSSES, SGMG_LOSSES
 from losh.commands.check import check_inputs
+from losh.commands.check import import_released as import_released_start
 from losh.core.params import ModelParams
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
@@ -187,6 +188,31 @@ def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
     monkeypatch.setattr("losh.bases.released.convert._code", lambda: "corrected")
     assert watched() != other_sizes
     assert load_model(params.start_file, tokenizer=False)[1]["window"] == 12
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("made", ["mttr"], indirect=True)
+@pytest.mark.parametrize("has_digest", [True, False])
+def test_a_conversion_is_known_by_its_contents(made, has_digest, tmp_path, monkeypatch):
+    base, _, state = made
+    path = written(base, state, tmp_path / "in.pth")
+    params = tiny_params(train__start_from=str(path))
+    with monkeypatch.context() as patched:
+        if not has_digest:  # as of an earlier release
+            patched.setattr("losh.bases.released.convert.sha256_of", lambda _: None)
+        import_released_start(params)
+    first = params.start_file.read_bytes()
+    os.utime(params.start_file, (1, 1))  # as after `dvc pull`
+    import_released_start(params)
+    written(base, state | {FIRST_NORM: state[FIRST_NORM] + 1}, path)
+    if has_digest:
+        os.utime(path, (1, 1))
+    with one_line_error("in.safetensors", "not made of"):
+        import_released_start(params)
+    assert params.start_file.read_bytes() == first
+    params.start_file.unlink()
+    import_released_start(params)
+    assert params.start_file.read_bytes() != first
 
 
 @pytest.mark.integration

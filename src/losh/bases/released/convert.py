@@ -7,7 +7,6 @@ integer buffer more.
 """
 
 import argparse
-import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, cast
@@ -22,6 +21,7 @@ from losh.core.runtime.files import (
     content_digest,
     load_tensors,
     reason_of,
+    sha256_of,
 )
 from losh.errors import UserError
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
@@ -172,7 +172,7 @@ def import_checkpoint(
 ) -> str:
     """Convert a released checkpoint file to our model file (`losh import-checkpoint`).
 
-    It gets the checkpoint's time of change, which tells later whether it is made of that file.
+    It records the checkpoint's SHA-256, which tells later whether it is made of that file.
 
     Returns:
         A line that says what the file is, and which sizes are assumed.
@@ -184,22 +184,37 @@ def import_checkpoint(
         given: `window` (frames), `short_side`, `long_side` (px) of the training, which a released
             file does not hold; None: the published ones.
     """
-    changed = source.stat().st_mtime_ns if source.exists() else 0
     text_config = None if text_encoder is None else encoder_config(text_encoder).to_diff_dict()
     model, config = import_released(source, text_config)
     if text_encoder is not None:
         config["model"]["text_encoder"] = text_encoder
     config |= {"resize_filter": "pil_bilinear"}
     chosen = {name: value for name, value in given.items() if value is not None}
-    config |= chosen | {"imported": {"code": _code(), "text_encoder": text_encoder, **chosen}}
+    origin = {"code": _code(), "source": sha256_of(source), "text_encoder": text_encoder}
+    config |= chosen | {"imported": origin | chosen}
     save_model(out, model, config)
-    os.utime(out, ns=(changed, changed))
     sizes = [
         f"{name} {config[name]}{'' if given.get(name) else ' (assumed)'}"
         for name in ("window", "short_side", "long_side")
     ]
     backbone = config["model"]["backbone"]["name"]
     return f"{config['model']['base']} on {backbone}; {', '.join(sizes)}"
+
+
+def is_made_of(source: Path, out: Path) -> bool:
+    """Whether the file `out` is a conversion of the released checkpoint `source` as it is now."""
+    try:
+        config, _ = read_model_file(out, weights=False)
+        if digest := config.get("imported", {}).get("source"):
+            return bool(digest == sha256_of(source))
+        # Earlier releases recorded no digest, but gave the file its source's date. Copies lose it.
+        if out.stat().st_mtime_ns == source.stat().st_mtime_ns:
+            return True
+        ours = read_model_file(out)[1]
+        theirs = import_released(source, config.get("text_encoder_config"))[0].state_dict()
+    except UserError:
+        return False
+    return ours.keys() == theirs.keys() and all(_same(ours[key], theirs[key]) for key in ours)
 
 
 def refresh_import(source: Path, out: Path) -> bool:
@@ -210,6 +225,7 @@ def refresh_import(source: Path, out: Path) -> bool:
         options = {name: config.get(name) for name in ("window", "short_side", "long_side")}
         if config["model"]["text_encoder"] not in ("roberta-base", "roberta"):
             options["text_encoder"] = config["model"]["text_encoder"]
+    options.pop("source", None)
     if options.pop("code", None) == _code():
         return False
     import_checkpoint(source, out, **options)
