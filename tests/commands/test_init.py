@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from contextlib import chdir
 from pathlib import Path
 
 import networkx
@@ -44,8 +45,23 @@ def test_a_project_is_committed_and_every_stage_waits_for_its_codes_digest(capsy
 def test_in_a_repository_of_the_users_nothing_is_committed(capsys):
     git("init")
     main(["init", "study"])
-    assert git("status", "--porcelain") == "?? study/\n" and not Path("study/.git").exists()
+    assert not git("rev-list", "--all") and not Path("study/.git").exists()
     assert "Commit its files" in capsys.readouterr().out
+
+
+@pytest.mark.integration
+def test_in_a_repository_of_the_users_queueing_at_once_loses_no_params():
+    git("init")
+    git("config", "user.name", "t")
+    git("config", "user.email", "t@example.invalid")
+    git("commit", "--allow-empty", "-m", "first")
+    Path("mine.txt").touch()
+    main(["init", "study"])
+    before = Path("study/params.yaml").read_bytes()
+    with chdir("study"), Repo() as repo:
+        repo.experiments.run(queue=True, params=["train.seed=1"])
+    assert Path("study/params.yaml").read_bytes() == before
+    assert "?? mine.txt" in git("status", "--porcelain")
 
 
 @pytest.mark.parametrize("name", ["p", "p/params.yaml", "p/stages", "p/data/frames/mine/0.png"])

@@ -48,12 +48,15 @@ def init_project(folder: Path, recipe: str | None = None) -> None:
             shutil.rmtree(path, ignore_errors=True)
             path.unlink(missing_ok=True)
         raise
+    if not is_committed:
+        print(
+            "Commit its files with git before `dvc exp run`: "
+            "`--queue` deletes a params.yaml that git does not track."
+        )
     steps = "\n".join(_first_steps(folder, files["params.yaml"]))
     print(f"made a project with the recipe {recipe or QUICK}. {steps}")
     print("Then make that run the baseline that experiments are compared with:")
     print(f"  {COMMIT_BASELINE}")
-    if not is_committed:
-        print("Commit its files with git before `dvc exp run`.")
 
 
 def _first_steps(folder: Path, params: bytes) -> list[str]:
@@ -151,7 +154,8 @@ def _write(path: Path, content: bytes) -> None:
 def _commit(folder: Path, names: list[str]) -> bool:
     """Make a repository with a first commit, which experiments need; return whether it has one.
 
-    A repository that the folder already belongs to is the user's to commit to.
+    A repository that the folder already belongs to is the user's to commit to: the files are only
+    staged there.
     """
 
     def git(*words: str) -> int:
@@ -159,6 +163,7 @@ def _commit(folder: Path, names: list[str]) -> bool:
 
     # 1: in a repository that does not ignore it.
     if (folder / ".git").exists() or git("check-ignore", "dvc.yaml") == 1:
+        git("add", "--force", "--", *names)
         return False
     if git("init") or git("add", "--force", "--", *names):
         raise UserError(f"git cannot make a repository in {folder}", "`git init` there says why")
