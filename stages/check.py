@@ -9,6 +9,10 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
+from losh.core.runtime.stopping import stop_quietly
+
+stop_quietly()  # before the imports that take seconds
+
 from losh.commands.check import check_inputs
 from losh.core.runtime.stage import run_stage
 

@@ -7,6 +7,10 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
+from losh.core.runtime.stopping import stop_quietly
+
+stop_quietly()  # before the imports that take seconds
+
 from losh.core.runtime.distributed import launch, processes_wanted
 from losh.core.runtime.stage import run_dataset_stage
 from losh.evaluate.evaluation import evaluate

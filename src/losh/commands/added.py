@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from losh.core.runtime.files import project_folder
+from losh.core.runtime.git import git
 from losh.errors import UserError
-from losh.evaluate.report.earlier import git
 
 
 def require_stored(read: Iterable[Path]) -> None:

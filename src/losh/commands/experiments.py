@@ -11,8 +11,8 @@ from typing import Any
 
 from tabulate import tabulate
 
+from losh.core.runtime.git import git
 from losh.errors import UserError
-from losh.evaluate.report.earlier import git
 from losh.evaluate.report.likeness import RunData
 from losh.evaluate.report.scores import as_text, flat, splits_of
 

@@ -17,6 +17,8 @@ from losh.core.params import load_params
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import ROOT, SOURCE
 from losh.core.runtime.stage import STAGES, stage_digest
+from losh.core.runtime.stopping import stop_quietly
+from losh.core.runtime.way_back import way_back
 from losh.errors import UserError, friendly
 
 COPIED = (
@@ -140,4 +142,5 @@ def _digest_file(stage: str) -> str:
 
 
 if __name__ == "__main__":
-    friendly(write_code_digests)()
+    stop_quietly()
+    friendly(way_back("installed_code")(write_code_digests))()

@@ -5,9 +5,10 @@ from pathlib import Path
 from losh.commands.experiments import cached_output, references
 from losh.core.params import load_params
 from losh.core.runtime.files import read_json
+from losh.core.runtime.git import git
 from losh.errors import UserError, reason
 from losh.evaluate.bootstrap import paired_intervals, read_table
-from losh.evaluate.report.earlier import ComparedRun, git
+from losh.evaluate.report.earlier import ComparedRun
 from losh.evaluate.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
 from losh.evaluate.report.scores import Intervals, flat
 

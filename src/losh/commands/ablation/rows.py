@@ -11,9 +11,9 @@ from losh import bases
 from losh.commands.experiments import dvc, references
 from losh.core.params import Params, load_params, parse_yaml
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.git import git
 from losh.core.runtime.stage import fingerprint
 from losh.errors import UserError
-from losh.evaluate.report.earlier import git
 from losh.evaluate.report.scores import as_text
 
 BASE, SEED, RULE = "model.base", "train.seed", "evaluate.rule"

@@ -22,6 +22,7 @@ import torch.multiprocessing as mp
 
 from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
 from losh.core.runtime.stage import recorded
+from losh.core.runtime.stopping import Stopped, say_stopped
 from losh.errors import UserError
 
 RENDEZVOUS = "LOSH_RENDEZVOUS"
@@ -202,17 +203,20 @@ def launch(work: Callable[[], object], count: int) -> None:
                 os.kill(child.pid, number)
 
     before = {number: signal.signal(number, pass_on) for number in (signal.SIGTERM, signal.SIGINT)}
-    errors = mp.get_context("spawn").SimpleQueue()
+    context = mp.get_context("spawn")
+    errors, has_explained = context.SimpleQueue(), context.RawValue("b")
     with tempfile.TemporaryDirectory() as folder:
         os.environ[RENDEZVOUS] = f"file://{folder}/rendezvous"
         try:
-            group = mp.start_processes(_run, (work, errors), count, join=False)
+            group = mp.start_processes(_run, (work, errors, has_explained), count, join=False)
             while not group.join():
                 pass
         except (mp.ProcessRaisedException, mp.ProcessExitedException) as error:
             if not errors.empty():
                 raise UserError(errors.get()) from None
             if signals:
+                if signals[0] == signal.SIGINT and not has_explained.value:
+                    say_stopped()
                 raise SystemExit(128 + signals[0]) from None
             if isinstance(error, mp.ProcessRaisedException):
                 raise  # with the process's traceback
@@ -223,7 +227,7 @@ def launch(work: Callable[[], object], count: int) -> None:
                 signal.signal(number, handler)
 
 
-def _run(rank: int, work: Callable[[], object], errors: Any) -> None:
+def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any) -> None:
     """Run `work` as process `rank` of a launch; PyTorch ends it when its parent dies."""
     os.environ["RANK"] = os.environ["LOCAL_RANK"] = str(rank)
     keep_freed_memory()
@@ -233,6 +237,8 @@ def _run(rank: int, work: Callable[[], object], errors: Any) -> None:
     except BaseException as error:
         if isinstance(error, UserError):
             errors.put(str(error))
+        if isinstance(error, SystemExit) and not isinstance(error, Stopped):
+            has_explained.value = True  # a training has said where its state is
         code = error.code if isinstance(error, SystemExit) else 1
         # Threads of a process group that still lives can abort the interpreter's end (code 134).
         # This skips it, after multiprocessing has ended the loaders and flushed the output.

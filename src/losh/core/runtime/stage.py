@@ -30,16 +30,16 @@ from losh.core.runtime.code import OF_A_BASE, stage_code
 from losh.core.runtime.files import content_digest, write_json
 from losh.core.runtime.layout import ROOT, SOURCE, code_path
 from losh.core.runtime.machine import core_count, keep_freed_memory
+from losh.core.runtime.stopping import Stopped, say_stopped
+from losh.core.runtime.way_back import ABSENT, as_edit, edits, way_back
+from losh.core.runtime.way_back import RESTORE as RESTORE
 from losh.errors import UserError, friendly
 
 SCRATCH = Path("scratch")
 PARAMS = Path("params.yaml")
 CODE = ("stages/", "src/")
 """Folders of code and embedded weights; other deps are a stage's inputs."""
-RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one of metrics/"
-"""DVC removes a stage's outputs before it runs the stage; its cache or git still has them."""
 RECORDS = SCRATCH / "stages"
-ABSENT = object()
 STAGES = (
     *("check", "download", "extract_frames", "compute_flow", "parse_text", "compute_features"),
     *("find_candidates", "train_data", "train", "evaluate", "report"),
@@ -52,12 +52,18 @@ def run_stage(work: Callable[[Params], object]) -> None:
     """Run a stage without arguments, with the parameters of params.yaml."""
     keep_freed_memory()
     try:
-        values = read_yaml(PARAMS)
-        params = check_params(values)
-        with recorded(), _unedited(values):
-            work(params)
-    except UserError as error:
-        raise UserError(str(error), RESTORE) from None
+        with way_back(_running_stage()):
+            values = read_yaml(PARAMS)
+            params = check_params(values)
+            with recorded(), _unedited(values):
+                work(params)
+    except KeyboardInterrupt:  # of a script without `stop_quietly`
+        say_stopped()
+        raise Stopped from None
+
+
+def _running_stage() -> str:
+    return "@".join([Path(sys.argv[0]).stem, *sys.argv[1:2]])
 
 
 @contextlib.contextmanager
@@ -77,7 +83,8 @@ def _unedited(values: dict[str, Any]) -> Iterator[None]:
     code = stage_digest(stage, **values)
     yield
     now = read_yaml(PARAMS)
-    edited = [name for key in keys for name in _edits(key, _value(values, key), _value(now, key))]
+    changed = (one for key in keys for one in edits(key, _value(values, key), _value(now, key)))
+    edited = [as_edit(key, old) for key, old, _ in changed]
     if stage_digest(stage, **values) != code:
         edited.append("the code")
     if edited:
@@ -86,15 +93,6 @@ def _unedited(values: dict[str, Any]) -> Iterator[None]:
             "Undo that and run it again to take the finished work from scratch/, or run it again "
             "with the change",
         )
-
-
-def _edits(key: str, old: Any, new: Any) -> Iterator[str]:
-    """Yield the dotted keys whose values differ, each with its old value."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        for name in old | new:
-            yield from _edits(f"{key}.{name}", old.get(name, ABSENT), new.get(name, ABSENT))
-    elif old != new:
-        yield key if old is ABSENT or isinstance(old, dict) else f"{key} (was {json.dumps(old)})"
 
 
 def run_dataset_stage(work: Callable[[Params, str], object]) -> None:
@@ -142,7 +140,7 @@ def recorded(folder: Path = RECORDS) -> Iterator[None]:
     gpu = torch.cuda if torch and torch.cuda.is_initialized() else None
     with contextlib.suppress(OSError):  # no reason for a stage to fail
         record = StageRecord(
-            stage="@".join([Path(sys.argv[0]).stem, *sys.argv[1:2]]),
+            stage=_running_stage(),
             seconds=round(time.monotonic() - start, 1),
             memory_mb=round(_peak_memory() / 1e6),
             gpu_memory_mb=round(gpu.max_memory_allocated() / 1e6) if gpu else None,

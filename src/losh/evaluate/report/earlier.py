@@ -7,12 +7,13 @@ Once it is committed they are still the same, so committing does not change the 
 also those in DVC's temporary folders, have the commit from which they were started as HEAD.
 """
 
-import subprocess
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import yaml
+
+from losh.core.runtime.git import git
 
 LOOKED_AT = 50
 """Commits that changed the scores: how far back to look for different ones."""
@@ -105,14 +106,3 @@ def _parsed(text: str | None) -> dict[str, Any]:
     except yaml.YAMLError:
         return {}
     return values if isinstance(values, dict) else {}
-
-
-def git(root: Path, *arguments: str) -> str | None:
-    """Return git's output; None where it fails or git is missing."""
-    try:
-        done = subprocess.run(
-            ["git", *arguments], cwd=root, capture_output=True, encoding="utf-8", errors="replace"
-        )
-    except OSError:
-        return None
-    return done.stdout if done.returncode == 0 else None

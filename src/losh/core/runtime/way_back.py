@@ -1,0 +1,82 @@
+"""After a stage's error: say what DVC has changed before it, and how to take that back."""
+
+import json
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from ruamel.yaml import YAMLError
+
+from losh.core.configuration import parse_yaml
+from losh.core.runtime.files import project_folder
+from losh.core.runtime.git import text_at
+from losh.errors import UserError
+
+RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one of metrics/"
+"""DVC removes a stage's outputs before it runs the stage; its cache or git still has them."""
+PERSISTENT = ("check", "installed_code")
+"""The stages whose outputs DVC leaves."""
+ABSENT = object()
+NAMED = 3
+"""Most changed keys that a message names."""
+
+
+@contextmanager
+def way_back(stage: str) -> Iterator[None]:
+    """Add the way back to a UserError of the block. An experiment's copy leaves nothing to undo.
+
+    Args:
+        stage: its name in DVC, such as `evaluate@moving_shapes`.
+    """
+    try:
+        yield
+    except UserError as error:
+        if project_folder() != Path.cwd():
+            raise
+        had_run = f"\n  {stage}:\n" in (text_at(None, "dvc.lock") or "")
+        advice = [_kept_values(error.what), RESTORE if had_run and stage not in PERSISTENT else ""]
+        raise UserError(str(error), ". ".join(filter(None, advice))) from None
+
+
+def _kept_values(fault: str) -> str:
+    """Name the uncommitted values of params.yaml that a message is about; "" if there are none."""
+    try:
+        before, now = (parse_yaml(text_at(where, "params.yaml") or "") for where in ("", None))
+    except YAMLError:  # -S writes no such file
+        return ""
+    if not (isinstance(before, dict) and isinstance(now, dict)):
+        return ""
+    changed = list(edits("", before, now))
+    words = {word.rstrip(".") for word in re.findall(r"[\w./-]+", fault)}
+    meant = [(key, old, new) for key, old, new in changed if {key, str(new)} & words]
+    meant = meant or (changed if "params.yaml" in words else [])
+    if not meant:
+        return ""
+    listed = ", ".join(as_edit(key, old) for key, old, _ in meant[:NAMED])
+    more = f" and {len(meant) - NAMED} more" if len(meant) > NAMED else ""
+    undone = "it" if len(changed) == 1 else f"all {len(changed)} uncommitted changes"
+    return (
+        f"The change of {listed}{more} stays in params.yaml, also one of `-S`: edit it there, or "
+        f"undo {undone} with `git checkout params.yaml`"
+    )
+
+
+def edits(key: str, old: Any, new: Any) -> Iterator[tuple[str, Any, Any]]:
+    """Yield the dotted keys below `key` that differ, with both values; one may be ABSENT."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name in old | new:
+            yield from edits(_below(key, name), old.get(name, ABSENT), new.get(name, ABSENT))
+    elif old != new:
+        yield key, old, new
+
+
+def _below(key: str, name: object) -> str:
+    return f"{key}.{name}" if key else str(name)
+
+
+def as_edit(key: str, old: Any) -> str:
+    """Write a changed key with its old value."""
+    is_plain = old is not ABSENT and not isinstance(old, dict)
+    return f"{key} (was {json.dumps(old, default=str)})" if is_plain else key
