@@ -270,6 +270,12 @@ stages:
     cmd: python stages/train_data.py
     params:
       - train.datasets
+      # By these dvc.lock tells what the training's data were made with (report/provenance.py).
+      - datasets
+      - frames
+      - flow
+      - short_text
+      - zero_shot
     deps:
       - stages/train_data.py
       - src/losh/data/train_data.py
@@ -449,6 +455,7 @@ stages:
     deps:
       - stages/report.py
       - src/losh/evaluate/report
+      - src/losh/legacy/parameters.py
       - src/losh/train/curves.py
       - metrics/eval
       - metrics/plots

@@ -74,3 +74,16 @@ def test_a_refusal_is_one_line(hub, untrained, tmp_path):
     for folder in (tmp_path, model):  # has a README.md; is a file
         with pytest.raises(SystemExit):
             main([*arguments, "--dry-run", str(folder)])
+
+
+def test_a_card_has_no_scores_of_another_model(hub, untrained, tmp_path, monkeypatch, capsys):
+    shutil.copy("params.yaml", tmp_path)
+    monkeypatch.chdir(tmp_path)
+    DEFAULT_MODEL.parent.mkdir(parents=True)
+    shutil.copy(untrained, DEFAULT_MODEL)
+    Path("metrics/eval").mkdir(parents=True)
+    Path("metrics/eval/moving_shapes.json").write_text('{"mean_iou": 0.5, "samples": 3}')
+    Path("dvc.lock").write_text("stages: {train: {}}")
+    main(["push-model", "me/tiny", "--licence", "apache-2.0"])
+    assert not ModelCard.load(hub.root / "me/tiny/main/README.md").data.eval_results
+    assert "evaluate@moving_shapes has not run" in capsys.readouterr().out

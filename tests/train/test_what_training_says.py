@@ -182,3 +182,10 @@ def test_tf32_holds_during_the_training_alone(tf32, data, tmp_path, monkeypatch)
     with pytest.raises(SystemExit):
         run(tmp_path, data, train__tf32=tf32)
     assert seen == [tf32] and not torch.backends.cuda.matmul.allow_tf32
+
+
+@pytest.mark.integration
+def test_the_metrics_record_that_the_embedded_start_did_not_fit(data, tmp_path):
+    run(tmp_path, data, train__start_from="embedded")
+    recorded = json.loads((tmp_path / "metrics/train.json").read_text())
+    assert recorded["dropped_start"] == "model.base sgmg"

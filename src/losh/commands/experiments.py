@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 import textwrap
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -14,7 +15,9 @@ from tabulate import tabulate
 from losh.core.runtime.git import git
 from losh.errors import UserError
 from losh.evaluate.report.likeness import RunData
-from losh.evaluate.report.scores import as_text, flat, splits_of
+from losh.evaluate.report.provenance import Provenance
+from losh.evaluate.report.scores import as_text, dropped_start, flat, splits_of
+from losh.evaluate.report.unread import some_of, unread_keys, unread_notes
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
@@ -59,6 +62,14 @@ class Experiment:
     """The commit that it was started from; its own for a commit."""
     data: dict[str, RunData] = field(default_factory=dict)
     """Dataset -> what its scores rest on."""
+    outdated: dict[str, str] = field(default_factory=dict)
+    """Dataset -> why its files hold the scores of an earlier run, which `scores` leaves out."""
+    results: dict[str, tuple[str, str] | None] = field(default_factory=dict)
+    """Dataset with scores -> `Provenance.result`."""
+    unread: dict[str, str] = field(default_factory=dict)
+    """`unread_keys` of its parameters."""
+    dropped_start: str = ""
+    """`dropped_start` of the training that was scored."""
 
 
 def compare(everything: bool = False) -> None:
@@ -66,6 +77,7 @@ def compare(everything: bool = False) -> None:
 
     A row has its name, what differs from the commit that it was started from, and its scores.
     It says so if its scored samples or training data are not those of the current commit.
+    Scores that an earlier run left are not shown. Notes follow on what could mislead.
 
     Args:
         everything: also the experiments of other commits.
@@ -74,10 +86,35 @@ def compare(everything: bool = False) -> None:
     print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
     for entry in experiments:
         notes = (_unlike(entry, part, experiments) for part in entry.scores)
-        for line in dict.fromkeys(line for lines in notes for line in lines.values()):
+        unlike = dict.fromkeys(line for lines in notes for line in lines.values())
+        for line in (*unlike, *_notes(entry, _start_of(entry, experiments))):
             print(f"\n{line}")
     if note := _baseline_note(experiments):
         print(f"\n{note}")
+
+
+def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
+    """Say why a row has no scores, or why they do not show the effect of its changes."""
+    name, changed = entry.name, _changed_keys(entry, start)
+    apply = "" if entry.rev == "workspace" else f"dvc exp apply {name} && "
+    for dataset, why in entry.outdated.items():
+        is_commit = entry.rev == entry.start != "workspace"
+        advice = "" if is_commit else f". `{apply}dvc repro` scores it"
+        yield f"{name}, {dataset}: unscored, since {why}{advice}"
+    yield from (f"{name}: {note}" for note in unread_notes(changed, entry.unread))
+    read = [key for key in changed if key not in entry.unread]
+    is_known = entry.results and all(entry.results.values())
+    if read and start and is_known and entry.results == start.results:
+        yield f"{name}: {some_of(read)} changed neither the model nor any score"
+    if entry.dropped_start:
+        yield f"{name}: {entry.dropped_start}. Compare it with a run of `-S train.start_from=null`"
+
+
+def _start_of(entry: Experiment, experiments: list[Experiment]) -> Experiment | None:
+    """Return the commit that a row's changes are counted from."""
+    commits = [one for one in experiments if one.name == one.baseline != "workspace"]
+    own = (one for one in commits if one.name == entry.baseline)
+    return next(own, commits[0] if commits else None)
 
 
 def _unlike(entry: Experiment, part: str, experiments: list[Experiment]) -> dict[str, str]:
@@ -114,12 +151,9 @@ def _baseline_note(experiments: list[Experiment]) -> str:
 
 def _experiment_table(experiments: list[Experiment], width: int) -> str:
     """Make the table, at most `width` characters wide where names and scores leave room."""
-    commits = {entry.name: entry for entry in experiments if entry.name == entry.baseline}
-    current = next((entry for entry in experiments if entry.name != "workspace"), None)
     rows = []
     for entry in experiments:
-        start = current if entry.name == "workspace" else commits.get(entry.baseline, current)
-        for row in _rows(entry, _changes(entry, start)):
+        for row in _rows(entry, _changes(entry, _start_of(entry, experiments))):
             if caveat := " and ".join(_unlike(entry, row["dataset"], experiments)):
                 row["changed"] = f"{row['changed']} ({caveat})".strip()
             rows.append(row)
@@ -147,19 +181,28 @@ def _score(row: dict[str, Any], key: str) -> str:
 
 def _changes(entry: Experiment, start: Experiment | None) -> str:
     """Return the parameters that differ from those of `start`, as `-S` takes them."""
-    before = start.params if start else {}
-    now = entry.params
-    changed = [f"{key}={as_text(v)}" for key, v in now.items() if before.get(key, ...) != v]
-    removed = [f"without {key}" for key in before if key not in now]
-    return " ".join([*changed, *removed]) if start is not entry else ""
+    words = [
+        f"{key}={as_text(entry.params[key])}{' (not read)' if key in entry.unread else ''}"
+        if key in entry.params
+        else f"without {key}"
+        for key in _changed_keys(entry, start)
+    ]
+    return " ".join([*words, *(["(no embedded start)"] if entry.dropped_start else [])])
+
+
+def _changed_keys(entry: Experiment, start: Experiment | None) -> list[str]:
+    before, now = start.params if start else {}, entry.params
+    return [key for key in now | before if before.get(key, ...) != now.get(key, ...)]
 
 
 def _rows(entry: Experiment, changed: str) -> list[dict[str, Any]]:
     state = "" if entry.state == "success" else entry.state
-    rows = [
+    parts = [(name, scores, state) for name, scores in entry.scores.items()]
+    parts += [(name, {}, "unscored") for name in entry.outdated]
+    rows: list[dict[str, Any]] = [
         {"name": entry.name, "changed": changed, "dataset": name, "scores": scores, "state": state}
-        for name, scores in entry.scores.items()
-    ] or [{"name": entry.name, "changed": changed, "dataset": "", "scores": {}, "state": state}]
+        for name, scores, state in parts or [("", {}, state)]
+    ]
     for row in rows[1:]:
         row["name"] = row["changed"] = ""
     return rows
@@ -234,13 +277,31 @@ def _experiment(
     scores: dict[str, dict[str, float]] = {}
     files = (data.get("metrics") or {}) if state == "success" else {}
     metrics = {path: content.get("data") or {} for path, content in files.items()}
-    of_runs = {}
+    training, rev = metrics.get(TRAINING, {}), entry["rev"]
+    provenance = Provenance(None if rev == "workspace" else rev)
+    of_runs, outdated = {}, {}
     for path, content in metrics.items():
         if path.startswith(EVAL) and (dataset := Path(path).stem) in (params.get("datasets") or {}):
+            if content and (why := provenance.outdated(dataset)):
+                outdated[dataset] = why
+                continue
             scores |= _by_split(dataset, content)
             if content:
-                of_runs[dataset] = RunData.of(content, metrics.get(TRAINING, {}))
-    return Experiment(name, state, baseline, flat(params), scores, entry["rev"], start, of_runs)
+                of_runs[dataset] = RunData.of(content, training)
+    return Experiment(
+        name,
+        state,
+        baseline,
+        flat(params),
+        scores,
+        rev,
+        start,
+        of_runs,
+        outdated,
+        results={dataset: provenance.result(dataset) for dataset in of_runs},
+        unread=unread_keys(params),
+        dropped_start=dropped_start(training) if of_runs else "",
+    )
 
 
 def _by_split(dataset: str, scores: dict[str, Any]) -> dict[str, dict[str, float]]:

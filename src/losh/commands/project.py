@@ -28,12 +28,19 @@ COPIED = (
 RECORD = ".losh.json"
 """Digests of the files as `losh init` wrote them: they tell an upgrade from the user's edits."""
 HEADER = "# Written by `losh init`. data/code/ holds the digest of each stage's installed code.\n"
-DISPENSABLE = {
+FOR_THE_RECORD = {
+    "metrics/main/${key}.json in the metrics of evaluate",
+    *(
+        f"{section} in the params of train_data"
+        for section in ("datasets", "frames", "flow", "short_text", "zero_shot")
+    ),
+}
+"""Without these DVC misses no change."""
+DISPENSABLE = FOR_THE_RECORD | {
     "data/inputs/download.json in the deps of extract_frames",
     "data/inputs/sources in the outs of check",
     "data/inputs/sources/${key}.json in the deps of download",
     "data/candidates in the deps of train_data",
-    "metrics/main/${key}.json in the metrics of evaluate",
     "train.start_from in the params of evaluate",
 }
 """An earlier project runs without these, as it did with its own version."""
@@ -110,8 +117,7 @@ def write_code_digests() -> None:
                 f"dvc.yaml is of another version of losh, and lacks {min(lacking - DISPENSABLE)}",
                 f"Run {UPGRADE}",
             )
-        is_blind = any(not link.startswith("metrics/") for link in lacking)
-        risk = ", and DVC may miss changes of your data" if is_blind else ""
+        risk = ", and DVC may miss changes of your data" if lacking - FOR_THE_RECORD else ""
         print(f"note: this project is of another version of losh{risk}. Run {UPGRADE}")
     sections = load_params().model_dump()
     for name in _our_graph()["stages"]:

@@ -11,6 +11,7 @@ from losh.commands.summary import recorded_scores
 from losh.core.runtime.files import link
 from losh.core.runtime.hub import MODEL
 from losh.errors import UserError, first_line
+from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import numbers
 from losh.masking.segmenters.network import describe_training
 from losh.networks.losh.checkpoint import read_model_file
@@ -52,6 +53,11 @@ def push_model(repository: str, model: Path, licence: str, folder: Path | None =
         raise UserError(f"{folder} has a README.md", "Name a new folder for the model's card")
     # The recorded scores are those of the workflow's own model.
     scores = recorded_scores() if model == DEFAULT_MODEL else {}
+    provenance = Provenance()
+    for dataset in list(scores):
+        if why := provenance.outdated(dataset):
+            print(f"note: the card has no scores of {dataset}: {why}")
+            del scores[dataset]
     results = [
         EvalResult("image-segmentation", name, name, key, value, "Referring video")
         for name, row in scores.items()

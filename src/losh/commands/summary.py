@@ -12,9 +12,11 @@ from losh.core.params import Params, load_params
 from losh.evaluate.main_scores import BRIEF, main_keys, parts_of
 from losh.evaluate.report.dataset import Workspace
 from losh.evaluate.report.likeness import RunData, caveat_among
+from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import (
     KINDS,
     UNTRAINED,
+    dropped_start,
     flat,
     kind_score,
     numbers,
@@ -58,16 +60,18 @@ def print_summary(brief: bool = False) -> None:
     params = load_params()
     base = params.model.base
     digest = params_digest(Path("params.yaml").read_text(encoding="utf-8"), base)
-    name = params.zero_shot_model or ("LoSh" if params.model.short_stream else base)
+    model = params.zero_shot_model or ("LoSh" if params.model.short_stream else base)
     recorded = Path("metrics/losh_effect.json")
     effects = json.loads(recorded.read_text(encoding="utf-8")) if recorded.is_file() else {}
-    training = Workspace().training()
+    training, provenance = Workspace().training(), Provenance()
     for dataset, scores in recorded_scores().items():
         print(
             f"\n{dataset}: {scores['samples']} samples"
             + (f", {scores['skipped']} skipped" if scores["skipped"] else "")
         )
-        splits = splits_of(scores)
+        if why := provenance.outdated(dataset):
+            print(f"These are the scores of an earlier run: {why}. Run `dvc repro`.")
+        splits, name = splits_of(scores), "earlier run" if why else model
         if brief:
             _print_main_scores(scores, name)
         elif splits:
@@ -89,6 +93,8 @@ def print_summary(brief: bool = False) -> None:
             _print_effect(base, alone, scores, RunData.of(scores, training))
     if note := skipped_steps(training):
         print(f"\n{note}")
+    if note := dropped_start(training):
+        print(f"\nThe model was {note}.")
     print("\nlook next:")
     if brief:
         print(f"  {'losh summary':33}all scores")

@@ -245,10 +245,10 @@ def start_file(params: Params) -> Path | None:
     """
     if params.train.start_from is None or params.zero_shot_model is not None:
         return None
-    return None if _embedded_misfit(params) else params.start_file
+    return None if embedded_misfit(params) else params.start_file
 
 
-def _embedded_misfit(params: Params) -> str | None:
+def embedded_misfit(params: Params) -> str | None:
     """Say in which parameter the embedded start differs, if it is named and training follows."""
     if params.train.start_from != "embedded" or params.train.epochs == 0:
         return None
@@ -278,7 +278,7 @@ def start_from(model: LoSh, params: Params) -> list[str]:
         UserError: the file cannot be read, is of another base or of other sizes, or does not hold
             a name in `start_without`.
     """
-    if misfit := _embedded_misfit(params):
+    if misfit := embedded_misfit(params):
         return [
             f"note: the embedded start has {misfit}, so this model trains without it. That takes "
             "more clips and steps than the quick default has: `losh recipe moving_shapes`"

@@ -43,6 +43,7 @@ from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.curves import draw_curves, write_curves
 from losh.train.fallback import compare_with_fallback
 from losh.train.inputs import (
+    embedded_misfit,
     load_train_samples,
     load_validation,
     read_sentences,
@@ -112,6 +113,9 @@ def train(
             if not processes.is_main:
                 return {}
             summary = _write_outputs(trainer, held_out, root, work, out, metrics)
+            if misfit := embedded_misfit(params):
+                summary["dropped_start"] = misfit
+            write_json(metrics / "train.json", summary)
     finally:
         stop()
     return summary
@@ -332,6 +336,7 @@ def validate(
 def _write_outputs(
     trainer: Trainer, held_out: HeldOut, root: Path, work: Path, out: Path, metrics: Path
 ) -> dict[str, Any]:
+    """Write the model files and the curves; return the summary."""
     history, progress = trainer.progress.history, trainer.progress
     link(work / "best.safetensors", out / "model.safetensors")
     link(work / LAST, out / LAST)
@@ -343,7 +348,7 @@ def _write_outputs(
         start = f"{name}/"
         return {k.removeprefix(start): round(v, 4) for k, v in row.items() if k.startswith(start)}
 
-    summary = {
+    return {
         "best_epoch": progress.best_epoch,
         "epochs": progress.epoch,
         "steps": progress.epoch * trainer.batches.steps,
@@ -356,5 +361,3 @@ def _write_outputs(
         },
         **({"held_out": held_out} if held_out else {}),
     }
-    write_json(metrics / "train.json", summary)
-    return summary

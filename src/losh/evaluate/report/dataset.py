@@ -13,12 +13,14 @@ from losh.core.runtime.files import read_json
 from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
 from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
+from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import (
     KINDS,
     UNTRAINED,
     Intervals,
     ScoreRow,
     changed_params,
+    dropped_start,
     intervals_of,
     kind_predictors,
     kind_rows,
@@ -28,6 +30,7 @@ from losh.evaluate.report.scores import (
     splits_of,
 )
 from losh.evaluate.report.subjects import SubjectTable, subject_table
+from losh.evaluate.report.unread import unread_keys, unread_notes
 
 HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
 """The score of a dataset that is published, by protocol; of several splits, the first one's."""
@@ -110,6 +113,10 @@ class DatasetSection:
     subjects: SubjectTable | None = None
     subject_cases: list[Case] = field(default_factory=list)
     """A strip per subject, before and after training."""
+    outdated: str = ""
+    """Whose scores are those of an earlier run, and why: then nothing is compared."""
+    confounders: list[str] = field(default_factory=list)
+    """Changed keys that no stage reads, and the start that `earlier` dropped."""
 
     @property
     def headline(self) -> ScoreRow | None:
@@ -152,7 +159,9 @@ def dataset_section(
     """
     path, command = places.scores_of(name), f"dvc repro evaluate@{name}"
     scores = read_json(places.root / path, command)
-    if chosen:
+    if outdated := _outdated(name, places.root, chosen):
+        earlier = None
+    elif chosen:
         earlier = chosen_scores(path, chosen, places.root)
     else:
         earlier = earlier_scores(path, scores, places.root)
@@ -168,6 +177,10 @@ def dataset_section(
     splits = list(splits_of(scores))
     measure = "J&F" if kind_score(scores.get("kinds", {})) == "j_and_f" else "Mean IoU"
     predictors, title = kind_predictors(scores), f"{measure}, 95 % intervals"
+    changed = changed_params(earlier.params, params) if earlier and earlier.params else []
+    confounders = unread_notes([key for key, _, _ in changed], unread_keys(params))
+    if earlier and (dropped := dropped_start(earlier.training)):
+        confounders.append(f"the {label} run was {dropped}")
     return DatasetSection(
         name=name,
         samples=scores["samples"],
@@ -181,14 +194,25 @@ def dataset_section(
         cases=read_cases(evaluated / "cases"),
         steps=read_examples(places.root / places.data / "short_text" / f"{name}.csv"),
         earlier=earlier,
-        changed=changed_params(earlier.params, params) if earlier and earlier.params else [],
+        changed=changed,
         unlike=data.unlike(other),
         splits=splits,
         one_clip=_of_one_clip(evaluated / "expressions.csv", splits),
         untrained=numbers(scores.get(UNTRAINED, {})),
         subjects=subject_table(evaluated),
         subject_cases=[*chain(*read_cases(evaluated / "subjects").values())],
+        outdated=outdated,
+        confounders=confounders,
     )
+
+
+def _outdated(name: str, root: Path, chosen: ComparedRun | None) -> str:
+    """Return `DatasetSection.outdated`."""
+    if why := Provenance(None, root).outdated(name):
+        return f"The scores of {name} here are those of an earlier run: {why}. Run `dvc repro`"
+    if chosen and (why := Provenance(chosen.commit, root).outdated(name)):
+        return f"{chosen.name} has no scores of its own for {name}: {why}"
+    return ""
 
 
 def _split_of(row: ScoreRow) -> str:

@@ -14,6 +14,7 @@ from typing import Any
 import yaml
 
 from losh.core.runtime.git import git
+from losh.evaluate.report.provenance import Provenance
 
 LOOKED_AT = 50
 """Commits that changed the scores: how far back to look for different ones."""
@@ -58,7 +59,8 @@ class Earlier:
 def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earlier | None:
     """Find the newest commit, from HEAD backwards, whose file `path` holds other scores than `now`.
 
-    None where there is none: outside git, without git, or before the first commit of scores.
+    A commit does not count if its scores are those of an earlier run. None where there is none:
+    outside git, without git, or before the first commit of scores.
 
     Args:
         path: relative to `root`.
@@ -68,7 +70,7 @@ def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earl
     commits = git(root, "rev-list", f"--max-count={LOOKED_AT}", "HEAD", "--", path.as_posix())
     for commit in (commits or "").split():
         scores = _scores_at(commit, path, root)
-        if scores and scores != now:
+        if scores and scores != now and not Provenance(commit, root).outdated(path.stem):
             return _earlier(commit, scores, path, root)
     return None
 

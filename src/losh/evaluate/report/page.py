@@ -16,7 +16,7 @@ from losh.errors import UserError
 from losh.evaluate.report.charts import line_chart
 from losh.evaluate.report.dataset import Workspace, dataset_section, read_points
 from losh.evaluate.report.earlier import ComparedRun
-from losh.evaluate.report.scores import Intervals, numbers, skipped_steps
+from losh.evaluate.report.scores import Intervals, dropped_start, numbers, skipped_steps
 from losh.train.curves import curve_panels
 
 LISTS = (
@@ -41,6 +41,8 @@ class TrainingSection:
     """Dataset -> split -> the videos that chose the epoch."""
     skipped: str = ""
     """`skipped_steps`."""
+    dropped_start: str = ""
+    """`dropped_start`."""
 
 
 def write_report(
@@ -63,7 +65,8 @@ def write_report(
         paired: dataset -> intervals of the differences to the scores of `chosen`.
 
     Raises:
-        UserError: none of them has been evaluated, or `chosen` has scores of none of those.
+        UserError: none of them has been evaluated, or for none of those both this run and `chosen`
+            have scores of their own.
     """
     # As the file has them, like those of the earlier commit: the schema would add its defaults.
     raw = yaml.safe_load((places.root / "params.yaml").read_text(encoding="utf-8"))
@@ -72,6 +75,8 @@ def write_report(
         dataset_section(name, places, raw, chosen, (paired or {}).get(name)) for name in done
     ]
     if chosen and not any(section.earlier for section in sections):
+        if outdated := next(filter(None, (section.outdated for section in sections)), ""):
+            raise UserError(outdated)
         files = ", ".join(places.scores_of(name).as_posix() for name in done)
         raise UserError(f"{chosen.name} has no scores to compare with: no {files}", LISTS)
     comparisons = {
@@ -133,7 +138,11 @@ def training_section(metrics: Path) -> TrainingSection:
         for title, names in panels.items()
     ]
     return TrainingSection(
-        numbers(summary), charts, summary.get("held_out", {}), skipped_steps(summary)
+        numbers(summary),
+        charts,
+        summary.get("held_out", {}),
+        skipped_steps(summary),
+        dropped_start(summary),
     )
 
 

@@ -211,6 +211,12 @@ def heading(key: str) -> str:
     return SCORES.get(name, name.replace("_", " ")) + where
 
 
+def dropped_start(training: dict[str, Any]) -> str:
+    """Say that the embedded start did not fit, if metrics/train.json records that; else ""."""
+    misfit = training.get("dropped_start")
+    return f"trained without the embedded start, which has {misfit}" if misfit else ""
+
+
 def skipped_steps(training: dict[str, Any]) -> str:
     """Say how many steps a training skipped, by its metrics/train.json; "" if none."""
     if not training.get("skipped_steps"):

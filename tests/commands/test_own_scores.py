@@ -1,0 +1,183 @@
+"""A score belongs to its row: in `losh compare`, `losh summary` and the report."""
+
+import hashlib
+import json
+from contextlib import chdir
+from pathlib import Path
+
+import pytest
+import yaml
+from evaluate.report.made_by_hand import make_root, page_of, put
+from evaluate.report.test_earlier import commit, repository
+from fixtures.dataset_fixtures import one_line_error
+from fixtures.tiny_training import changed, shipped
+from workflow.project import Project
+
+from losh.commands import experiments
+from losh.commands.report import write_comparison
+from losh.commands.summary import print_summary
+from losh.evaluate.report.provenance import Provenance
+from losh.evaluate.report.unread import unread_keys
+
+SCORES = "metrics/eval/folder.json"
+
+
+def md5(path):
+    return hashlib.md5(Path(path).read_bytes()).hexdigest()
+
+
+def run(score=0.5, model="a", training=None, **changes):
+    """Leave what a whole run leaves; return its parameters."""
+    values = {"mean_iou": score, "samples": 3, "skipped": 0}
+    params = make_root(Path(), {"folder": values}, **changes)
+    put(Path("metrics/train.json"), json.dumps(training or {}))
+    outs, deps = [{"path": SCORES, "md5": md5(SCORES)}], [{"path": "data/model", "md5": model}]
+    put(
+        Path("dvc.lock"),
+        yaml.safe_dump({"stages": {"evaluate@folder": {"deps": deps, "outs": outs}}}),
+    )
+    train(model)
+    return params
+
+
+def train(model, **changes):
+    """Leave what `dvc exp run -S ... train` leaves."""
+    values, lock = (yaml.safe_load(Path(name).read_text()) for name in ("params.yaml", "dvc.lock"))
+    values = changed(values, **changes)
+    read = {key: values[key] for key in ("model", "mttr", "train")}
+    outs = [{"path": "data/model", "md5": model}]
+    lock["stages"]["train"] = {"params": {"params.yaml": read}, "outs": outs}
+    put(Path("params.yaml"), yaml.safe_dump(values))
+    put(Path("dvc.lock"), yaml.safe_dump(lock))
+
+
+def edit(**changes):
+    values = yaml.safe_load(Path("params.yaml").read_text())
+    put(Path("params.yaml"), yaml.safe_dump(changed(values, **changes)))
+
+
+@pytest.fixture
+def params(tmp_path, monkeypatch):
+    """Work in a repository with one committed run."""
+    monkeypatch.chdir(repository(tmp_path))
+    params = run()
+    commit(Path(), "first")
+    return params
+
+
+@pytest.fixture
+def compared(monkeypatch, capsys):
+    """Give the workspace's row and the notes, with the files as `dvc exp show` would list them."""
+
+    def entry(rev, read):
+        metrics = {
+            name: {"data": json.loads(read(name))} for name in (SCORES, experiments.TRAINING)
+        }
+        params = {"params.yaml": {"data": yaml.safe_load(read("params.yaml"))}}
+        return {"rev": rev, "data": {"metrics": metrics, "params": params}}
+
+    def shown():
+        here = entry("workspace", lambda name: Path(name).read_text())
+        head = entry("HEAD", lambda name: experiments.git(Path(), "show", f"HEAD:{name}"))
+        monkeypatch.setattr(experiments, "dvc", lambda *_: json.dumps([here, head]))
+        experiments.compare()
+        table, *notes = capsys.readouterr().out.strip().split("\n\n")
+        return table.splitlines()[2], "\n".join(notes)
+
+    monkeypatch.setenv("COLUMNS", "200")
+    return shown
+
+
+@pytest.mark.parametrize(
+    ("change", "cause"),
+    [
+        (lambda: train("b", train__seed=9), "data/model"),
+        (lambda: edit(train__seed=9), "train.seed"),
+        (lambda: put(Path(SCORES), Path(SCORES).read_text() + " "), SCORES),
+    ],
+)
+def test_scores_of_an_earlier_run_are_left_out_or_marked(change, cause, params, compared, capsys):
+    change()
+    row, notes = compared()
+    assert "unscored" in row and "0.500" not in row and cause in notes
+    print_summary(brief=True)
+    said = capsys.readouterr().out
+    assert cause in said and "earlier run 0.500" in " ".join(said.split())
+    assert cause in page_of(Path(), params).split("<table>")[0]
+    with one_line_error("earlier run", cause):
+        write_comparison("HEAD", Path("out.html"))
+    commit(Path(), "unscored")
+    run(0.7, "c")
+    with one_line_error("HEAD has no scores of its own", cause):
+        write_comparison("HEAD", Path("out.html"))
+    assert not Path("out.html").exists()
+
+
+def test_a_default_that_an_upgrade_wrote_out_is_no_change(params):
+    lock = yaml.safe_load(Path("dvc.lock").read_text())
+    del lock["stages"]["train"]["params"]["params.yaml"]["train"]["tf32"]
+    put(Path("dvc.lock"), yaml.safe_dump(lock))
+    assert not Provenance().outdated("folder")
+    edit(train__tf32=True)
+    assert "train.tf32" in Provenance().outdated("folder")
+
+
+def test_a_key_that_no_stage_reads_is_named_with_the_one_that_is(params, compared):
+    edit(sgmg__num_queries=9)
+    row, notes = compared()
+    assert "sgmg.num_queries=9 (not read)" in row and "0.500" in row
+    assert "reads mttr.num_queries" in notes
+    write_comparison("HEAD", Path("out.html"))
+    assert "reads mttr.num_queries" in Path("out.html").read_text()
+
+
+@pytest.mark.parametrize(
+    ("changes", "key", "named"),
+    [
+        ({}, "mttr.epochs", "sgmg.epochs"),
+        ({"train__epochs": 2}, "mttr.epochs", "train.epochs"),
+        ({"train__epochs": 2}, "sgmg.epochs", "train.epochs"),
+        ({"train__start_from": "losh_sam2"}, "train.learning_rate", "train.start_from"),
+        ({"train__losses__consistency": 0.0}, "flow.iterations", "train.losses.consistency"),
+        ({"train__schedule": "cosine"}, "train.gamma", "train.schedule"),
+        ({"model__short_stream": False}, "train.losses.intersection", "model.short_stream"),
+        ({}, "zero_shot.threshold", "train.start_from"),
+    ],
+)
+def test_other_keys_decide_what_is_read(changes, key, named):
+    unread = unread_keys(shipped(model__base="sgmg", **{"train__epochs": None} | changes))
+    assert named in unread[key] and named not in unread
+
+
+def test_any_change_without_an_effect_is_named(params, compared):
+    run(train__validation_every=9)
+    assert "train.validation_every changed neither" in compared()[1]
+    run(model="b", train__validation_every=9)
+    assert not compared()[1]
+
+
+def test_a_dropped_start_is_named_in_every_comparison(params, compared, capsys):
+    params = run(0.2, "b", {"dropped_start": "sgmg.num_queries 5"})
+    row, notes = compared()
+    print_summary()
+    assert "(no embedded start)" in row
+    for said in (notes, capsys.readouterr().out, page_of(Path(), params)):
+        assert "without the embedded start, which has sgmg.num_queries 5" in said
+    commit(Path(), "dropped")
+    assert "earlier run was trained without" in page_of(Path(), run(0.6, "c"))
+
+
+@pytest.mark.integration
+def test_the_real_graph_tells_which_experiments_were_scored(tmp_path):
+    project = Project(tmp_path)
+    project.repro()
+    project.run("git", "add", "-A")
+    project.run("git", "commit", "-qm", "run")
+    # Only train_data lies between this stage and the scores, and it depends on all of data/flow.
+    flow = ("-S", "flow.iterations=5", "compute_flow")
+    project.dvc("exp", "run", "-n", "flow", *flow)
+    project.dvc("exp", "run", "-n", "whole")
+    with chdir(tmp_path):
+        rows = {one.name: one for one in experiments.read_experiments()}
+    assert "flow.iterations" in rows.pop("flow").outdated["moving_shapes"]
+    assert len(rows) == 3 and all(one.scores and not one.outdated for one in rows.values())
