@@ -56,7 +56,8 @@ def test_the_scores_before_training_are_beside_each_split(brief, shown):
 @pytest.mark.parametrize("brief", [False, True])
 def test_the_scores_before_training_are_beside_a_single_split(brief, shown):
     lines, page = shown(scores(0.8) | COUNTS | {"untrained": scores(0.6)}, brief)
-    assert lines[3:5] == ["LoSh" + " 0.800" * 3, "before training" + " 0.600" * 3]
+    assert lines[3:5] == ["after training" + " 0.800" * 3, "before training" + " 0.600" * 3]
+    assert shown(scores(0.8) | COUNTS, brief)[0][3] == "LoSh" + " 0.800" * 3
     assert Page(page).cells["untrained.j_and_f"] == "0.6000"
 
 

@@ -148,10 +148,13 @@ def _print_main_scores(scores: dict[str, Any], model: str) -> None:
 def _with_untrained(
     parts: dict[str, dict[str, Any]], before: dict[str, dict[str, Any]], model: str = ""
 ) -> dict[str, dict[str, Any]]:
-    """Label the scores of each part, "" as `model`; those of `before` follow in their own rows."""
+    """Label the scores of each part, "" as `model`; those of `before` follow in their own rows.
+
+    Above such a row the model is not named: the difference is the training's, not its method's.
+    """
     rows = {}
     for name, part in parts.items():
-        rows[_label(name) or model] = part
+        rows[_label(name) or ("after training" if before.get(name) else model)] = part
         if before.get(name):
             rows[f"{_label(name)}, before training".removeprefix(", ")] = before[name]
     return rows
