@@ -22,7 +22,7 @@ DEFAULT = "moving_shapes"
 """The recipe that is a whole params.yaml. The others only name what they change."""
 SHIPPED = "LoSh on MovingShapes without the embedded start: the long run."
 """What that recipe is; its first line is that of any params.yaml."""
-QUICK = "moving_shapes_quick"
+QUICK = "moving_shapes_shortcut"
 """The recipe that gives the shipped params.yaml."""
 PARAMS = Path("params.yaml")
 PREVIOUS = Path("params.previous.yaml")

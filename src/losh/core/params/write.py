@@ -1,7 +1,7 @@
 """`make params`: write what is generated from the schema.
 
 That is the comments of params.yaml, docs/parameters.md, and recipes/moving_shapes.yaml: a copy of
-params.yaml but for the values that the quick recipe changes.
+params.yaml but for the values that the default's recipe changes.
 """
 
 import json
@@ -20,7 +20,7 @@ from losh.core.runtime.layout import ROOT
 
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
-QUICK = Path("recipes/moving_shapes_quick.yaml")
+QUICK = Path("recipes/moving_shapes_shortcut.yaml")
 TABLE = Path("docs/parameters.md")
 HEADER = "# All parameters, as in docs/parameters.md. `make params` writes the comments."
 KEY = re.compile(r"( *)([\w-]+):")
