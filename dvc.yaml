@@ -230,9 +230,11 @@ stages:
         - src/losh/core/params/zero_shot.py
         - src/losh/core/runtime/precision.py
         - src/losh/data/clips/samples.py
-        - src/losh/data/subjects.py
         - src/losh/data/validation.py
         - src/losh/masking/candidates
+        - src/losh/masking/fallback/subjects.py
+        - src/losh/masking/fallback/untrained.py
+        - src/losh/masking/fallback/words.py
         - src/losh/masking/tracking
         - src/losh/masking/zero_shot
         - src/losh/networks/losh/cross_attention.py
@@ -301,11 +303,9 @@ stages:
       - src/losh/bases/task.py
       - src/losh/core/configuration.py
       - src/losh/core/media/decoding.py
-      - src/losh/core/media/j_and_f.py
       - src/losh/core/media/masks.py
       - src/losh/core/media/resizing.py
       - src/losh/core/media/stores.py
-      - src/losh/core/media/videos.py
       - src/losh/core/media/windows.py
       - src/losh/core/params/model.py
       - src/losh/core/params/training.py
@@ -313,12 +313,11 @@ stages:
       - src/losh/core/runtime/precision.py
       - src/losh/data/clips
       - src/losh/data/identity.py
-      - src/losh/data/subjects.py
       - src/losh/data/validation.py
       - src/losh/legacy/model_files.py
       - src/losh/legacy/parameters.py
+      - src/losh/masking/fallback/subjects.py
       - src/losh/masking/inference/cached.py
-      - src/losh/masking/inference/footage.py
       - src/losh/masking/inference/overlap.py
       - src/losh/masking/inference/predictor.py
       - src/losh/masking/inference/text_cache.py
@@ -333,7 +332,6 @@ stages:
       - src/losh/train/consistency.py
       - src/losh/train/criterion.py
       - src/losh/train/curves.py
-      - src/losh/train/fallback.py
       - src/losh/train/inputs.py
       - src/losh/train/optimizers.py
       - src/losh/train/stopped.py
@@ -378,7 +376,7 @@ stages:
         - src/losh/data/identity.py
         - src/losh/data/moving_shapes/scene.py
         - src/losh/data/moving_shapes/truth.py
-        - src/losh/data/subjects.py
+        - src/losh/data/validation.py
         - src/losh/evaluate/annotated_frames.py
         - src/losh/evaluate/bootstrap.py
         - src/losh/evaluate/boxes.py
@@ -397,14 +395,20 @@ stages:
         - src/losh/legacy/model_files.py
         - src/losh/legacy/parameters.py
         - src/losh/masking/candidates
+        - src/losh/masking/fallback/changes.py
+        - src/losh/masking/fallback/choosing.py
+        - src/losh/masking/fallback/footage.py
+        - src/losh/masking/fallback/model.py
+        - src/losh/masking/fallback/pieces.py
+        - src/losh/masking/fallback/requests.py
+        - src/losh/masking/fallback/subjects.py
+        - src/losh/masking/fallback/tracks.py
+        - src/losh/masking/fallback/untrained.py
+        - src/losh/masking/fallback/words.py
         - src/losh/masking/inference
         - src/losh/masking/segmenters
         - src/losh/masking/tracking
-        - src/losh/masking/zero_shot/find.py
-        - src/losh/masking/zero_shot/finders.py
-        - src/losh/masking/zero_shot/losh_sam2.py
-        - src/losh/masking/zero_shot/model.py
-        - src/losh/masking/zero_shot/targets.py
+        - src/losh/masking/zero_shot
         - src/losh/networks
         - src/losh/short_text/classes.py
         - src/losh/short_text/colours.py

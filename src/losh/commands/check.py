@@ -112,7 +112,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         if stage == "find_candidates":
             content["model"] = params.zero_shot_model
         if stage == "find_candidates" and params.fallback_model:  # these decide what is held out
-            keys = {"fallback", "datasets", "validation_fraction", "seed"}
+            keys = {"fallback", "fallback_clips", "datasets", "validation_fraction", "seed"}
             content["train"] = params.train.model_dump(include=keys)
         write_json(out / f"{stage}.json", content)
     watch_sources(params, out)

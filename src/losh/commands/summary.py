@@ -156,7 +156,8 @@ def _with_untrained(
     for name, part in parts.items():
         rows[_label(name) or ("after training" if before.get(name) else model)] = part
         if before.get(name):
-            rows[f"{_label(name)}, before training".removeprefix(", ")] = before[name]
+            sample = f" ({n} clips)" if (n := before[name].get("sampled_videos")) else ""
+            rows[f"{_label(name)}, before training{sample}".removeprefix(", ")] = before[name]
     return rows
 
 

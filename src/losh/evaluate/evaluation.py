@@ -28,9 +28,10 @@ from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
 from losh.evaluate.subjects import write_subjects
 from losh.evaluate.untrained import score_untrained
+from losh.masking.fallback.model import TrainedFirst
+from losh.masking.fallback.untrained import answers_file
 from losh.masking.segmenters.factory import Options, make_segmenter
 from losh.masking.segmenters.segmenter import Segmenter
-from losh.masking.segmenters.trained_first import TrainedFirst
 from losh.networks.losh.header import FINE_TUNED
 
 
@@ -88,16 +89,19 @@ def evaluate(
         expressions = read_expressions(root / "short_text" / f"{name}.csv")
         tracker, before = segmenter.tracker, None
         known = tracker.subjects if isinstance(tracker, TrainedFirst) else {}
+        compared = expressions
         if isinstance(tracker, TrainedFirst):
             protocol = protocol_of(store.index, whole_videos=True)
+            if folder := tracker.stored:  # train.fallback_clips
+                compared = compared[[answers_file(folder, v).is_file() for v in compared["video"]]]
         with tf32_products(params.tf32):
             result = protocol.evaluate(setup, expressions, name)
             if params.untrained and (untrained := _untrained(segmenter, start, options, setup)):
-                before = score_untrained(setup, protocol, expressions, *untrained, scratch)
+                before = score_untrained(setup, protocol, compared, *untrained, scratch)
         if not processes.is_main:
             return {}
         if before and before.metrics:
-            result.metrics["untrained"] = before.metrics
+            result.metrics["untrained"] = before.beside(result.rows)
         if before and known:
             write_subjects(setup, result.rows, before, known)
         return _write(setup, result, name, metrics)

@@ -6,10 +6,11 @@ from typing import Any
 
 from losh.core.media.masks import decode
 from losh.core.runtime.files import write_json
-from losh.data.subjects import Subject
 from losh.evaluate.cases import write_comparison
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow
 from losh.evaluate.untrained import Untrained
+from losh.masking.fallback.requests import Vocabulary
+from losh.masking.fallback.subjects import Subject
 from losh.short_text.wording import subject_name
 
 SUBJECTS = "subjects.json"
@@ -31,8 +32,9 @@ def write_subjects(
         rows: of the trained model.
         known: the subjects of the model file.
     """
-    rows = [row for row in rows if row.j_and_f is not None and row.key in before.rows]
-    groups = _grouped(rows, lambda row: subject_name(row.text))
+    rows, named = [row for row in rows if row.j_and_f is not None], Vocabulary(known).subjects_of
+    groups = _grouped(rows, lambda row: " and ".join(named(row.text)) or subject_name(row.text))
+    paired = {name: [row for row in own if row.key in before.rows] for name, own in groups.items()}
 
     def split_of(row: ExpressionRow) -> str:
         return setup.store.videos[row.video]["split"]
@@ -48,7 +50,7 @@ def write_subjects(
             "choice": _choice(known.get(name)),
             "splits": {
                 split: scores(own)
-                for split, own in _grouped(groups.get(name, []), split_of).items()
+                for split, own in _grouped(paired.get(name, []), split_of).items()
             },
         }
         for name in sorted({*known, *groups})
@@ -65,10 +67,12 @@ def write_subjects(
         ],
         "clips": [{"name": name, "j_and_f": _mean(clips[name])} for name in _weakest(clips)],
     }
-    write_json(setup.out / SUBJECTS, {"subjects": subjects, "label": label})
+    sampled = len({row.video for own in paired.values() for row in own})
+    more = {"compared_videos": [sampled, len(clips)]} if sampled < len(clips) else {}
+    write_json(setup.out / SUBJECTS, {"subjects": subjects, "label": label} | more)
     cases = []
-    for name in sorted(groups, key=lambda name: (name not in known, name))[:DRAWN]:
-        own = sorted(groups[name], key=lambda row: (row.quality, row.key))
+    for name in sorted(filter(paired.get, paired), key=lambda x: (x not in known, x))[:DRAWN]:
+        own = sorted(paired[name], key=lambda row: (row.quality, row.key))
         row = own[(len(own) - 1) // 2]
         quality, mask = before.rows[row.key]
         if mask and setup.params.pictures:

@@ -4,6 +4,7 @@ import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
+from statistics import fmean
 from typing import Any
 
 import pandas as pd
@@ -26,6 +27,21 @@ class Untrained:
     """As `Result.metrics`."""
     rows: dict[tuple, tuple[float, Rle | None]]
     """`ExpressionRow.key` -> its quality and, of whole videos, the mask that pictures show."""
+
+    def beside(self, trained: list[ExpressionRow]) -> dict[str, Any]:
+        """Return the metrics. A split of which only a sample was scored says so.
+
+        It gets the number of those `sampled_videos`, and the trained model's J&F in them.
+        """
+        metrics = dict(self.metrics)
+        for split in {row.split for row in trained if row.key not in self.rows}:
+            if rows := [row for row in trained if row.split == split and row.key in self.rows]:
+                sample = {
+                    "sampled_videos": len({row.video for row in rows}),
+                    "trained_j_and_f": fmean(row.quality for row in rows),
+                }
+                metrics |= {split: metrics[split] | sample} if split in metrics else sample
+        return metrics
 
 
 def score_untrained(

@@ -63,11 +63,22 @@ NAMING = lists.COMPOUNDS | word_set("parking dining shopping fishing steering fr
 TAKES_OBJECT = lists.TRANSITIVE | word_set(
     "cutting taking playing reading brushing swinging facing showing serving making getting"
 )
+_LATIN_US = word_set(
+    "nucle nucleol bacill cocc vill microvill fung alveol glomerul bronch thromb embol calcul "
+    "menisc sulc gyr nev loc foc radi"
+)
 SINGULARS = {
     **{"men": "man", "women": "woman", "children": "child", "people": "person", "feet": "foot"},
     **{"teeth": "tooth", "mice": "mouse", "geese": "goose", "oxen": "ox", "cattle": "cow"},
     **{"knives": "knife", "wives": "wife", "buses": "bus", "busses": "bus", "cacti": "cactus"},
     **{"skis": "ski", "taxis": "taxi", "kiwis": "kiwi", "bikinis": "bikini", "emus": "emu"},
+    **{f"{stem}i": f"{stem}us" for stem in _LATIN_US},
+    **{f"{stem}a": f"{stem}um" for stem in word_set("bacteri cili flagell ov sept strat myceli")},
+    **{f"{stem}a": f"{stem}on" for stem in word_set("mitochondri gangli spermatozo protozo")},
+    **{f"{stem}ices": f"{stem}ex" for stem in word_set("vort vert ap cort")},
+    **{f"{stem}ices": f"{stem}ix" for stem in word_set("matr append hel var")},
+    **{f"{stem}es": f"{stem}is" for stem in word_set("test metastas mitos stenos anastomos")},
+    **{"stomata": "stoma", "foramina": "foramen", "lice": "louse", "dice": "die", "irises": "iris"},
     **{word: word for word in word_set("scissors pliers binoculars lens canvas species series")},
 }
 ENDINGS = [
@@ -76,6 +87,8 @@ ENDINGS = [
         (r"(police|fire|fisher|gentle|horse|sports|business|snow|work)(wo)?men$", r"\1\2man"),
         (r"(^[ptl]|cook|hood|brown|vegg|mov|bean|smooth|goal|coll|magp|neckt|bowt)ies$", r"\1ie"),
         (r"ies$", "y"),
+        (r"(?<=\w{3})ae$", "a"),
+        (r"(nucle|vir|fet|sin|octop|cact|fung|walr)uses$", r"\1us"),
         (r"(al|el|ol|ar|ea|oa|oo)ves$", r"\1f"),
         (r"(ss|sh|ch|x|ato|ango|alo|ingo)es$", r"\1"),
         (r"(?<=\w[^siu])s$", ""),

@@ -26,10 +26,10 @@ from losh.core.runtime.files import (
 )
 from losh.core.runtime.stage import fingerprint, library_versions, stage_params
 from losh.data.clips.samples import Sample, build_samples, read_expressions
-from losh.data.subjects import Groundwork
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks
+from losh.masking.fallback.subjects import Groundwork
 from losh.masking.inference.predictor import TextCache
 from losh.networks.losh.checkpoint import (
     FORMAT,

@@ -1,7 +1,6 @@
 """Stage train: from data/train_data.json and params.yaml to data/model and metrics/train."""
 
 import os
-from collections import ChainMap
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import asdict
@@ -27,11 +26,9 @@ from losh.data.clips.samples import (
     Sample,
     group_samples,
     read_expressions,
-    with_foreign,
     without_copies,
 )
 from losh.data.identity import name_training_data
-from losh.data.subjects import Groundwork
 from losh.data.validation import VALID, valid_videos
 from losh.errors import UserError
 from losh.masking.inference.cached import open_features
@@ -41,7 +38,6 @@ from losh.networks.losh.checkpoint import build_model, save_model
 from losh.networks.losh.header import FALLBACK, FINE_TUNED
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.curves import draw_curves, write_curves
-from losh.train.fallback import compare_with_fallback
 from losh.train.inputs import (
     embedded_misfit,
     load_train_samples,
@@ -132,10 +128,12 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> tupl
     if options.augmentation.clips == "sparse" and not params.pipeline.is_dense:
         drawn, left_out = load_train_samples(options.datasets, root, sparse=True)
     training = without_held_out(drawn, held_out)
-    asked = training
+    asked, study = training, None
     if params.fallback_model:
-        grounds = [Groundwork.read(root, name).subjects for name in options.datasets]
-        asked = with_foreign(training, ChainMap(*grounds))
+        from losh.masking.fallback.decision import Study  # imports the chooser
+
+        study = Study(params, root)
+        samples = asked = study.syllabus.samples()
     groups = group_samples(asked, options.expressions_per_window)
     if processes.is_main:
         print(
@@ -177,21 +175,23 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> tupl
         **({FINE_TUNED: True} if start_file(params) else {}),
     }
     predictor = Predictor(model, texts, size, trainer.dtype)
-    scored = partial(validate, predictor, validation, root, processes) if validation else None
 
     @cache
-    def described(epoch: int) -> dict[str, Any]:
-        if params.fallback_model is None:
-            return config
-        return config | {FALLBACK: compare_with_fallback(params, predictor, root)}
+    def judged(epoch: int) -> tuple[dict[str, Any], dict[str, float]]:
+        assert study is not None
+        return study.judge(predictor)
+
+    def scored() -> dict[str, float]:
+        if study is None:
+            return validate(predictor, validation, root, processes)
+        return processes.gather(judged(trainer.progress.epoch)[1] if processes.is_main else {})[0]
+
+    def save(path: Path) -> None:
+        more = {FALLBACK: judged(trainer.progress.epoch)[0]} if study else {}
+        save_model(path, model, config | more)
 
     with trainer.stop.noted():
-        _run_epochs(
-            trainer,
-            work,
-            scored,
-            lambda to: save_model(to, model, described(trainer.progress.epoch)),
-        )
+        _run_epochs(trainer, work, scored if validation else None, save)
     return trainer, named
 
 

@@ -234,6 +234,7 @@ def test_the_recipe_for_own_data_trains_and_scores(every, light, tmp_path, monke
     raw["model"]["text_encoder"] = siglip
     raw["model"]["backbone"] |= {"checkpoint": light["model__backbone__checkpoint"], "layers": [1]}
     raw["train"] |= {"epochs": 2, "steps_per_epoch": 3, "short_side": 48, "fallback": None}
+    raw["model"]["short_stream"], raw["train"]["losses"]["consistency"] = True, 0.1
     params, data, scratch = check_params(raw), tmp_path / "data", tmp_path / "scratch"
     check_features(params)
     store_dataset(tmp_path, data, "my_clips", params.datasets["my_clips"])

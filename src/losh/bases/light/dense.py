@@ -45,8 +45,11 @@ PLACE = 3.0
 """A frame's edges lie at plus and minus this, so that a small weight can switch a side off."""
 PRIOR = -2.0
 """The logit of an untrained pixel: most of a frame is not the object."""
-BAND, BAND_WEIGHT = 2, 4.0
-"""Cells within BAND of an outline get this much more cross-entropy; the inside is learnt early."""
+BAND, BAND_WEIGHT = 8, 4.0
+"""Pixels within BAND of an outline get this much more cross-entropy; the inside is learnt early."""
+DOUBTFUL, SPARED = 0.1, 0.1
+"""A cell whose truth is known to less than DOUBTFUL may show an unlabelled like thing. It is no
+background if the head takes it for the thing, or ranks it in the frame's highest SPARED."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +57,7 @@ class Shared:
     """Keeps a large tensor from being copied for each expression and stream."""
 
     pixels: Tensor
-    """[F, kernel_dim + 2, h, w] of all F frames of a batch, at MASK_STRIDE."""
+    """[F, kernel_dim + 2, h, w] of all F frames of a batch, at `mask_stride`."""
 
 
 @dataclass(frozen=True)
@@ -84,6 +87,36 @@ class PixelDecoder(nn.Module):
         return pixels + self.mix(F.relu(pixels + edges))
 
 
+class FineDecoder(nn.Module):
+    """As PixelDecoder, to a feature per 2 px. It reads colours before it mixes pixels.
+
+    A thin or small thing is a part of one patch, and the frozen features know little of its colour.
+    """
+
+    def __init__(self, width: int, channels: int) -> None:
+        super().__init__()
+        self.enlarge = nn.Conv2d(width, channels * 4, 1)
+        self.colours = nn.Sequential(
+            nn.Conv2d(3, channels, 4, 2, 1), nn.ReLU(), nn.Conv2d(channels, channels, 1)
+        )
+        self.edges = nn.Sequential(
+            nn.ReLU(),
+            nn.Conv2d(channels, channels, 2, 2),
+            nn.GELU(),
+            nn.Conv2d(channels, channels, 3, padding=1),
+        )
+        self.mix = nn.Conv2d(channels, channels, 3, padding=1)
+        self.out = nn.Conv2d(channels, channels, 1)
+
+    def forward(self, patches: Tensor, frames: Tensor) -> Tensor:
+        """[F, C, h, w] and [F, 3, 16h, 16w] -> [F, channels, 8h, 8w]."""
+        colours = self.colours(frames.contiguous(memory_format=torch.channels_last))
+        edges = self.edges(colours)
+        pixels = resized(F.pixel_shuffle(self.enlarge(patches), 2), size_of(edges.shape[2:]))
+        pixels = resized(pixels + self.mix(F.relu(pixels + edges)), size_of(colours.shape[2:]))
+        return pixels + self.out(F.relu(pixels + colours))
+
+
 class DenseLight(RVOSPipeline):
     """See RVOSPipeline for the arguments. It has one query, and reads each frame by itself."""
 
@@ -99,7 +132,8 @@ class DenseLight(RVOSPipeline):
         channels, width, text = self.backbone.channels[0], params.d_model, self.text_encoder.width
         self.place = nn.Conv2d(2, channels, 1)
         self.context = nn.ModuleList(ContextBlock(channels) for _ in range(CONTEXT))
-        self.pixels = PixelDecoder(channels, params.kernel_dim)
+        decoder = PixelDecoder if params.mask_stride == MASK_STRIDE else FineDecoder
+        self.pixels = decoder(channels, params.kernel_dim)
         self.video_projection = nn.Sequential(nn.Linear(channels, width), nn.LayerNorm(width))
         self.text_projection = TextProjection(text, width, params.dropout)
         self.register_buffer("waves", FREQUENCY * torch.randn(text, WAVES // 2))
@@ -182,11 +216,11 @@ class DenseLight(RVOSPipeline):
         return pred.scores[..., 0].sigmoid()
 
     def objective(self) -> DenseObjective:
-        return DenseObjective(self.params.losses)
+        return DenseObjective(self.params.losses, self.params.mask_stride)
 
     def mask_rule(self, protocol: str) -> StraightToOriginal:
         """See RVOSPipeline; one rule for all protocols."""
-        return StraightToOriginal(MASK_STRIDE)
+        return StraightToOriginal(self.params.mask_stride)
 
 
 def coordinates(pad: Tensor) -> Tensor:
@@ -200,14 +234,14 @@ def coordinates(pad: Tensor) -> Tensor:
 class DenseObjective(Objective):
     """See Objective. The one target is the referred instance, also where it is absent."""
 
-    def __init__(self, params: Losses) -> None:
-        self.params = params
+    def __init__(self, params: Losses, stride: int = MASK_STRIDE) -> None:
+        self.params, self.stride = params, stride
 
     def count(self, targets: list[Targets]) -> dict[str, float]:
         return {"pairs": float(sum(len(target.visible) for target in targets))}
 
     def comparison_size(self, size: tuple[int, int]) -> tuple[int, int]:
-        return size[0] // MASK_STRIDE, size[1] // MASK_STRIDE
+        return size[0] // self.stride, size[1] // self.stride
 
     def prepare_targets(self, targets: list[Targets], size: tuple[int, int]) -> list[Targets]:
         """See Objective: `masks` and `void` become shares of a cell. Padding is void."""
@@ -215,8 +249,8 @@ class DenseObjective(Objective):
         prepared = []
         for one in targets:
             mask = one.masks[one.referred] if one.referred >= 0 else one.masks.sum(0) < 0
-            known = torch.ones_like(mask) if one.void is None else ~one.void
-            both = covered(torch.stack([mask & known, known]), MASK_STRIDE)
+            known = 1 - (torch.zeros_like(mask) if one.void is None else one.void).float()
+            both = covered(torch.stack([mask * known, known]), self.stride)
             inside, share = F.pad(both, (0, width - both.shape[-1], 0, height - both.shape[-2]))
             prepared.append(Targets(inside[None], 0, one.visible, void=1 - share))
         return prepared
@@ -237,7 +271,14 @@ class DenseObjective(Objective):
         """See Objective. Void pixels count in neither loss."""
         logits, truth = masks.flatten(0, 1), torch.cat([one.masks[0] for one in targets])
         known = 1 - torch.cat([one.void for one in targets if one.void is not None])
-        band = sum(F.max_pool2d(x, 2 * BAND + 1, 1, BAND) for x in (truth, -truth))
+        # As channels in the last place, the masks are pooled many times faster on a CPU.
+        both = torch.cat([truth, -truth])[None].contiguous(memory_format=torch.channels_last)
+        reach = BAND // self.stride
+        for window in (2 * reach + 1, 1), (1, 2 * reach + 1):
+            both = F.max_pool2d(both, window, 1, [side // 2 for side in window])
+        band = both[0].unflatten(0, (2, -1)).sum(0)
+        known = known * ~_look_alike(logits.detach(), known)
+        truth = torch.minimum(truth, known)
         entropy = (known * F.softplus(logits) - truth * logits) * (1 + BAND_WEIGHT * band)
         chance = logits.sigmoid()
         shared, total = (x.sum((1, 2)) for x in (chance * truth, chance * known + truth))
@@ -245,3 +286,13 @@ class DenseObjective(Objective):
             "entropy": Loss(entropy.mean((1, 2)).sum(), "pairs", self.params.entropy),
             "dice": Loss((1 - (2 * shared + 1) / (total + 1)).sum(), "pairs", self.params.dice),
         }
+
+
+def _look_alike(logits: Tensor, known: Tensor) -> Tensor:
+    """Return the cells that are spared: [M, h, w] twice -> bool [M, h, w].
+
+    A small weight is not enough. On a few pictures the head would learn which ones have a label.
+    """
+    some = logits[:, ::3, ::3].flatten(1)
+    least = some.topk(1 + int(SPARED * some.shape[1]), sorted=False).values.amin(1).clamp(max=0)
+    return (known < DOUBTFUL) & (logits > least[:, None, None])

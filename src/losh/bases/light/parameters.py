@@ -47,6 +47,8 @@ class Parameters(PipelineParams):
     """Objects proposed in a frame (proposals)."""
     kernel_dim: int = Field(ge=1, le=1024)
     """Channels of the pixel features and of a mask kernel."""
+    mask_stride: Literal[2, 4] = 4
+    """Pixels of the input per cell of a mask; 2 suits small and thin things (dense)."""
     alignment: NotNegative
     """Weight, in a query's score, of SigLIP's cosine between the object and the sentence
     (proposals)."""

@@ -158,6 +158,9 @@ class TrainParams(Section):
     fallback: Literal["losh_sam2"] | None = None
     """The untrained model that answers wherever training did not beat it on held-out clips (ours).
     Needs light.head dense; null: the trained network answers every sentence."""
+    fallback_clips: int | None = Field(default=None, ge=1, le=1_000_000)
+    """Clips of a split, for each subject, in which the fallback is compared with the trained
+    network; null: all. The trained network is always scored in all."""
     datasets: list[str] = Field(min_length=1)
     """Names from the section datasets."""
     sampling_weights: list[Positive] | None

@@ -26,7 +26,7 @@ import yaml
 
 from losh.core.configuration import check_params, read_yaml
 from losh.core.params import Params
-from losh.core.runtime.code import OF_A_BASE, stage_code
+from losh.core.runtime.code import FALLBACK, OF_A_BASE, stage_code
 from losh.core.runtime.files import content_digest, write_json
 from losh.core.runtime.layout import ROOT, SOURCE, code_path
 from losh.core.runtime.machine import core_count, keep_freed_memory
@@ -205,7 +205,8 @@ def stage_digest(stage: str, **sections: Any) -> str:
         UserError: there is no dvc.yaml next to src/.
     """
     base = sections.get("model", {}).get("base")
-    code, names = _code(stage, [base] if base else []), _named_code(stage, sections)
+    bases = [base] * bool(base) + [FALLBACK] * bool(sections.get("train", {}).get(FALLBACK))
+    code, names = _code(stage, bases), _named_code(stage, sections)
     if stage in OF_A_BASE:  # dvc.yaml names what the default's base shares with others
         idle = (name for name in names if not any(_holds(name, file) for file in code))
         names -= {name for name in idle if _holds(f"{SOURCE}/bases", name)}
@@ -220,7 +221,9 @@ def unnamed_code(stage: str, params: Params, other_bases: Iterable[str] = ()) ->
     Args:
         other_bases: those of further model files that the stage loads.
     """
-    code = _code(stage, [params.model.base, *other_bases])
+    code = _code(
+        stage, [params.model.base, *other_bases, *[FALLBACK] * bool(params.train.fallback)]
+    )
     unnamed = _unnamed(code, _named_code(stage, params.by_section()))
     return _digest(unnamed) if unnamed else None
 

@@ -12,7 +12,7 @@ from torch.utils.data import Dataset
 from losh.core.media.decoding import VOID
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FlowStore, FrameStore
-from losh.data.clips.samples import FOREIGN, Sample
+from losh.data.clips.samples import Sample
 from losh.data.clips.transform import Transform
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.store import FeatureStore
@@ -48,7 +48,7 @@ class LoadedClip:
     features: tuple[torch.Tensor, ...] = ()
     """Cached features, see `FeatureStore.window`."""
     void: Sequence[torch.Tensor | None] = ()
-    """Per expression of dense samples, bool [K, H, W]: pixels whose truth is unknown."""
+    """Per expression of dense samples, [K, H, W]: 1 less a pixel's weight; 1 is unknown."""
 
 
 @dataclass(frozen=True)
@@ -142,6 +142,8 @@ class ClipDataset(Dataset):
         for name in wanted - masks.keys():
             masks[name] = np.zeros((len(targets), *transform.size), bool)
             visible[name] = [False] * len(targets)
+        voids = [_void(sample, masks, void) for sample in group]
+        visible |= {one.instance: [bool(masks[one.instance].any())] for one in group if one.lesson}
         names = sorted(name for name in masks if any(visible[name]) or name in wanted)
         samples = [sample for sample in group if sample.instance in names]
         if len(samples) < len(group) and not may_be_absent:
@@ -168,7 +170,7 @@ class ClipDataset(Dataset):
             target_rows(names, [sample.instance for sample in samples], video.get("unions", {})),
             [[names.index(name) for name in s.alike if name in names] for s in samples],
             cache.window(group[0].video, window) if cache else (),
-            _void(samples, masks, void),
+            [x for x, sample in zip(voids, group, strict=True) if sample in samples],
         )
 
     def _flow(self, sample: Sample, transform: Transform) -> dict[str, np.ndarray] | None:
@@ -216,14 +218,14 @@ def _transform_masks(
 
 
 def _void(
-    samples: list[Sample], masks: dict[str, np.ndarray], void: np.ndarray | None
-) -> list[torch.Tensor | None]:
-    """Return the annotation's `void` for each sample; for a foreign one, all but named objects."""
-    unknown = (
-        ~np.any([masks[other.instance] for other in samples], 0) if s.instance == FOREIGN else void
-        for s in samples
-    )
-    return [None if pixels is None else torch.from_numpy(pixels) for pixels in unknown]
+    sample: Sample, masks: dict[str, np.ndarray], void: np.ndarray | None
+) -> torch.Tensor | None:
+    """Return the annotation's `void`, with the doubt of a lesson, whose mask joins `masks`."""
+    if sample.lesson is not None:
+        mask, weights = sample.lesson({name: x[0] for name, x in masks.items()})
+        masks[sample.instance] = mask[None]
+        void = 1 - weights[None] * (True if void is None else ~void)
+    return None if void is None else torch.from_numpy(void)
 
 
 def readable(loaded: list[LoadedClip | UserError], on_error: str = "stop") -> list[LoadedClip]:

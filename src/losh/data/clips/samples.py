@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import random
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,10 +14,8 @@ from losh.core.media.windows import consecutive_windows, window_around
 from losh.errors import UserError
 
 if TYPE_CHECKING:
+    import numpy as np
     import pandas as pd
-
-FOREIGN = ""
-"""The instance of a sentence from another video, see `with_foreign`."""
 
 
 @dataclass(frozen=True)
@@ -45,6 +42,9 @@ class Sample:
     """The recordings that its video was cut from, where videos share them."""
     dense: bool = False
     """Whether its frame may lack the instance, and void pixels count neither way."""
+    lesson: Callable[[Mapping[str, np.ndarray]], tuple[np.ndarray, np.ndarray]] | None = None
+    """Of a dense sample whose target is no stored instance: makes it from a frame's masks by
+    instance, together with each pixel's weight."""
 
 
 def fold_text(sentence: str) -> str:
@@ -155,28 +155,6 @@ def _sample_id(protocol: str, row: Any, start: int) -> str:
 def without_copies(sample: Sample) -> Sample:
     """Return the sample as it is scored: a picture alone instead of its pseudo clip."""
     return replace(sample, window=(0,), annotated=(0,)) if sample.picture else sample
-
-
-def with_foreign(samples: list[Sample], subjects: Mapping[str, str]) -> list[Sample]:
-    """Add to each window one sentence about a subject that its video's sentences lack (ours).
-
-    A dense head then learns to leave a mask empty in videos without the thing. The thing may be
-    there unlabelled, so such a sample counts only on the objects that other sentences name.
-
-    Args:
-        subjects: sentence -> its subject.
-    """
-    named: dict[tuple[str, str], set[str]] = {}
-    for one in samples:
-        named.setdefault((one.dataset, one.video), set()).add(subjects[one.long])
-    pairs, rng = sorted({(one.long, one.short) for one in samples}), random.Random(0)
-    lacking = {key: [p for p in pairs if subjects[p[0]] not in own] for key, own in named.items()}
-    added = []
-    for first, *_ in group_samples(samples, len(samples)):
-        if choices := lacking[first.dataset, first.video]:
-            long, short = rng.choice(choices)
-            added.append(replace(first, instance=FOREIGN, long=long, short=short, alike=()))
-    return samples + added
 
 
 def group_samples(samples: list[Sample], most: int) -> list[list[Sample]]:

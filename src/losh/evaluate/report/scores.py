@@ -46,7 +46,7 @@ INTERVAL = "_interval"
 """Suffix of the key next to a score that holds its 95 % interval."""
 UNTRAINED = "untrained"
 """Section with the same scores of the model that training started from."""
-NO_SCORES = ("samples", "skipped", "trivial", "kinds", SCORED, UNTRAINED)
+NO_SCORES = ("samples", "sampled_videos", "skipped", "trivial", "kinds", SCORED, UNTRAINED)
 """Keys of metrics/eval/D.json that are not scores of all samples."""
 ABSENT = "-"
 

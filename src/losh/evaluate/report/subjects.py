@@ -33,7 +33,13 @@ def subject_table(evaluated: Path) -> SubjectTable | None:
         for one in subjects
     ]
     header = ["J&F by subject", "labelled", *splits, "answered by"]
-    return SubjectTable(header, rows, _notes(subjects) + _advice(record["label"]))
+    notes = _notes(subjects)
+    if counts := record.get("compared_videos"):
+        notes.append(
+            f"The untrained model masked {counts[0]} of the {counts[1]} clips. Its scores and the "
+            "pairs are of those. For all, set train.fallback_clips to null."
+        )
+    return SubjectTable(header, rows, notes + _advice(record["label"]))
 
 
 def _change(scores: dict[str, float] | None) -> str:

@@ -96,7 +96,7 @@ class TrainedChooser:
     ) -> tuple[Answer, dict[int, str]]:
         """Return the network's answer, and the classes that SigLIP has `confirmed` for it."""
         model, vectors, config = self.loaded()
-        objects = [_object_of(one, frames) for one in candidates]
+        objects = [object_of(one, frames) for one in candidates]
         searched = any("found" in one.cues for one in candidates)
         question = Question(*sentence, objects, seen=True, searched=searched)
         shown, things = np.flatnonzero(contenders(question)).tolist(), read(sentence[0]).things
@@ -174,7 +174,7 @@ def _is_nested(one: Candidate, other: Candidate) -> bool:
     )
 
 
-def _object_of(candidate: Candidate, frames: KeyFrames) -> Object:
+def object_of(candidate: Candidate, frames: KeyFrames) -> Object:
     regions = sorted(candidate.regions, key=lambda region: region.frame)
     height, width = frames[regions[0].frame].image.shape[:2]
     boxes = np.array([region.box for region in regions]) / (width, height, width, height)

@@ -11,8 +11,8 @@ from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.machine import pick_precision
-from losh.data.subjects import UNTRAINED
 from losh.masking.candidates.rules import ChoiceRule
+from losh.masking.fallback.subjects import UNTRAINED
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.predictor import Predictor, Rule
 from losh.masking.inference.text_cache import TextCache
@@ -25,9 +25,6 @@ from losh.masking.zero_shot.find import make_model, stored_candidates
 from losh.masking.zero_shot.model import CandidateModel
 from losh.networks.losh.checkpoint import load_model, read_model_file
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, zero_shot_name
-
-CHUNK = 8
-"""Frames at once for a dense head, whose masks do not depend on that number."""
 
 
 @dataclass(frozen=True)
@@ -93,7 +90,7 @@ def _unrefined(model: str | Path, device: torch.device, options: Options) -> Seg
 
 
 def _trained_first(network: NetworkSegmenter, device: torch.device, options: Options) -> Segmenter:
-    from losh.masking.segmenters.trained_first import TrainedFirst  # imports the detectors
+    from losh.masking.fallback.model import CHUNK, TrainedFirst  # imports the detectors
 
     predictor, stored, features = network.predictor, options.stored, None
     if stored and (stored / UNTRAINED).is_file():  # the stages have seen this dataset's videos

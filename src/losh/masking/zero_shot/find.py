@@ -109,7 +109,7 @@ def find_candidates(
             target = items / f"{quoted(video)}.{recipe}.{mark}.json.gz"
             tasks.append(Task(video, expressions, target, frames))
         missing = [task for task in tasks if not task.target.exists()]
-        work = partial(_find_in_stored_video, store.root.absolute(), model, params, is_fallback)
+        work = partial(find_in_stored_video, store.root.absolute(), model, params, is_fallback)
         with map_items(work, missing, REQUIREMENTS) as done:
             for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
                 pass
@@ -176,9 +176,10 @@ def refuse_part_of_text(rule: str) -> None:
         )
 
 
-def _find_in_stored_video(
+def find_in_stored_video(
     root: Path, model: str, params: ZeroShotParams, chosen_only: bool, task: Task
 ) -> None:
+    """Write the candidates of a video in data/frames/<name>, `root`, to the task's target."""
     from losh.masking.candidates.stored import write_candidates
 
     store, name, pairs = FrameStore(root), task.video, task.expressions

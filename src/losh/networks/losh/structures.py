@@ -247,7 +247,7 @@ class Targets(Tensors):
     alike: tuple[int, ...] = field(default=(), kw_only=True)
     """Other instances that the short text fits too."""
     void: Tensor | None = field(default=None, kw_only=True)
-    """[K, H_i, W_i] bool: pixels whose truth is unknown. Only a dense head gets them."""
+    """[K, H_i, W_i]: 1 less a pixel's weight, so 1 is unknown. Only a dense head gets it."""
 
     def widened(self) -> Targets:
         """Add the `alike` instances to the mask of the referred one."""

@@ -6,9 +6,11 @@ import pytest
 from fixtures.study import NAME, my_videos
 
 from losh.data.clips.batches import GlobalBatches
-from losh.data.clips.samples import FOREIGN, Sample, with_foreign
-from losh.data.subjects import Reading, Subject, read_as, synonym_of
+from losh.data.clips.samples import Sample
 from losh.data.validation import held_out_videos
+from losh.legacy.fallback import FOREIGN, Reading, read_as, with_foreign
+from losh.masking.fallback.subjects import Subject
+from losh.masking.fallback.words import synonym_of
 from losh.short_text.wording import places_of, subject_name
 
 
@@ -47,11 +49,11 @@ def test_a_sentence_is_read_as_the_nearest_of_its_place(sentence, known, expecte
     assert read_as(sentence, known, embed, places_of) == expected
 
 
-def test_another_name_needs_the_same_noun_or_a_near_embedding():
+def test_another_name_needs_a_near_embedding_and_another_last_noun():
     known, encoders = ["intubation tube", "tumor"], [(embed, 0.9)]
-    names = ["tube", "breathing tube", "tumour", "dog"]
+    names = ["tube", "suction tube", "tumour", "dog"]
     found = [synonym_of(name, known, encoders) for name in names]
-    assert found == ["intubation tube", "intubation tube", "tumor", None]
+    assert found == ["intubation tube", None, "tumor", None]
 
 
 def test_a_tie_goes_to_the_untrained_model():

@@ -6,7 +6,8 @@ import pytest
 import torch
 
 from losh.core.media.videos import StoredFrame
-from losh.masking.inference.pieces import at_places, confirmed, sharpened, steadied
+from losh.legacy.fallback import at_places
+from losh.masking.fallback.pieces import confirmed, parted, sharpened, steadied
 from losh.masking.inference.tracker import PredictedObject
 
 
@@ -78,3 +79,27 @@ def test_a_dip_of_one_frame_is_bridged_but_not_across_a_cut(is_cut, share):
     frames = zip(map(StoredFrame, images), (found(3.0), found(-1.0)), strict=True)
     *_, (_, [last]) = steadied(frames)
     assert (last.logits[0] > 0).float().mean() == pytest.approx(share, abs=0.05)
+
+
+def test_things_that_touch_are_parted_between_their_cores():
+    labels = parted(columns((10, 50), (70, 74)), columns((14, 26), (34, 46)), None, 2)
+    for number, span in enumerate([(10, 30), (30, 50), (70, 74)], 1):
+        assert ((labels == number) == columns(span)).all()
+
+
+def test_a_speck_of_a_core_makes_no_object():
+    cores = columns((14, 40))
+    cores[9, 46] = True
+    assert parted(columns((10, 50)), cores, None, 2).max() == 1
+
+
+@pytest.mark.parametrize(("kind", "count"), [(columns((10, 90)), 1), (None, 2)])
+def test_a_thing_stays_whole_where_a_like_one_lies_across_it(kind, count):
+    assert parted(columns((10, 48), (52, 90)), columns((0, 100)), kind, 2).max() == count
+
+
+@pytest.mark.parametrize(("neck", "count"), [(0.7, 2), (0.99, 1)])
+def test_a_core_is_cut_at_a_neck_of_which_the_head_is_unsure(neck, count):
+    cores = 0.99 * columns((10, 28), (32, 50))
+    cores[9:11, 28:32] = neck
+    assert parted(columns((10, 50)), cores, None, 2).max() == count

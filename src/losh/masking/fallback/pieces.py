@@ -1,4 +1,4 @@
-"""From a dense head's logits to masks: steady and sharpen them, then choose their pieces."""
+"""From a dense head's logits to objects: steady and sharpen them, then part the mask."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -7,6 +7,7 @@ from typing import Any
 import cv2
 import numpy as np
 import torch
+from scipy.ndimage import distance_transform_edt, find_objects
 from scipy.special import logit
 
 from losh.core.media.videos import Picture
@@ -22,10 +23,12 @@ FLAT = 1e-3
 SURE, NEARLY, LEAST = 5.3, 0.6, 2.2
 """A piece needs a logit of SURE somewhere (a probability of 0.995). Where the network is less sure
 of a whole frame, NEARLY times its highest logit is enough, but none below LEAST (0.9)."""
-SIDES = {"left": (0, -1), "right": (0, 1), "top": (1, -1), "bottom": (1, 1)}
-"""Place -> its axis (x, y) and direction."""
-CRUMB = 0.1
-"""A piece with less than this share of the largest one's area is not worth choosing."""
+THIN = 30
+"""A thin object's area is this many times the square of its half width."""
+NECK, FIRM = 0.4, 0.95
+"""A core is cut where it has less than NECK of its width, and a probability below FIRM."""
+SPECK = 0.05
+"""A core with less than this share of the largest one in its piece is no object of its own."""
 
 
 def steadied(
@@ -99,24 +102,53 @@ def _touching(mask: np.ndarray, seeds: np.ndarray) -> np.ndarray:
     return mask & (np.bincount(labels[seeds], minlength=count) > 0)[labels]
 
 
-def at_places(mask: np.ndarray, places: Sequence[str]) -> np.ndarray:
-    """Keep the pieces of a mask, bool [H, W], that lie at the `SIDES` among `places`.
+def parted(mask: np.ndarray, cores: np.ndarray, kind: np.ndarray | None, gap: int) -> np.ndarray:
+    """Return the objects of a mask, numbered from 1: int32 [H, W], 0 outside.
 
-    Of several pieces, they are those on that side of the middle between the outer two. A single one
-    stays unless all of it is in the frame's other half.
+    Each connected core is an object, and the other pixels of its piece go to the nearest. A piece
+    without a core is an object too.
+
+    Args:
+        cores: [H, W], the probability of an object less its rim.
+        kind: the mask of all like things. One of them may hide a part of another, whose pieces are
+            then joined across up to twice `gap` pixels.
     """
-    for axis, sign in (SIDES[place] for place in places if place in SIDES):
-        if not mask.any():
-            break
-        _, labels, boxes, centres = cv2.connectedComponentsWithStats(mask.astype(np.uint8))
-        areas = boxes[1:, cv2.CC_STAT_AREA]
-        pieces = 1 + np.flatnonzero(areas >= CRUMB * areas.max())
-        along = sign * centres[pieces, axis]
-        if len(pieces) > 1:
-            kept = pieces[along >= (along.min() + along.max()) / 2]
-        else:
-            start, length = boxes[pieces[0], [axis, axis + 2]]
-            reach = sign * (start + length * (sign > 0) - mask.shape[1 - axis] / 2)
-            kept = pieces if reach > 0 else pieces[:0]
-        mask = np.isin(labels, kept)
-    return mask
+    reach = mask
+    if kind is not None:
+        near = cv2.dilate(mask.view(np.uint8), np.ones((2 * gap + 1,) * 2, np.uint8)).view(bool)
+        reach = mask | (near & kind)
+    _, seeds = cv2.connectedComponents(_without_necks(reach * cores), connectivity=4)
+    sizes = np.bincount(seeds[mask], minlength=seeds.max() + 1)
+    _, pieces = cv2.connectedComponents(reach.view(np.uint8))
+    labels, count = np.zeros(mask.shape, np.int32), 0
+    for number, box in enumerate(find_objects(pieces), 1):
+        inside = (pieces[box] == number) & mask[box]
+        own = np.setdiff1d(seeds[box][inside], [0])
+        own = own[sizes[own] >= SPECK * sizes[own].max(initial=0)]
+        places = nearest([seeds[box] == one for one in own])[inside] if len(own) > 1 else 0
+        labels[box][inside] = count + 1 + places
+        count += max(len(own), 1)
+    return labels
+
+
+def _without_necks(cores: np.ndarray) -> np.ndarray:
+    """Return the cores, uint8 [H, W], less what is both narrow and unsure in a thick one."""
+    kept = (cores > 0.5).view(np.uint8)
+    _, labels = cv2.connectedComponents(kept, connectivity=4)
+    depths = cv2.distanceTransform(kept, cv2.DIST_L2, 3)
+    for number, box in enumerate(find_objects(labels), 1):
+        own = labels[box] == number
+        if not is_thin(depth := depths[box] * own):
+            kept[box][own & (depth < NECK * depth.max()) & (cores[box] < FIRM)] = 0
+    return kept
+
+
+def is_thin(depth: np.ndarray) -> bool:
+    """Whether an object is long and thin, from each pixel's distance to its outline."""
+    return bool(np.count_nonzero(depth) > THIN * depth.max() ** 2)
+
+
+def nearest(seeds: Sequence[np.ndarray]) -> np.ndarray:
+    """Return for each pixel the index of the nearest of some masks, bool [H, W] each."""
+    numbered = np.select(seeds, range(len(seeds)), -1)
+    return numbered[tuple(distance_transform_edt(numbered < 0, None, False, True))]

@@ -23,17 +23,17 @@ from losh.core.media.masks import encode
 from losh.core.media.resizing import InputSize
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipDataset
-from losh.data.clips.samples import FOREIGN
-from losh.data.subjects import Groundwork
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.report.dataset import Workspace, dataset_section
+from losh.legacy.fallback import with_foreign
 from losh.masking.candidates.candidate import Candidate, Ranking
+from losh.masking.fallback.decision import estimate_for_others
+from losh.masking.fallback.subjects import Groundwork
 from losh.masking.tracking.follower import Follower
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.predict.predict import Session
-from losh.train.fallback import estimate_for_others
 from losh.train.inputs import load_train_samples
 
 SIZE, FRAMES = (64, 96), 6
@@ -120,9 +120,10 @@ def test_the_library_gives_what_was_scored_and_leaves_an_absent_thing_empty(stud
 
 
 def test_another_wording_is_read_as_the_trained_one(model, capsys):
-    asked, trained = model.segment(TEST.frames, ["a square that slides", "the red square"])
+    asked, trained = model.segment(TEST.frames, ["a shiny red square", "the red square"])
     assert (asked == trained).all() and trained.any()
-    assert '"a square that slides" is read as "the red square"' in capsys.readouterr().err
+    assert '"a shiny red square" is read as "the red square"' in capsys.readouterr().err
+    assert score(model.segment(TEST.frames, "a square that slides"), 1) > 0.8
 
 
 def test_other_things_and_other_footage_are_left_to_the_untrained_model(model, capsys):
@@ -194,11 +195,12 @@ def test_void_pixels_and_padding_get_no_gradient(study):
 def test_a_foreign_sentence_counts_only_on_the_objects_that_are_named(study):
     samples = load_train_samples([NAME], study[0] / "data", dense=True)[0]
     square = next(one for one in samples if one.instance == "1")
-    group = [square, replace(square, instance=FOREIGN)]
+    other = replace(square, video="b", long="the bird")
+    group = with_foreign([square, other], {square.long: "square", other.long: "bird"})[::2]
     clip = ClipDataset(study[0] / "data", [group], InputSize(*SIZE))[0]
     own, foreign = make_batch([clip], torch.device("cpu")).targets
     assert own.void is None and not foreign.masks[foreign.referred].any()
-    assert torch.equal(~foreign.void, own.masks[own.referred]) and not foreign.void.all()
+    assert torch.equal(foreign.void == 0, own.masks[own.referred]) and not foreign.void.all()
 
 
 def test_a_fallback_needs_the_dense_head():

@@ -1,0 +1,211 @@
+"""A model of `train.fallback`: the trained head where it pays, and losh_sam2 elsewhere (ours).
+
+The head is one more detector of losh_sam2. So picks, boxes, points and all outputs treat its
+objects like any other.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cache, cached_property, partial
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from losh.core.media.masks import share_within
+from losh.core.media.resizing import resize_frame
+from losh.core.media.videos import StoredVideo, Video, frames_from
+from losh.core.runtime.files import read_json
+from losh.core.runtime.progress import Progress
+from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
+from losh.masking.candidates.trained import TrainedChooser
+from losh.masking.fallback.choosing import choose
+from losh.masking.fallback.footage import Footage, scene_of
+from losh.masking.fallback.pieces import confirmed, parted, sharpened, steadied
+from losh.masking.fallback.requests import Drawing, Request, Vocabulary
+from losh.masking.fallback.subjects import CORES, Subject
+from losh.masking.fallback.tracks import Flow, Tracks, add_mask, empty_track
+from losh.masking.fallback.untrained import stored_answers
+from losh.masking.fallback.words import Embed, kind_of, synonym_of
+from losh.masking.inference.tracker import WholeVideoTracker
+from losh.masking.zero_shot.losh_sam2 import LoshSam2
+from losh.networks.pretrained.weights import find_weights
+from losh.short_text.wording import class_of
+
+SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5
+"""Cosines from which two names mean one subject, for SigLIP and for the chooser's word encoder.
+"Vocal cord" reaches both with "vocal fold", and "tongue" neither."""
+CHUNK = 8
+"""Frames at once for the head, whose masks do not depend on that number."""
+GAP = 0.02
+"""Half the width of a thing that may lie across another, as a share of the frame's height."""
+
+
+@dataclass(frozen=True)
+class TrainedFirst(LoshSam2):
+    """See the module.
+
+    Attributes:
+        network: None leaves every sentence to losh_sam2.
+        record: the model file's entry `fallback`.
+        stored: data/candidates/D, where losh_sam2's answers for a dataset's videos wait.
+    """
+
+    network: WholeVideoTracker | None = field(default=None, kw_only=True)
+    record: dict[str, Any] = field(default_factory=dict, kw_only=True)
+    stored: Path | None = field(default=None, kw_only=True)
+
+    @cached_property
+    def subjects(self) -> dict[str, Subject]:
+        """All that training has seen, by name."""
+        return {
+            name: Subject(**one | {"sentences": [*map(tuple, one["sentences"])]})
+            for name, one in self.record["subjects"].items()
+        }
+
+    @property
+    def description(self) -> str:
+        """See CandidateModel."""
+        learnt = ", ".join(name for name, one in self.subjects.items() if one.pays)
+        other = super().description
+        return (
+            f"trained for: {learnt}; else {other}" if learnt else f"{other}; training did not help"
+        )
+
+    def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
+        """See CandidateModel. The head's candidates are tracked already."""
+        own = self.by_head(video, self.readings(video, [long for long, _ in sentences]))
+        others = [pair for pair in sentences if pair[0] not in own]
+        untrained = iter(self._untrained(video, others) if others else ())
+        return [own.get(long) or next(untrained) for long, _ in sentences]
+
+    def readings(self, video: Video, sentences: Sequence[str]) -> dict[str, Request]:
+        """Return what the head is asked for those of the sentences that it answers in a video."""
+        if self.network is None or not any(one.pays for one in self.subjects.values()):
+            return {}
+        vocabulary, is_familiar, requests = Vocabulary(self.subjects), self.is_familiar(video), {}
+        for sentence in dict.fromkeys(sentences):
+            names = vocabulary.subjects_of(sentence) or (is_familiar and self._synonyms(sentence))
+            if not names and is_familiar:
+                self._note(f'{self.name} masks "{sentence}": no training sentence has its subject')
+            if not names or not all(self.subjects[name].pays for name in names):
+                continue
+            if not is_familiar:
+                self._note(f'{self.name} masks "{sentence}": the training clips look different')
+                continue
+            requests[sentence] = request = vocabulary.request(sentence, names)
+            if request.unknown:
+                asked = '" and "'.join(long for long, _ in request.drawing.shown)
+                unknown = " ".join(request.unknown)
+                self._note(f'"{sentence}" is read as "{asked}": training has not seen "{unknown}"')
+        return requests
+
+    def _synonyms(self, sentence: str) -> list[str]:
+        """Return the subject that a sentence names by another noun, if there is one."""
+        name = kind_of(sentence)
+        if not name or class_of(name, self._classes):  # losh_sam2 tells a truck from a car
+            return []
+        return [*filter(None, [synonym_of(name, self.subjects, self._encoders())])]
+
+    @cached_property
+    def _classes(self) -> list[str]:
+        config = find_weights(self.params.class_detector).folder / "config.json"
+        return [*read_json(config, "losh doctor").get("id2label", {}).values()]
+
+    def _encoders(self) -> Iterator[tuple[Embed, float]]:
+        assert self.network is not None
+        texts = self.network.predictor.texts
+        yield (lambda name: texts.embedding(f"the {name}")), SAME_FOR_SIGLIP
+        if isinstance(chooser := self.own_chooser, TrainedChooser):
+            yield chooser.loaded()[1].__getitem__, SAME_FOR_WORDS
+
+    def is_familiar(self, video: Video) -> bool:
+        """Whether any of three frames resembles a training frame; True while that is not known."""
+        if "footage" not in self.record:
+            return True
+        assert self.network is not None
+        footage, predictor = Footage(**self.record["footage"]), self.network.predictor
+        numbers = dict.fromkeys(video.count * part // 6 for part in (1, 3, 5))
+        frames: Iterator[Any] = (next(frames_from(video, t)).image for t in numbers)
+        if (features := self.network.features) and isinstance(video, StoredVideo):
+            frames = (features.window(video.name, [video.indices[t]])[0][0] for t in numbers)
+        return any(footage.has(scene_of(predictor, frame)) for frame in frames)
+
+    def by_head(self, video: Video, requests: dict[str, Request]) -> dict[str, Ranking]:
+        """Return each sentence's ranking of the head's objects."""
+        if not requests:
+            return {}
+        wholes, parts = self._objects(video, [*requests.values()])
+        key_frames, rankings = cache(partial(self.key_frames, video)), {}
+        for sentence, request in requests.items():
+            whole = wholes[request.drawing]
+            if request.is_whole:
+                seen = [whole] if any(whole.masks) else []
+                ranking = Ranking.of(sentence, seen, [whole.score], range(len(seen)))
+            else:
+                own, chooser = parts[request.drawing].candidates, self.chooser or self.own_chooser
+                by_looks = request.by_looks or self.chooser is not None
+                ranking = choose(sentence, request.said, own, chooser, key_frames, by_looks)
+            like = parts[request.like].candidates if request.like else []
+            others = [replace(one, score=0.0) for one in like if not _lies_in(one, whole)]
+            rankings[sentence] = replace(ranking, options=[*ranking.options, *others])
+        return rankings
+
+    def _objects(
+        self, video: Video, requests: Sequence[Request]
+    ) -> tuple[dict[Drawing, Candidate], dict[Drawing, Tracks]]:
+        """Return each drawing as one object and, where a request needs that, as several."""
+        assert self.network is not None
+        likes = {one.drawing: one.like for one in requests if not one.is_whole}
+        likes = dict.fromkeys(one.like for one in requests if one.like) | likes
+        parts = {drawing: Tracks(video.count) for drawing in likes}
+        wholes = {x: empty_track(video.count) for x in (*parts, *(r.drawing for r in requests))}
+        pairs = sorted({pair for one in wholes for pair in (*one.shown, *one.barred)})
+        has_cores = self.record.get("cores")
+        pairs += [CORES] * bool(parts and has_cores)
+        frames, size, flow = steadied(self.network.start(video, pairs)), video.size, Flow()
+        bar = Progress(frames, "mask frames", video.count, unit="frame", leave=False)
+        for t, (image, objects) in enumerate(bar):
+            image = resize_frame(image, size)  # pictures of a folder may differ by a pixel
+            cell = math.ceil(size[0] / objects[0].logits[0].shape[1])  # in px
+            radius = max(cell // 2, 1) if has_cores else cell  # format 5 has coarser outlines
+            maps = {pair: one.probability(size) for pair, one in zip(pairs, objects, strict=True)}
+            masks, probabilities = {}, {one: one.probability(maps) for one in wholes}
+            for drawing, probability in probabilities.items():
+                mask = sharpened(probability, image, radius) > self.network.predictor.threshold
+                masks[drawing] = confirmed(mask, probability)
+                add_mask(wholes[drawing], t, masks[drawing], probability)
+            moves = flow.add(image) if parts else np.empty(0)
+            cores = maps[CORES] if CORES in maps else np.ones(size)
+            for drawing, like in likes.items():
+                kind = masks[like] if like else None
+                labels = parted(masks[drawing], cores, kind, round(GAP * size[0]))
+                parts[drawing].add(t, labels, probabilities[drawing], moves)
+        return wholes, parts
+
+    def _untrained(self, video: Video, sentences: Expressions) -> list[Ranking]:
+        if self.stored is None or not isinstance(video, StoredVideo):
+            return super().propose(video, sentences)
+        found = stored_answers(self.stored, video, sentences, self.params)
+        return [
+            Ranking(long, found[long], bool(found[long]), max(1, len(found[long])))
+            for long, _ in sentences
+        ]
+
+    def untrained(self) -> TrainedFirst:
+        """Return the model without its network."""
+        return replace(self, network=None)
+
+    def _note(self, text: str) -> None:
+        if self.stored is None:  # an evaluation has its table
+            print(f"note: {text}", file=sys.stderr)
+
+
+def _lies_in(one: Candidate, whole: Candidate) -> bool:
+    """Whether most of an object lies in another, in the frame where it is largest."""
+    mask, other = one.mask, whole.masks[one.frame]
+    return bool(mask and other and share_within(mask, other) > 0.5)

@@ -1,0 +1,135 @@
+"""Associate the head's objects from frame to frame, so that each keeps its identity (ours).
+
+The head sees every frame, so optical flow has one step to bridge and SAM 2 is not needed.
+"""
+
+from dataclasses import dataclass
+
+import cv2
+import numpy as np
+from scipy.ndimage import find_objects
+from scipy.optimize import linear_sum_assignment
+
+from losh.core.media.masks import encode
+from losh.masking.candidates.candidate import Candidate
+from losh.masking.fallback.pieces import nearest
+from losh.masking.tracking.pictures import quick_flow
+from losh.masking.tracking.thresholds import HIDDEN, ON_OTHERS
+
+FLOW_SIDE = 192
+"""Pixels of both sides at which flow is estimated."""
+PATIENCE = 15
+"""Frames for which a lost object is waited for."""
+SETTLED = 3
+"""Frames in which objects must have been seen apart before a merger of them is cut."""
+
+
+class Flow:
+    """The optical flow from each frame that is added to the next."""
+
+    def __init__(self) -> None:
+        self._last: np.ndarray | None = None
+
+    def add(self, image: np.ndarray) -> np.ndarray:
+        """Take a frame, uint8 [H, W, 3]; return the way down and right in its pixels, [h, w, 2]."""
+        grey = cv2.cvtColor(image, cv2.COLOR_RGB2GRAY)
+        grey = cv2.resize(grey, (FLOW_SIDE, FLOW_SIDE), interpolation=cv2.INTER_AREA)
+        last, self._last = self._last, grey
+        flow = np.zeros((*grey.shape, 2)) if last is None else quick_flow(last, grey)[..., ::-1]
+        return flow * image.shape[:2] / FLOW_SIDE
+
+
+@dataclass
+class _Track:
+    candidate: Candidate
+    pixels: np.ndarray
+    """float [n, 2]: the rows and columns of its last mask, as flow has carried them."""
+    missed: int = 0
+    apart: int = 0
+    """Frames in which the head saw it by itself, less those in which it was cut from a merger."""
+
+
+class Tracks:
+    """The objects of one mask through a video of `count` frames."""
+
+    def __init__(self, count: int) -> None:
+        self.count = count
+        self.candidates: list[Candidate] = []
+        self._live: list[_Track] = []
+
+    def add(self, t: int, labels: np.ndarray, probability: np.ndarray, flow: np.ndarray) -> None:
+        """Take frame `t`.
+
+        Args:
+            labels: of `parted`, [H, W]; they are changed where a merger is cut.
+            probability: the head's, [H, W].
+            flow: of `Flow.add`.
+        """
+        size = np.array(labels.shape)
+        for one in self._live:
+            cells = (one.pixels * FLOW_SIDE // size).astype(int)
+            moved = one.pixels + np.median(flow[cells[:, 0], cells[:, 1]], 0)
+            one.pixels, one.missed = moved.clip(0, size - 1), one.missed + 1
+        self._cut_mergers(labels)
+        objects = [
+            np.argwhere(labels[box] == number) + np.array([side.start for side in box])
+            for number, box in enumerate(find_objects(labels), 1)
+            if box
+        ]
+        tracks = self._matched(labels, objects)
+        for i, pixels in enumerate(objects):
+            if i not in tracks:
+                self.candidates.append(empty_track(self.count))
+                self._live.append(tracks.setdefault(i, _Track(self.candidates[-1], pixels)))
+            one = tracks[i]
+            one.pixels, one.missed, one.apart = pixels, 0, one.apart + 1
+            add_mask(one.candidate, t, labels == labels[*pixels[0]], probability)
+        self._live = [one for one in self._live if one.missed < PATIENCE]
+
+    def _cut_mergers(self, labels: np.ndarray) -> None:
+        """Share out an object that covers several, which were apart more often than not."""
+        within: dict[int, list[_Track]] = {}
+        for one in (one for one in self._live if one.missed == 1 and one.apart >= SETTLED):
+            shares = _shares(labels, one)
+            if (number := int(shares.argmax())) and shares[number] > ON_OTHERS:
+                within.setdefault(number, []).append(one)
+        for number, tracks in ((n, tracks) for n, tracks in within.items() if len(tracks) > 1):
+            seeds = np.zeros((len(tracks), *labels.shape), bool)
+            for seed, one in zip(seeds, tracks, strict=True):
+                seed[*one.pixels.round().astype(int).T], one.apart = True, one.apart - 2
+            merger = labels == number
+            labels[merger] = labels.max() + 1 + nearest([*seeds])[merger]
+
+    def _matched(self, labels: np.ndarray, objects: list[np.ndarray]) -> dict[int, _Track]:
+        """Pair objects and tracks by their overlap, or else by nearness and like size."""
+        if not (objects and self._live):
+            return {}
+        numbers = [labels[*pixels[0]] for pixels in objects]
+        areas, centres = np.array([*map(len, objects)]), np.array([x.mean(0) for x in objects])
+        gains = []
+        for one in self._live:
+            shared = _shares(labels, one)[numbers] * len(one.pixels)
+            smaller, larger = (f(areas, len(one.pixels)) for f in (np.minimum, np.maximum))
+            away = np.linalg.norm(centres - one.pixels.mean(0), axis=1) / (HIDDEN * smaller**0.5)
+            near = (1 - away).clip(0) * smaller / larger / one.missed
+            gains.append(shared / np.maximum(smaller + larger - shared, larger) + near / 4)
+        pairs = zip(*linear_sum_assignment(gains, maximize=True), strict=True)
+        return {j: self._live[i] for i, j in pairs if gains[i][j] > 0}
+
+
+def _shares(labels: np.ndarray, track: _Track) -> np.ndarray:
+    """Return the share of a track's pixels that lie on each label."""
+    under = labels[*track.pixels.round().astype(int).T]
+    return np.bincount(under, minlength=labels.max() + 1) / len(under)
+
+
+def empty_track(count: int) -> Candidate:
+    """Return an object that none of `count` frames shows yet."""
+    return Candidate(0.0, [None] * count, confidences=dict.fromkeys(range(count), 0.0))
+
+
+def add_mask(candidate: Candidate, t: int, mask: np.ndarray, probability: np.ndarray) -> None:
+    """Set an object's mask in frame `t`. Its score is the highest of its mean probabilities."""
+    if code := encode(mask):
+        candidate.masks[t], candidate.confidences[t] = code, float(probability[mask].mean())
+        candidate.score = max(candidate.score, candidate.confidences[t])

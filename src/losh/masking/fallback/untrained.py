@@ -1,0 +1,160 @@
+"""Stage find_candidates under train.fallback: the untrained model's masks, and their scores.
+
+Training compares itself with the scores, and evaluation reads the masks. So no experiment runs the
+untrained model again.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict
+from pathlib import Path
+from statistics import fmean
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from losh.core.media.j_and_f import j_and_f
+from losh.core.media.stores import FrameStore
+from losh.core.media.videos import StoredVideo
+from losh.core.params import Params, ZeroShotParams
+from losh.core.runtime.files import quoted, read_json, resolve_in_repo, write_json
+from losh.core.runtime.stage import SCRATCH, draw, fingerprint, stage_digest
+from losh.data.clips.samples import read_expressions
+from losh.data.validation import VALID, held_out_videos
+from losh.masking.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
+from losh.masking.fallback.subjects import UNTRAINED, Groundwork
+from losh.masking.fallback.words import kind_of, kinds_of
+from losh.masking.zero_shot.find import Search, Task, find_candidates, find_in_stored_video
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+PROBED = 2
+"""Frames and sentences on which a subject is tried that no held-out clip has."""
+
+
+def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path = SCRATCH) -> None:
+    """Write data/candidates/<name> for `train.start_from` or `train.fallback`.
+
+    A fallback masks the clips that are not trained on, up to `train.fallback_clips` of a split for
+    each subject. Subjects that no held-out clip has are tried in a few training frames. Their
+    scores go into the `Groundwork`.
+
+    Raises:
+        UserError: see `find_candidates`.
+    """
+    if params.fallback_model is None:
+        find_candidates(name, params.zero_shot_model, params.zero_shot, root, scratch)
+        return
+    store = FrameStore(root / "frames" / name)
+    table = read_expressions(root / "short_text" / f"{name}.csv")
+    table = table[table["video"].isin(store.videos)]
+    seen = table[table["split"].isin(["train", VALID])]
+    subjects = kinds_of(((row.video, row.instance), row.text) for row in seen.itertuples())
+    table = table.assign(subject=[subjects.get(text) or kind_of(text) for text in table["text"]])
+    held_out = table["video"].isin(held_out_videos(name, table, params, store.index, subjects))
+    is_whole = held_out | (table["split"] != "train")
+    searches = _sample(table[is_whole], params.train.fallback_clips)
+    probes = {}
+    if name in params.train.datasets:
+        probes = _probes(store, table[~is_whole], {*table["subject"][held_out]}, subjects)
+    find_candidates(name, params.fallback_model, params.zero_shot, root, scratch, searches | probes)
+    out, compared = root / "candidates" / name, sorted({*table["video"][held_out]} & {*searches})
+    scores: dict[str, list[float]] = {}
+    for text, score in _scores(store, out, {video: searches[video] for video in compared} | probes):
+        scores.setdefault(subjects[text], []).append(score)
+    ground = Groundwork(subjects, {}, scores, compared, params.zero_shot.model_dump())
+    write_json(out / UNTRAINED, asdict(ground))
+
+
+def stored_answers(
+    folder: Path, video: StoredVideo, sentences: Expressions, params: ZeroShotParams
+) -> Candidates:
+    """Return the untrained model's objects for sentences about a dataset's video.
+
+    A video that the stage left out is searched now, and kept in scratch for other experiments.
+
+    Args:
+        folder: data/candidates/<name>.
+    """
+    from losh.masking.candidates.stored import read_candidates
+
+    if not (path := answers_file(folder, video.name)).is_file():
+        index, code = read_json(folder / "index.json", "dvc repro"), stage_digest("find_candidates")
+        asked = sorted(map(tuple, sentences)), video.store.frames_digest(video.name)
+        mark = fingerprint(index, code, params.model_dump(), asked)
+        path = resolve_in_repo(folder.parents[2] / SCRATCH / "fallback") / f"{mark}.json.gz"
+        if not path.is_file():
+            task = Task(video.name, sentences, path)
+            find_in_stored_video(video.store.root, index["fallback"], params, True, task)
+    return read_candidates(path)
+
+
+def answers_file(folder: Path, video: str) -> Path:
+    """Return where the stage puts a video's objects, if it searches that video."""
+    return folder / f"{quoted(video)}.json.gz"
+
+
+def compared_masks(
+    video: StoredVideo, objects: Sequence[Candidate], instance: str, frames: Sequence[int] = ()
+) -> Iterator[tuple[int, np.ndarray, np.ndarray, np.ndarray]]:
+    """Yield `frames`, or else each annotated one, with the objects' mask, the true one and void."""
+    store, index = video.store, video.store.videos[video.name]
+    for t in frames or index["annotated"]:
+        masks, void = store.masks(video.name, t), store.void(video.name, t)
+        if void is None:
+            sizes = [mask.shape for mask in masks.values()] or [(index["height"], index["width"])]
+            void = np.zeros(sizes[0], bool)
+        mask = FoundObject.in_frame(objects, video.indices.index(t)).mask(void.shape)
+        yield t, mask, masks.get(instance, np.zeros_like(void)), void
+
+
+def _sample(table: pd.DataFrame, most: int | None) -> dict[str, Search]:
+    """Draw videos until each subject has `most` of them in each split, or all that there are."""
+    counts, searches = Counter[tuple[str, str]](), {}
+    for video, rows in sorted(table.groupby("video"), key=lambda group: draw(group[0])):
+        keys = {*zip(rows["split"], rows["subject"], strict=True)}
+        if most is None or any(counts[key] < most for key in keys):
+            counts.update(keys)
+            searches[video] = Search(rows)
+    return dict(sorted(searches.items()))
+
+
+def _probes(
+    store: FrameStore, table: pd.DataFrame, covered: set[str], subjects: Mapping[str, str]
+) -> dict[str, Search]:
+    """Give each subject that is not `covered` a few frames of the clip that shows it most."""
+    rows, frames = dict[str, list[Any]](), dict[str, set[int]]()
+    for subject, own in table.groupby(table["text"].map(subjects)):
+        shown = {
+            row.Index: [
+                int(t)
+                for t, seen in store.videos[row.video]["instances"].items()
+                if row.instance in seen
+            ]
+            for row in own.itertuples()
+        }
+        best = max(shown, key=lambda i: len(shown[i]))
+        if subject in covered or not shown[best]:
+            continue
+        video = own["video"][best]
+        is_shown = (own["video"] == video) & (own["instance"] == own["instance"][best])
+        rows.setdefault(video, []).extend(own.index[is_shown][:PROBED])
+        parts = np.array_split(sorted(shown[best]), PROBED)
+        frames.setdefault(video, set()).update(int(p[len(p) // 2]) for p in parts if len(p))
+    return {video: Search(table.loc[rows[video]], sorted(frames[video])) for video in sorted(rows)}
+
+
+def _scores(
+    store: FrameStore, out: Path, searches: dict[str, Search]
+) -> Iterator[tuple[str, float]]:
+    """Yield each sentence with its mean J&F over the annotated frames that were searched."""
+    from losh.masking.candidates.stored import read_candidates
+
+    for video, search in searches.items():
+        found, stored = read_candidates(answers_file(out, video)), StoredVideo(store, video)
+        for row in search.rows.itertuples():
+            frames = compared_masks(stored, found[row.text], row.instance, search.frames or ())
+            yield row.text, fmean(fmean(j_and_f(*masks)) for _, *masks in frames)

@@ -1,0 +1,99 @@
+"""What the head is taught, for each way in which users label."""
+
+from types import SimpleNamespace
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+from losh.bases.light.dense import DenseObjective
+from losh.bases.light.parameters import Losses
+from losh.data.clips.samples import Sample
+from losh.masking.fallback.lessons import DOUBT, Cores, Syllabus
+from losh.masking.fallback.subjects import CORES
+from losh.masking.fallback.words import kinds_of
+from losh.networks.losh.structures import Targets
+
+PLACES = {"1": 20, "2": 40, "3": 80, "": 110}
+"""The middle of each object in row 15; the first two touch, and "" is background."""
+
+
+def masks_of(names):
+    masks = {name: np.zeros((30, 120), bool) for name in names}
+    for name, mask in masks.items():
+        mask[5:25, PLACES[name] - 10 : PLACES[name] + 10] = True
+    return masks
+
+
+def taught(*clips):
+    """Return phrase -> (is it shown, its weight) at PLACES, in the first clip.
+
+    A clip is its objects, and sentence -> object.
+    """
+    samples, videos = [], {}
+    for video, (objects, rows) in zip("ab", clips, strict=False):
+        unions = {name: name.split("+") for name in rows.values() if "+" in name}
+        videos[video] = {"instances": {"0": [*objects, *unions]}, "unions": unions}
+        samples += [
+            Sample(text, "d", video, "", "", name, text, text, (0,), (0,), dense=True)
+            for text, name in rows.items()
+        ]
+    kinds = kinds_of(((one.video, one.instance), one.long) for one in samples)
+    lessons = {}
+    for one in Syllabus(samples, kinds, {"d": SimpleNamespace(videos=videos)}).samples():
+        if one.video == "a":
+            mask, weights = one.lesson(masks_of(clips[0][0]))
+            lessons[one.long] = [
+                (mask[15, x], pytest.approx(weights[15, x])) for x in PLACES.values()
+            ]
+    return lessons
+
+
+YES, NO, MAYBE, UNKNOWN = (True, 1), (False, 1), (False, DOUBT), (False, 0)
+
+
+def test_an_object_without_a_sentence_is_taught_where_the_labels_hold_one_kind():
+    lessons = taught(("123", {"the leftmost cell": "1"}), ("123", {"all the cells": "1+2+3"}))
+    assert lessons["the cell"] == [YES, YES, YES, NO]
+    assert lessons[CORES[0]] == [YES, YES, YES, UNKNOWN]
+
+
+def test_an_object_without_a_sentence_is_never_background():
+    assert taught(("123", {"the leftmost cell": "1"}))["the cell"] == [YES, MAYBE, MAYBE, NO]
+
+
+def test_nothing_is_sure_background_where_only_the_meant_thing_is_outlined():
+    assert taught(("1", {"the largest cell": "1"}))["the cell"] == [YES, MAYBE, MAYBE, MAYBE]
+    assert taught(("1", {"the cells": "1"}))["the cell"] == [YES, NO, NO, NO]
+
+
+def test_own_words_are_taught_against_the_other_objects_of_the_kind():
+    lessons = taught(("123", {"the ripe one": "1", "the green tomatoes": "2+3"}))
+    assert lessons["the ripe tomato"] == [YES, NO, NO, NO]
+    assert lessons["the tomato"][:3] == [YES, YES, YES]
+
+
+def test_a_kind_of_other_clips_is_taught_as_absent_only_on_named_objects():
+    lessons = taught(("12", {"the tool": "1"}), ("1", {"the tube": "1"}))
+    assert lessons["the tube"] == [NO, UNKNOWN, UNKNOWN, UNKNOWN]
+
+
+def test_cores_lie_apart_and_a_thin_thing_keeps_its_own():
+    masks = masks_of("12") | {"wire": np.zeros((30, 120), bool)}
+    masks["wire"][27:29] = True
+    cores, _ = Cores(frozenset(masks))(masks)
+    assert cv2.connectedComponents(cores.view(np.uint8))[0] - 1 == 3 and cores[masks["wire"]].all()
+
+
+def test_the_loss_spares_a_doubtful_cell_that_the_head_takes_for_the_thing():
+    objective, void = (
+        DenseObjective(Losses.model_construct(entropy=1, dice=1)),
+        torch.zeros(1, 4, 16),
+    )
+    void[..., 8:] = 1 - DOUBT
+    target = Targets(torch.zeros(1, 1, 4, 16, dtype=bool), 0, torch.tensor([False]), void=void)
+    logits = torch.tensor([[[[2.0, -2, 2, -2]]]], requires_grad=True)
+    losses = objective.losses(None, logits, objective.prepare_targets([target], (4, 16)), [], None)
+    sum(loss.sum for loss in losses.values()).backward()
+    assert logits.grad.flatten().sign().tolist() == [1, 1, 0, 1]
