@@ -211,7 +211,9 @@ def _outdated(name: str, root: Path, chosen: ComparedRun | None) -> str:
     if why := Provenance(None, root).outdated(name):
         return f"The scores of {name} here are those of an earlier run: {why}. Run `dvc repro`"
     if chosen and (why := Provenance(chosen.commit, root).outdated(name)):
-        return f"{chosen.name} has no scores of its own for {name}: {why}"
+        advice = f"`dvc exp apply {chosen.name} && dvc repro` scores it"
+        advice = advice if chosen.start else "Name a commit that was made after `dvc repro`"
+        return f"{chosen.name} has no scores of its own for {name}: {why}. {advice}"
     return ""
 
 
