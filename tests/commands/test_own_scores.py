@@ -141,6 +141,7 @@ def test_a_key_that_no_stage_reads_is_named_with_the_one_that_is(params, compare
         ({"train__losses__consistency": 0.0}, "flow.iterations", "train.losses.consistency"),
         ({"train__schedule": "cosine"}, "train.gamma", "train.schedule"),
         ({"model__short_stream": False}, "train.losses.intersection", "model.short_stream"),
+        ({}, "train.fallback_clips", "train.fallback"),
         ({}, "zero_shot.threshold", "train.start_from"),
     ],
 )

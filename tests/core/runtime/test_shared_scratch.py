@@ -12,13 +12,18 @@ from fixtures.fake_estimator import FakeEstimator
 from fixtures.own_folder_fixture import make_own_folder
 from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES
 
+from losh.core.media.stores import FrameStore
+from losh.core.media.videos import StoredVideo
 from losh.core.params import FolderParams, PublishedParams, ZeroShotParams
 from losh.core.runtime import digests
+from losh.core.runtime.files import write_json
 from losh.data import frames
 from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.download.versions import version_of
 from losh.data.flow import compute
+from losh.masking.candidates.stored import write_candidates
+from losh.masking.fallback import untrained
 from losh.masking.zero_shot import find
 from losh.networks.pretrained.weights import Weights
 
@@ -83,6 +88,18 @@ def test_only_the_project_removes_the_searches_of_other_parameters(searched):
         assert searched(0, threshold=0.123) == [0]
     assert searched(0) == []
     assert len(list(Path("scratch/find_candidates/tiny").iterdir())) == 1
+
+
+def test_a_video_that_the_stage_left_out_is_searched_once(tiny_data, monkeypatch):
+    store = FrameStore(tiny_data / "frames/tiny")
+    video, folder = StoredVideo(store, min(store.videos)), Path("data/candidates/tiny")
+    search = Mock(side_effect=lambda *given: write_candidates(given[-1].target, {"a": []}))
+    monkeypatch.setattr(untrained, "find_in_stored_video", search)
+    for place in (copy("tmp1"), copy("standalone/tmp2"), nullcontext()):
+        with place:
+            write_json(folder / "index.json", {"fallback": "losh_sam2"})
+            found = untrained.stored_answers(folder, video, [("a", "a")], ZeroShotParams())
+        assert found == {"a": []} and search.call_count == 1
 
 
 def test_frames_and_flow_of_a_copy_serve_the_project(monkeypatch):

@@ -76,6 +76,8 @@ def _rules(params: Params, given: dict[str, Any]) -> Iterator[tuple[tuple[str, .
         yield (f"{model.base}.epochs",), "train.epochs is set, and is read instead"
     if train.losses.consistency == 0:
         yield ("flow.", "train.consistency."), "train.losses.consistency is 0"
+    if train.fallback is None:
+        yield ("train.fallback_clips",), "train.fallback is null"
     if train.schedule != "milestones":
         yield ("train.milestones", "train.gamma"), f"train.schedule is {train.schedule}"
     if not model.short_stream:
