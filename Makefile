@@ -32,7 +32,7 @@ test-slow: $(VENV)/.test-model ## of those, the ones marked slow
 test-manual: $(VENV)/.test-model ## of those, the README's commands and the workflow from a wheel
 	python -m pytest tests/workflow/test_readme.py tests/workflow/test_wheel.py -n 2 -m slow -rs
 
-test-default: install ## check the default's score; trains if dvc.lock is out of date, or TRAIN=1
+test-default: install ## check the default's gain over its control, which is trained if dvc.lock is out of date or TRAIN=1
 	python scripts/check_default.py$(if $(TRAIN), --train)
 
 test-slurm: $(VENV)/.test-model ## test scripts/slurm on a real Slurm of two nodes; needs root

@@ -1,22 +1,32 @@
-"""Check the score of the default, for CI. Usage: python scripts/check_default.py [--train]
+"""Check that the default beats its control. Usage: python scripts/check_default.py [--train]
 
-It runs `make run` first if dvc.lock records other code or parameters than these, or with --train.
-Otherwise the committed score is that of this code. It needs neither data nor DVC's cache.
+The control is the README's experiment: the same training with LoSh switched off. It is trained,
+after `make run`, if dvc.lock records other code or parameters than these, or with --train.
+`make run` repeats no stage that is up to date. Otherwise the committed score is compared with the
+recorded control, which needs neither data nor DVC's cache.
 """
 
 import argparse
 import json
+import os
 import subprocess
 from pathlib import Path
+from uuid import uuid4
 
 import yaml
 
-from losh.commands.experiments import dvc
+from losh.commands.ablation.results import read_table
+from losh.commands.experiments import cached_output, dvc
 from losh.errors import UserError, friendly
 
 SCORES = Path("metrics/eval/moving_shapes.json")
+RECORDED = Path("metrics/default_ablation.csv")
+WITHOUT_LOSH = ("model.short_stream=false", "train.losses.consistency=0")
+"""Cross-attention and the intersection loss go with the short stream."""
 LOWEST = 0.65
-"""Of mean IoU. Seeds and processors have given 0.68 to 0.70."""
+"""Of mean IoU."""
+LEAST_GAIN = 0.05
+"""In mean IoU, over the control."""
 OUTPUTS = ("data/", "metrics/")
 
 
@@ -43,20 +53,53 @@ def out_of_date() -> list[str]:
     ]
 
 
+def train_control() -> float:
+    """Return the mean IoU of the base alone, trained in a copy of the workspace."""
+    name = f"control-{uuid4().hex[:8]}"
+    # An experiment is a commit, and CI has no author.
+    for role in ("AUTHOR", "COMMITTER"):
+        os.environ.setdefault(f"GIT_{role}_NAME", "check_default")
+        os.environ.setdefault(f"GIT_{role}_EMAIL", "check_default@example.invalid")
+    options = [part for change in WITHOUT_LOSH for part in ("-S", change)]
+    dvc("exp", "run", "--temp", "--name", name, *options, shown=True)
+    scores = cached_output(SCORES, name)
+    dvc("exp", "remove", name)
+    if scores is None:
+        raise UserError(f"the control has no {SCORES}", "See above")
+    return float(json.loads(scores)["mean_iou"])
+
+
+def recorded_control() -> float:
+    """Return the recorded mean IoU of the base alone with this seed; NaN if there is none."""
+    seed = yaml.safe_load(Path("params.yaml").read_text(encoding="utf-8"))["train"]["seed"]
+    runs = read_table(RECORDED)
+    alike = (runs["row"] == "base") & (runs["seed"] == seed) & (runs["changes"] == "")
+    return float(runs.loc[alike, "mean_iou"].mean())
+
+
 def check_default(train: bool) -> None:
-    """Run the default if need be, and refuse a low score.
+    """Run the default and its control if need be, and refuse a low score or a small gain.
 
     Raises:
-        UserError: the run fails, or its mean IoU is below `LOWEST`.
+        UserError: a run fails, or mean IoU is below `LOWEST` or not `LEAST_GAIN` above the
+            control's.
     """
     changed = out_of_date()
     print(f"dvc.lock is {'out of' if changed else 'up to'} date", *changed, sep="\n  ", flush=True)
-    if (train or changed) and subprocess.run(["make", "run"], check=False).returncode:
+    runs = train or bool(changed)
+    if runs and subprocess.run(["make", "run"], check=False).returncode:
         raise UserError("`make run` failed", "See above")
     score = json.loads(SCORES.read_text(encoding="utf-8"))["mean_iou"]
     if not score >= LOWEST:  # NaN too
         raise UserError(f"{SCORES}: mean_iou is {score}, below {LOWEST}", "The default got worse")
-    print(f"mean_iou is {score}, at least {LOWEST}")
+    control = train_control() if runs else recorded_control()
+    source = "trained now" if runs else str(RECORDED)
+    found = f"mean_iou is {score} with LoSh and {control:.4f} without ({source})"
+    if not score - control >= LEAST_GAIN:
+        raise UserError(
+            f"{found}: the gain is below {LEAST_GAIN}", "The default no longer shows what LoSh adds"
+        )
+    print(f"{found}: at least {LOWEST}, and a gain of at least {LEAST_GAIN}")
 
 
 if __name__ == "__main__":

@@ -1,23 +1,28 @@
-"""CI's choice whether to train the default: real DVC, in a clone of a workflow of two stages."""
+"""CI's check of the default against its control: real DVC, on a workflow of two stages."""
 
 import runpy
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 from dvc.repo import Repo
 from project import ROOT
 
+from losh.commands.experiments import references
 from losh.errors import UserError
 
 pytestmark = pytest.mark.integration
 
 SCRIPT = runpy.run_path(str(ROOT / "scripts/check_default.py"))
+LOSH, CONTROL, RECORDED = "src/true-1", "src/false-0", "metrics/default_ablation.csv"
 FILES = {
     "dvc.yaml": """
 stages:
   train:
-    cmd: mkdir -p data && cp src/code data/model
+    cmd:
+      - mkdir -p data && cp src/${model.short_stream}-${train.losses.consistency} data/model
+      - echo ${model.short_stream} >> $TRAININGS
     deps: [src]
     params: [seed]
     outs: [data/model]
@@ -26,10 +31,23 @@ stages:
     deps: [data/model]
     metrics: [metrics/eval/moving_shapes.json: {cache: false}]
 """,
-    "params.yaml": "seed: 0\nunused: 0\n",
-    "src/code": '{"mean_iou": 0.7}',
-    ".gitignore": "/data\n",
-    "Makefile": "run:\n\ttouch ran && cp src/code metrics/eval/moving_shapes.json\n",
+    "params.yaml": """
+seed: 0
+unused: 0
+datasets: {moving_shapes: {}}
+model: {short_stream: true}
+train: {seed: 0, losses: {consistency: 1}}
+""",
+    LOSH: '{"mean_iou": 0.7}',
+    CONTROL: '{"mean_iou": 0.6}',
+    RECORDED: """base,row,seed,changes,weights,dataset,start,state,mean_iou
+sgmg,base,0,,,moving_shapes,0123456,success,0.61
+sgmg,base,0,train.learning_rate=1,,moving_shapes,0123456,success,0.1
+sgmg,base,1,,,moving_shapes,0123456,success,0.1
+sgmg,all,0,,,moving_shapes,0123456,success,0.7
+""",
+    ".gitignore": "/data\n/trainings\n",
+    "Makefile": f"run:\n\ttouch ran && {sys.executable} -m dvc repro\n",
 }
 
 
@@ -40,13 +58,18 @@ def edit(name, old, new):
 @pytest.fixture(autouse=True)
 def fresh_clone(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("TRAININGS", str(tmp_path / "trainings"))
     Path("src").mkdir()
+    Path("metrics").mkdir()
+    for role in ("AUTHOR", "COMMITTER"):
+        monkeypatch.setenv(f"GIT_{role}_NAME", "t")
+        monkeypatch.setenv(f"GIT_{role}_EMAIL", "t@example.invalid")
     for name, text in FILES.items():
         Path(name).write_text(text)
     subprocess.run(["git", "init", "-q"], check=True)
     with Repo.init() as repo:
         repo.reproduce()
-    subprocess.run("git add -A && git clean -qfdx", shell=True, check=True)
+    subprocess.run("git add -A && git commit -qm start && git clean -qfdx", shell=True, check=True)
 
 
 def test_a_current_lock_trains_only_on_request():
@@ -57,20 +80,42 @@ def test_a_current_lock_trains_only_on_request():
     assert Path("ran").exists()
 
 
+def test_after_make_run_only_the_control_is_trained():
+    subprocess.run(["make", "run"], check=True)
+    Path("trainings").unlink()
+    SCRIPT["check_default"](train=True)
+    assert Path("trainings").read_text() == "false\n"
+
+
 def test_changed_code_trains_and_a_low_score_fails():
-    edit("src/code", "0.7", "0.649")
+    edit(LOSH, "0.7", "0.649")
     with pytest.raises(UserError, match=r"0\.649, below 0\.65"):
         SCRIPT["check_default"](train=False)
 
 
+def test_a_control_that_catches_up_fails_and_leaves_the_workspace_alone():
+    edit(CONTROL, "0.6", "0.66")
+    with pytest.raises(UserError, match=r"0\.7 with LoSh and 0\.6600 without .trained now"):
+        SCRIPT["check_default"](train=False)
+    assert Path("params.yaml").read_text() == FILES["params.yaml"] and not references()
+    assert Path("metrics/eval/moving_shapes.json").read_text() == FILES[LOSH]
+
+
+@pytest.mark.parametrize(("old", "new"), [("0.61", "0.66"), ("base,0,,", "short,0,,")])
+def test_a_recorded_control_that_is_close_or_absent_fails(old, new):
+    edit(RECORDED, old, new)
+    with pytest.raises(UserError, match=r"default_ablation\.csv.: the gain is below 0\.05"):
+        SCRIPT["check_default"](train=False)
+
+
 def test_parameters_and_commands_count():
-    edit("params.yaml", "seed: 0", "seed: 1")
+    edit("params.yaml", "\nseed: 0", "\nseed: 1")
     edit("dvc.yaml", "cp data/model", "cp -f data/model")
     assert sorted(SCRIPT["out_of_date"]()) == ["evaluate: its command", "train: params.yaml"]
 
 
 def test_a_model_that_was_not_scored_counts():
-    edit("src/code", "0.7", "0.75")
+    edit(LOSH, "0.7", "0.75")
     with Repo() as repo:
         repo.reproduce("train")
     assert SCRIPT["out_of_date"]() == ["evaluate: data/model"]
