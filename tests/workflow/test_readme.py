@@ -2,6 +2,7 @@
 
 import json
 import re
+import runpy
 import shutil
 import subprocess
 import sys
@@ -16,6 +17,7 @@ from fixtures.tiny_training import ROOT, changed
 from project import clone, environment
 from test_whole_pipeline import call
 
+from losh.core.params import check_params
 from losh.networks.pretrained.weights import find_weights
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
@@ -78,6 +80,15 @@ def test_commands_are_found_in_every_kind_of_block():
     python = "python <<'end'\nimport losh\nlosh.load()\nend"
     assert commands(page) == ["make run", "losh predict a b", python]
     assert {"make run", "make test"} <= set(commands(README))
+
+
+def test_the_experiment_switches_all_of_losh_off_and_is_the_control_of_ci():
+    (experiment,) = (command for command in commands(README) if command.startswith("dvc exp run"))
+    changes = tuple(re.findall(r"-S (\S+)", experiment))
+    assert changes == runpy.run_path(str(ROOT / "scripts/check_default.py"))["WITHOUT_LOSH"]
+    values = {key: yaml.safe_load(value) for key, value in (c.split("=") for c in changes)}
+    control = check_params(changed(yaml.safe_load(default_params()), **values))
+    assert not (control.model.short_stream or control.train.losses.consistency)
 
 
 @pytest.fixture
@@ -146,9 +157,11 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
             (root / "params.yaml").write_bytes(params)
         if command == "make run":
             assert (root / "metrics/report/index.html").is_file()
-        if command == "losh compare":
-            changes = re.findall(r"-S (\S+)", " ".join(said))
-            assert changes and all(change in output for change in changes)
+        if command.startswith("dvc metrics diff"):
+            printed = next(block for block in blocks(README) if block[0].startswith("Path "))
+            assert [row.split()[:2] for row in output.strip().splitlines()] == [
+                row.split()[:2] for row in printed
+            ]
         for words, expected in SAYS.items():
             assert words not in command or expected in output, f"{command}\n{output[-4000:]}"
     for _, header, *rows in (b for b in blocks(README) if b[0].startswith("moving_shapes: ")):
