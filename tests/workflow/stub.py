@@ -33,7 +33,8 @@ if name == "train" and params["train"]["seed"] == 13:
 stage = yaml.safe_load(Path("dvc.yaml").read_text())["stages"][name]
 stage = stage.get("do", stage)
 digest = hashlib.sha256()
-for key in stage.get("params", []):
+# The further parameters of train_data are for dvc.lock alone.
+for key in ["train.datasets"] if name == "train_data" else stage.get("params", []):
     value = params
     for part in fill(key).split("."):
         value = value[part]

@@ -138,7 +138,8 @@ def test_a_typo_costs_nothing(project):
     before = state_of_outputs(project)
     output = project.dvc("exp", "run", "-S", "sgmg.dropout=abc", fails=True)
     [line] = [line for line in output.splitlines() if line.startswith("error: ")]
-    assert "sgmg.dropout" in line and "`dvc checkout`" in line
+    assert "sgmg.dropout" in line and "`git checkout params.yaml`" in line
+    assert "dvc checkout" not in line
     assert "data/model/index.json" in before and "metrics/train.json" in before
     assert state_of_outputs(project) == before
     project.run("git", "checkout", "-q", "params.yaml")
