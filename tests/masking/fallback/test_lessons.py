@@ -68,6 +68,19 @@ def test_nothing_is_sure_background_where_only_the_meant_thing_is_outlined():
     assert taught(("1", {"the cells": "1"}))["the cell"] == [YES, NO, NO, NO]
 
 
+@pytest.mark.parametrize(
+    ("texts", "is_taught"),
+    [
+        (["the left fold", "the right fold"], True),
+        (["the leftmost fold", "the rightmost fold"], False),
+        (["the left fold", "the right fold", "the upper fold"], False),
+    ],
+)
+def test_a_place_is_taught_only_where_nothing_tells_of_many_like_things(texts, is_taught):
+    lessons = taught(("1", {texts[0]: "1"}), ("1", dict.fromkeys(texts[1:], "1")))
+    assert (texts[0] in lessons) == is_taught
+
+
 def test_own_words_are_taught_against_the_other_objects_of_the_kind():
     lessons = taught(("123", {"the ripe one": "1", "the green tomatoes": "2+3"}))
     assert lessons["the ripe tomato"] == [YES, NO, NO, NO]

@@ -18,7 +18,7 @@ from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import Sample, group_samples
 from losh.masking.fallback.pieces import is_thin
 from losh.masking.fallback.subjects import CORES, Pair, Subject
-from losh.masking.fallback.words import Description, describe
+from losh.masking.fallback.words import Description, describe, is_ranking
 
 DOUBT = 0.05
 """Weight of a pixel that may show an unlabelled like thing. The dense head's loss leaves out those
@@ -203,8 +203,15 @@ class Syllabus:
                         key,
                         Lesson(shown, clip.named(said.kind) | unnamed, elsewhere, clip.objects),
                     )
-            if row.said.where and all(len(c.fitting(row.said)) <= FEW for c in self.clips.values()):
+            if row.said.where and not is_ranking(row.text) and self._are_few(row.said):
                 yield (self._text(row.said, row.text), kind.kind), Lesson(row.objects)
+
+    def _are_few(self, said: Description) -> bool:
+        """Whether no clip has many such things. Many places tell of those without masks."""
+        rows = (row.said for clip in self.clips.values() for row in clip.rows)
+        places = {one.where for one in rows if (one.kind, one.words) == (said.kind, said.words)}
+        counts = (len(clip.fitting(said)) for clip in self.clips.values())
+        return max(len(places - {()}), *counts) <= FEW
 
     def _is_all(self, kind: Description) -> bool:
         """Whether the labels hold only this kind: "all the cells" always names every object."""

@@ -140,6 +140,14 @@ def describe(sentence: str, kind: str | None = None) -> Description:
     )
 
 
+def is_ranking(sentence: str) -> bool:
+    """Whether a sentence ranks its object among many: "the largest", "the second from the left"."""
+    words = re.findall(r"[\w-]+", sentence.lower())
+    extremes = (plainer(word) for word in words if word.endswith(("est", "most")))
+    is_extreme = any(PLACING.fullmatch(word) or MOVING.fullmatch(word) for word in extremes)
+    return is_extreme or not lists.ORDINALS.isdisjoint(words)
+
+
 def kinds_of(rows: Iterable[tuple[object, str]]) -> dict[str, str]:
     """Return the kind of each training sentence.
 
