@@ -147,6 +147,7 @@ USERS_OF_THE_CHOOSER = {
     "evaluate/boxes.py",
     "evaluate/evaluation.py",
     "masking/candidates/trained.py",
+    "masking/fallback/choosing.py",
     "legacy/choosing.py",
     "masking/segmenters/segmenter.py",
     "train/features/scenes.py",

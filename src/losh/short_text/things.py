@@ -78,7 +78,7 @@ SINGULARS = {
     **{f"{stem}ices": f"{stem}ex" for stem in word_set("vort vert ap cort")},
     **{f"{stem}ices": f"{stem}ix" for stem in word_set("matr append hel var")},
     **{f"{stem}es": f"{stem}is" for stem in word_set("test metastas mitos stenos anastomos")},
-    **{"stomata": "stoma", "foramina": "foramen", "lice": "louse", "dice": "die", "irises": "iris"},
+    **{"stomata": "stoma", "foramina": "foramen", "lice": "louse", "irises": "iris"},
     **{word: word for word in word_set("scissors pliers binoculars lens canvas species series")},
 }
 ENDINGS = [
@@ -87,7 +87,7 @@ ENDINGS = [
         (r"(police|fire|fisher|gentle|horse|sports|business|snow|work)(wo)?men$", r"\1\2man"),
         (r"(^[ptl]|cook|hood|brown|vegg|mov|bean|smooth|goal|coll|magp|neckt|bowt)ies$", r"\1ie"),
         (r"ies$", "y"),
-        (r"(?<=\w{3})ae$", "a"),
+        (r"(larv|pup|alg|amoeb|hyph|vertebr|lamin|lacun|fasci|corne|ul|[ei]ll)ae$", r"\1a"),
         (r"(nucle|vir|fet|sin|octop|cact|fung|walr)uses$", r"\1us"),
         (r"(al|el|ol|ar|ea|oa|oo)ves$", r"\1f"),
         (r"(ss|sh|ch|x|ato|ango|alo|ingo)es$", r"\1"),

@@ -20,7 +20,7 @@ READERS = {
     ),
     "bases/objects": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9", 3: "95365bb67c48"}
+DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b"}
 
 
 def literals(source):
