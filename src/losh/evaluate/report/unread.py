@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from losh import bases
 from losh.core.configuration import check_params
 from losh.core.params import Params
 from losh.errors import UserError
@@ -21,15 +22,17 @@ def unread_keys(values: dict[str, Any]) -> dict[str, str]:
     Args:
         values: of a params.yaml; if they are not valid, nothing is returned.
     """
-    try:
-        params = check_params(translate(values)[0])
+    current, model = translate(values)[0], values.get("model")
+    others = {*bases.names()} - {str(model.get("base")) if isinstance(model, dict) else ""}
+    try:  # DVC does not rerun the report for other bases' sections, so they must not count
+        params = check_params({name: part for name, part in current.items() if name not in others})
     except UserError:
         return {}
     given, base = flat(values), params.model.base
     rules, found = list(_rules(params, given)), {}
     for key in given:
         section, _, rest = key.partition(".")
-        if section in params.pipelines and section != base:
+        if section in others:
             found[key] = f"model.base is {base}"
             twin = f"{base}.{rest}"
             if rest == "epochs" and given.get("train.epochs") is not None:
