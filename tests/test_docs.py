@@ -90,7 +90,7 @@ def test_the_readme_lists_every_page():
 def test_code_and_recipes_name_pages_that_exist():
     files = [
         *(ROOT / "src").rglob("*.py"),
-        *tracked("recipes/*.yaml"),
+        *tracked("recipes/**/*.yaml"),
         *(ROOT / "scripts").glob("*.py"),
     ]
     named = {

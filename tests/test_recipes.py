@@ -1,6 +1,7 @@
 """Recipes hold the published values: those of published_values.yaml, written by hand."""
 
 import re
+import shutil
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -9,7 +10,8 @@ from typing import Any
 import pytest
 from fixtures.repository import tracked
 
-from losh.commands.recipe import DEFAULT, list_recipes, read_recipe, use_recipe
+from losh.cli import _recipe_names
+from losh.commands.recipe import DEFAULT, FIRST, list_recipes, read_recipe, use_recipe
 from losh.core.params import Params, load_params, parse_yaml
 from losh.core.params.write import as_dvc_writes
 from losh.errors import UserError
@@ -24,7 +26,7 @@ PUBLISHED = {
         Path(__file__).with_name("published_values.yaml").read_text()
     ).items()
 }
-NAMES = sorted(path.stem for path in tracked("recipes/*.yaml") if path.stem != DEFAULT)
+NAMES = sorted(path.stem for path in tracked("recipes/**/*.yaml") if path.stem != DEFAULT)
 TRAINED = [
     name
     for name in NAMES
@@ -117,7 +119,30 @@ def test_the_recipe_for_videos_has_the_defaults_of_predict(tmp_path, monkeypatch
 def test_recipes_are_listed(capsys: pytest.CaptureFixture[str]):
     list_recipes(RECIPES)
     names = [line.split()[0] for line in capsys.readouterr().out.splitlines()]
-    assert names == sorted(path.stem for path in RECIPES.glob("*.yaml"))
+    assert sorted(names) == sorted(path.stem for path in RECIPES.rglob("*.yaml"))
+    assert names[:6] == list(FIRST)
+    assert {path.stem for path in tracked("recipes/*.yaml")} == set(FIRST)
+
+
+def test_the_shell_completes_the_name_of_a_recipe_in_a_folder(monkeypatch):
+    monkeypatch.chdir(ROOT)
+    assert _recipe_names("mttr_a2d_s") == ["mttr_a2d_sentences"]
+
+
+@pytest.mark.parametrize("name", ["my_clips", "./my_clips", "../recipes/my_clips"])
+def test_a_name_or_path_without_the_folder_finds_the_recipe(name):
+    assert read_recipe(name, RECIPES) == read_recipe("own_data/my_clips", RECIPES)
+
+
+def test_a_users_recipe_goes_before_ours_and_a_users_folder_does_not(tmp_path, capsys):
+    folder = shutil.copytree(RECIPES, tmp_path / "recipes")
+    (folder / "backup").mkdir()
+    for name in ("my_clips", "backup/mttr_a2d_sentences"):
+        (folder / f"{name}.yaml").write_text("# Mine.\ntrain: {seed: 3}")
+        assert read_recipe(name, folder) == {"train": {"seed": 3}}
+    assert read_recipe("mttr_a2d_sentences", folder) == read_recipe("mttr_a2d_sentences", RECIPES)
+    list_recipes(folder)
+    assert re.findall(r"(?m)^my_clips +(.*)", capsys.readouterr().out) == ["Mine."]
 
 
 def test_an_unknown_recipe_names_a_similar_one():

@@ -432,7 +432,9 @@ def submit(context: typer.Context) -> None:
 
 
 def _recipe_names(incomplete: str) -> list[str]:
-    return sorted(path.stem for path in Path("recipes").glob(f"{incomplete}*.yaml"))
+    from losh.commands.recipe import recipe_files
+
+    return [name for name in recipe_files() if name.startswith(incomplete)]
 
 
 @app.command()

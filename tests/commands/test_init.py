@@ -1,6 +1,7 @@
 """`losh init`: what it writes, what it refuses, and what it does after an upgrade."""
 
 import os
+import re
 import subprocess
 from contextlib import chdir
 from pathlib import Path
@@ -112,3 +113,18 @@ def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch, capsys)
     }
     project.write_code_digests()
     assert Path("data/code/train.json").is_file()
+
+
+def test_a_project_whose_recipes_lie_in_one_folder_keeps_them_there(monkeypatch):
+    files = project.project_files()
+    flat = {re.sub(r"^recipes/\w+/", "recipes/", name): files[name] for name in files}
+    with monkeypatch.context() as earlier:
+        earlier.setattr(
+            init, "project_files", lambda: flat | {"recipes/sgmg_a2d_to_jhmdb.yaml": b""}
+        )
+        init.init_project(Path())
+    Path("recipes/my_clips.yaml").write_text("mine")
+    assert init.update_files(Path()) == ["recipes/sgmg_a2d_to_jhmdb.yaml"]
+    assert init.update_files(Path()) == []
+    assert Path("recipes/my_clips.yaml").read_text() == "mine"
+    assert not list(Path("recipes").glob("*/*"))

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from losh.commands.experiments import COMMIT_BASELINE
 from losh.commands.merging import merged
 from losh.commands.project import RECORD, digests, output_paths, project_files, read_record
-from losh.commands.recipe import QUICK, use_recipe
+from losh.commands.recipe import QUICK, RECIPES, use_recipe
 from losh.core.configuration import parse_yaml
 from losh.core.runtime.files import atomic_write, sha256_of, write_json
 from losh.core.runtime.layout import ROOT, SOURCE
@@ -99,7 +99,8 @@ def update_files(folder: Path) -> list[str]:
     Raises:
         UserError: the folder is not a project of `losh init`.
     """
-    before, files = read_record(folder), project_files()
+    before = read_record(folder)
+    files = {_place_in(before, name): content for name, content in project_files().items()}
     now = digests(files)
     changed = [
         name for name in now if now[name] != before.get(name) or not (folder / name).exists()
@@ -118,6 +119,16 @@ def update_files(folder: Path) -> list[str]:
     if now != before:
         write_json(folder / RECORD, now)
     return changed
+
+
+def _place_in(record: dict[str, str], name: str) -> str:
+    """Return where a project keeps one of our files.
+
+    A recipe stays directly in recipes/ where the project has it there: its user may have edited
+    it, or name that path in a script.
+    """
+    flat = (RECIPES / Path(name).name).as_posix()
+    return flat if Path(name).is_relative_to(RECIPES) and flat in record else name
 
 
 def _params_of(recipe: str) -> bytes:

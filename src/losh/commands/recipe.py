@@ -24,6 +24,10 @@ SHIPPED = "LoSh on MovingShapes without the embedded start: the long run."
 """What that recipe is; its first line is that of any params.yaml."""
 QUICK = "moving_shapes_shortcut"
 """The recipe that gives the shipped params.yaml."""
+FIRST = (QUICK, DEFAULT, "my_videos", "losh_jhmdb", "losh_objects", "losh_a2d_sentences")
+"""The recipes to begin with. They lie in recipes/ itself, beside a user's own."""
+PURPOSES = ("own_data", "no_training", "published", "development")
+"""The folders of the other recipes. A recipe's name does not say its folder."""
 PARAMS = Path("params.yaml")
 PREVIOUS = Path("params.previous.yaml")
 FROZEN = Path(legacy.__file__).with_name("recipes")
@@ -33,12 +37,27 @@ UNPINNED = 3
 
 
 def list_recipes(folder: Path = RECIPES) -> None:
-    """Print each recipe with what it is: the first line of its comment."""
-    paths = sorted(folder.glob("*.yaml"))
-    width = max((len(path.stem) for path in paths), default=0)
-    for path in paths:
+    """Print each recipe with its folder and what it is: the first line of its comment."""
+    paths = recipe_files(folder)
+    width = max(map(len, paths), default=0)
+    for name, path in paths.items():
         what = path.read_text("utf-8-sig", errors="replace").partition("\n")[0].lstrip("# ")
-        print(f"{path.stem:{width}}  {SHIPPED if path.stem == DEFAULT else what}")
+        purpose = "" if path.parent == folder else f"[{path.parent.name}] "
+        print(f"{name:{width}}  {purpose}{SHIPPED if name == DEFAULT else what}")
+
+
+def recipe_files(folder: Path = RECIPES) -> dict[str, Path]:
+    """Return each recipe's file by its name: those to begin with, the user's, then by purpose."""
+    paths: dict[str, Path] = {}
+    for place in _places(folder):
+        for path in sorted(place.glob("*.yaml")):
+            paths.setdefault(path.stem, path)
+    return {name: paths[name] for name in FIRST if name in paths} | paths
+
+
+def _places(folder: Path) -> list[Path]:
+    """Return where recipes lie; of two with one name, that in the earlier place counts."""
+    return [folder, *(folder / purpose for purpose in PURPOSES)]
 
 
 def use_recipe(
@@ -113,10 +132,10 @@ def _is_a_recipe(params: Path, folder: Path) -> bool:
         return True
     if not isinstance(values, dict) or "datasets" not in values:
         return False
-    for path in folder.glob("*.yaml"):
+    for name in recipe_files(folder):
         with suppress(UserError):  # a fault in another recipe does not matter now
             whole = copy.deepcopy(default)
-            merge(whole, _with_defaults(read_recipe(path.stem, folder, parse_yaml), path.stem)[0])
+            merge(whole, _with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
             if whole == values:
                 return True
     return False
@@ -153,11 +172,11 @@ def read_recipe(
 
 
 def _find(name: str, folder: Path) -> Path:
-    for path in (folder / f"{name}.yaml", FROZEN / f"{name}.yaml"):
+    named = folder / f"{name}.yaml"  # a name may be a path, such as ../../clone/recipes/NAME
+    for path in (*(place / named.name for place in _places(named.parent)), FROZEN / f"{name}.yaml"):
         if path.is_file():
             return path
-    names = [path.stem for path in folder.glob("*.yaml")]
-    close = difflib.get_close_matches(name, names, n=3, cutoff=0.4)
+    close = difflib.get_close_matches(name, recipe_files(folder), n=3, cutoff=0.4)
     meant = f"Did you mean {' or '.join(close)}? " if close else ""
     raise UserError(f"there is no recipe {name!r}", f"{meant}`losh recipe` lists all")
 
