@@ -8,7 +8,7 @@ INSTALL_LOCKED := $(VENV)/bin/python -m pip install --quiet --progress-bar off -
 PYTEST := python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder
 
 .DEFAULT_GOAL := help
-.PHONY: help run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params deps docs install lock
+.PHONY: help run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params reference deps docs install lock
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -50,8 +50,11 @@ format: install ## fix what ruff can fix by itself
 	ruff check --fix $(CODE)
 	ruff format $(CODE)
 
-params: install ## write params.yaml's comments and docs/parameters.md from the schema
+params: install ## write params.yaml's comments and docs/reference/parameters.md from the schema
 	python -m losh.core.params.write
+
+reference: install ## the same, and the manual's tables of commands, recipes and scores
+	python scripts/write_reference.py
 
 deps: install ## write into dvc.yaml the code that each stage imports
 	python scripts/write_deps.py

@@ -15,6 +15,7 @@ include_patterns = [
     "CHANGELOG.md",
     "CONTRIBUTING.md",
     "docs/*.md",
+    "docs/reference/*.md",
     "tests/README.md",
 ]
 # Folders that Sphinx need not walk through.

@@ -1,4 +1,4 @@
-"""Make a folder of one's own data from MovingShapes clips, for the walk-through docs/own_data.md.
+"""Make a folder of MovingShapes clips, for the walk-through of docs/reference/own_data.md.
 
     python scripts/make_own_data.py FOLDER [--clips 10]
 

@@ -2,7 +2,7 @@
 
     python scripts/score_photos.py FOLDER --split testA testB --photos 150 --out scores.json
 
-FOLDER is laid out as docs/datasets.md says; photos that it lacks are left out. A sentence counts if
+FOLDER is as in docs/reference/datasets.md; photos that it lacks are left out. A sentence counts if
 its photo has another object of its object's class. It is right if its mask's box has an IoU of at
 least 0.5 with the true box. All sentences of a photo go into one call. Finished photos are kept in
 scratch/score_photos for as long as code and settings stay the same, and a larger sample holds the
@@ -42,7 +42,9 @@ def read_photos(folder: Path, kind: str, splits: list[str]) -> dict[Path, Senten
     """Return the sentences that count, by their photo."""
     reader: Any = reader_class(kind)(kind, kind, folder)
     if missing := reader.layout.missing(folder):
-        raise UserError(f"{folder} lacks {', '.join(missing)}", "See docs/datasets.md#refcoco")
+        raise UserError(
+            f"{folder} lacks {', '.join(missing)}", "See docs/reference/datasets.md#refcoco"
+        )
     if unknown := sorted({*splits} - {*reader.splits}):
         raise UserError(f"{kind} has no split {unknown[0]}", f"Use {' or '.join(reader.splits)}")
     files = {v.video: v.media for v in reader.videos() if v.split in splits and v.media.is_file()}

@@ -349,8 +349,8 @@ def scale_levels(model: VideoSwin, factors: Sequence[float]) -> None:
     """Multiply each level by its factor (above 0), in place; nothing else changes (ours).
 
     All blocks read the features through a LayerNorm and add to them. So a level is scaled where
-    everything that writes to its stage is, but for the LayerNorm's epsilon. See docs/backbone for
-    why training needs it.
+    everything that writes to its stage is, but for the LayerNorm's epsilon. Why training needs it:
+    docs/reference/weights.md#embedded-weights.
     """
     for number, (stage, factor) in enumerate(zip(model.layers, factors, strict=True)):
         written = [

@@ -1,5 +1,5 @@
 # Published values of the recipes, a second time and by hand. A key is a pattern in a recipe's name;
-# of several that fit, the last wins. Sources: docs/recipes.md.
+# of several that fit, the last wins. Sources: docs/datasets.md.
 
 .:
   frames.short_side: null

@@ -1,8 +1,9 @@
 """The pages: every link and anchor leads somewhere, every file and parameter that they name exists,
-and the README lists every page.
+the README lists every page, and generated tables are up to date.
 """
 
 import re
+import runpy
 from collections import Counter
 from importlib import import_module
 from pathlib import Path
@@ -15,6 +16,7 @@ from losh.data.datasets import published
 
 ROOT = Path(__file__).parents[1]
 README = ROOT / "README.md"
+REFERENCE = ROOT / "docs" / "reference"
 PAGES = sorted([*tracked("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
 FOLDER_NOTES = [ROOT / "data" / "README.md", ROOT / "metrics" / "README.md"]
 # The changelog may name what has gone since.
@@ -102,18 +104,48 @@ def test_code_and_recipes_name_pages_that_exist():
     assert [page for page in sorted(named) if not (ROOT / page).is_file()] == []
 
 
+def test_every_page_and_anchor_that_any_file_names_exists():
+    stored = ROOT / "tests" / "fixtures" / "releases"  # files as earlier releases wrote them
+    suffixes = {"", ".py", ".yaml", ".yml", ".toml", ".sbatch", ".md", ".cff"}
+    named = {
+        found
+        for file in tracked("**")
+        if file.suffix in suffixes and not file.is_relative_to(stored)
+        for found in re.findall(r"(docs/[\w/]+\.md)(?:#([\w-]+))?", file.read_text("utf-8"))
+    }
+    assert any(anchor for _, anchor in named)
+    assert [page for page, _ in sorted(named) if not (ROOT / page).is_file()] == []
+    for page, anchor in named:
+        assert not anchor or anchor in anchors((ROOT / page).read_text("utf-8")), (page, anchor)
+
+
+def test_generated_tables_are_those_of_the_code_and_of_metrics():
+    pages = runpy.run_path(str(ROOT / "scripts" / "write_reference.py"))["pages"]()
+    assert "| **LoSh** | 0." in pages[ROOT / "docs" / "results.md"]
+    stale = [page.name for page, text in pages.items() if page.read_text("utf-8") != text]
+    assert not stale, "run `make reference`"
+
+
+def test_the_reference_lists_every_environment_variable():
+    files = [*(ROOT / "src").rglob("*.py"), *tracked("scripts/slurm/*")]
+    read = set(re.findall(r"\bLOSH_[A-Z_]+\b", "\n".join(f.read_text("utf-8") for f in files)))
+    listed = re.findall(r"`(LOSH_\w+)`", (REFERENCE / "hardware.md").read_text("utf-8"))
+    assert read - set(listed) == {"LOSH_NAME", "LOSH_RENDEZVOUS"}  # a pattern; set by LoSh itself
+
+
 @pytest.mark.parametrize("kind", published.kinds())
 def test_a_published_dataset_has_the_section_that_its_errors_name(kind):
     reader = import_module(f"{published.__name__}.{kind}").Reader
-    sections = anchors((ROOT / "docs" / "datasets.md").read_text(encoding="utf-8"))
+    sections = anchors((REFERENCE / "datasets.md").read_text(encoding="utf-8"))
     assert reader.page.replace("_", "-") in sections
 
 
 def test_the_design_shows_every_stage_and_package():
     design = (ROOT / "docs" / "design.md").read_text(encoding="utf-8")
+    stages = (REFERENCE / "artefacts.md").read_text(encoding="utf-8")
     picture = (ROOT / "docs" / "pictures" / "stages.svg").read_text(encoding="utf-8")
     for stage in yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]:
-        assert re.search(rf"^\| `{stage}(@D)?` ", design, re.MULTILINE), stage
+        assert re.search(rf"^\| `{stage}(@D)?` ", stages, re.MULTILINE), stage
         assert f">{stage}</text>" in picture, stage
     packages = [path.parent.name for path in (ROOT / "src" / "losh").glob("*/__init__.py")]
     assert [name for name in packages if f"`{name}`" not in design] == []

@@ -297,7 +297,7 @@ def check_data(
         Path | None, typer.Option(help="write a picture of each sentence with its masks")
     ] = None,
 ) -> None:
-    """Say what is wrong in a folder of your own data (docs/own_data.md)."""
+    """Say what is wrong in a folder of your own data (docs/reference/own_data.md)."""
     from losh.commands.contact_sheet import require_picture, write_sheets
     from losh.data.download.check_folder import check_folder
 
@@ -405,7 +405,7 @@ def push_model(
 def init(
     folder: Annotated[Path, typer.Argument(help="is created if it does not exist")],
     recipe: Annotated[
-        str | None, typer.Option(help="what params.yaml holds (default: moving_shapes)")
+        str | None, typer.Option(help="what params.yaml holds (default: moving_shapes_shortcut)")
     ] = None,
     update: Annotated[
         bool, typer.Option("--update", help="bring a project's files to the installed version")

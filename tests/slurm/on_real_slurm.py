@@ -186,7 +186,7 @@ def test_scancel_cancels_and_a_time_limit_resumes_to_the_same_bytes(cluster, tra
 
 
 def test_dask_workers_on_both_nodes_prepare_the_same_bytes(cluster, trained):
-    page = (ROOT / "docs/cluster.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/hardware.md").read_text(encoding="utf-8")
     certificate = re.search(r"^    mkdir -p -m 700 .*?^    cd \.\./\.\.$", page, re.M | re.S)[0]
     cluster.run(textwrap.dedent(certificate))
     alone = cluster.outputs("data/frames")

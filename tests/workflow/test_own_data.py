@@ -1,4 +1,4 @@
-"""The walk-through of docs/own_data.md: each command typed as it stands there, at tiny sizes."""
+"""The walk-through of docs/reference/own_data.md: each command as it stands, at tiny sizes."""
 
 import json
 import re
@@ -9,7 +9,7 @@ from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, tiny_raw
 from test_whole_pipeline import call, clone
 
-PAGE = (ROOT / "docs/own_data.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/reference/own_data.md").read_text(encoding="utf-8")
 SIZES = "--frames 8 --height 64 --width 80"
 
 

@@ -61,7 +61,8 @@ def import_masks(tool: str, source: Path, folder: Path, join_labels: bool = Fals
     except MALFORMED as error:
         why = f"it lacks {error}" if isinstance(error, KeyError) else first_line(error)
         raise UserError(
-            f"{source} is not an export of {tool} ({why})", "docs/own_data.md names the formats"
+            f"{source} is not an export of {tool} ({why})",
+            "docs/reference/own_data.md names the formats",
         ) from None
     counts = ", ".join(f"{kind} ({count})" for kind, count in sorted((+export.left_out).items()))
     notes = [f"left out: {counts}"] if counts else []

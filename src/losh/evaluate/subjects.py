@@ -26,7 +26,7 @@ def write_subjects(
     before: Untrained,
     known: Mapping[str, Subject],
 ) -> None:
-    """Write SUBJECTS (docs/artefacts.md), and each subject's median case to subjects/.
+    """Write SUBJECTS (docs/reference/artefacts.md), and each subject's median case to subjects/.
 
     Args:
         rows: of the trained model.

@@ -30,7 +30,7 @@ MEASURES = [
     *("own_before", "own_after", "other_before", "other_after"),
     *("changed", "changed_reworded", "follows"),
 ]
-"""docs/upgrading.md defines them."""
+"""docs/reference/upgrading.md defines them."""
 Swaps = list[tuple[Sample, str, Swap]]
 """Samples, each with its kind and its swap."""
 

@@ -1,4 +1,4 @@
-"""Add a clip and its predicted masks to a folder of own data (docs/own_data.md)."""
+"""Add a clip and its predicted masks to a folder of own data (docs/reference/own_data.md)."""
 
 import json
 import os

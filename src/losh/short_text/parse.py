@@ -30,8 +30,8 @@ SHOWN = 10
 def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) -> dict[str, Any]:
     """Write `data/short_text/D.csv` from `data/raw/D/expressions.csv`, rows in the same order.
 
-    docs/artefacts.md has the layouts. An override wins over a published short text, which wins
-    (with `prefer_published`) over the rule.
+    docs/reference/artefacts.md has the layouts. An override wins over a published short text,
+    which wins (with `prefer_published`) over the rule.
 
     Returns:
         `mode`, `expressions` (rows read), `skipped` (empty ones, with `on_error: skip`), `steps`

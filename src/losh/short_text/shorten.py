@@ -1,6 +1,6 @@
 """Shorten expressions: the rule for one tagged expression, and many expressions at once.
 
-docs/short_text.md explains the steps with examples.
+docs/reference/short_text.md explains the steps with examples.
 """
 
 import re

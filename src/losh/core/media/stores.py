@@ -42,7 +42,7 @@ class _Store:
 
     @property
     def videos(self) -> dict[str, dict[str, Any]]:
-        """Video id -> its row of the index (docs/artefacts.md)."""
+        """Video id -> its row of the index (docs/reference/artefacts.md)."""
         return self.index["videos"]
 
     def _path(self, video: str) -> Path:

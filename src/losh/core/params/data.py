@@ -24,7 +24,7 @@ class MovingShapesParams(Section):
     """The generated dataset."""
 
     kind: Literal["moving_shapes"]
-    """Other kinds of dataset have other keys (docs/parameters.md)."""
+    """Other kinds of dataset have other keys (docs/reference/parameters.md)."""
     seed: Seed
     """Seed of the generator."""
     train_videos: Clips
@@ -96,7 +96,7 @@ class PublishedParams(Section):
 
 
 class PairsParams(Section):
-    """Two clips of JHMDB-Sentences side by side (docs/datasets.md)."""
+    """Two clips of JHMDB-Sentences side by side (docs/reference/datasets.md)."""
 
     kind: Literal["jhmdb_pairs"]
     """Pairs of JHMDB's clips."""
@@ -118,7 +118,7 @@ class PairsParams(Section):
 
 
 class FolderParams(Section):
-    """A folder of the user's own videos, masks and expressions (docs/own_data.md)."""
+    """A folder of the user's own videos, masks and expressions (docs/reference/own_data.md)."""
 
     kind: Literal["folder"]
     """Your own folder."""

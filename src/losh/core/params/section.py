@@ -24,7 +24,7 @@ class Section(BaseModel):
 
     Unknown keys are errors, a word is never taken for a number, and numbers are finite. The string
     under a field is its meaning, from which `make params` writes the comments of params.yaml and
-    docs/parameters.md; what follows "Published:" is the value of the publications.
+    docs/reference/parameters.md; what follows "Published:" is the value of the publications.
     """
 
     model_config = ConfigDict(
@@ -67,7 +67,7 @@ def explain(error: ValidationError, section: str = "") -> str:
     if fault["type"] == "extra_forbidden":
         return f"{name} is not a parameter. {_nearest(str(keys[-1]))}"
     if fault["type"] == "missing":
-        return f"{name} is missing. Add it (docs/parameters.md says what it takes)"
+        return f"{name} is missing. Add it (docs/reference/parameters.md says what it takes)"
     if fault["loc"][:1] == ("datasets",) and len(fault["loc"]) == 2:
         return _no_kind(name, fault["input"])
     message = fault["msg"].removeprefix("Value error, ")

@@ -1,7 +1,7 @@
 """`make params`: write what is generated from the schema.
 
-That is the comments of params.yaml, docs/parameters.md, and recipes/moving_shapes.yaml: a copy of
-params.yaml but for the values that the default's recipe changes.
+That is the comments of params.yaml, docs/reference/parameters.md, and recipes/moving_shapes.yaml:
+a copy of params.yaml but for the values that the default's recipe changes.
 """
 
 import json
@@ -21,13 +21,13 @@ from losh.core.runtime.layout import ROOT
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
 QUICK = Path("recipes/moving_shapes_shortcut.yaml")
-TABLE = Path("docs/parameters.md")
-HEADER = "# All parameters, as in docs/parameters.md. `make params` writes the comments."
+TABLE = Path("docs/reference/parameters.md")
+HEADER = "# All parameters, as in docs/reference/parameters.md. `make params` writes the comments."
 KEY = re.compile(r"( *)([\w-]+):")
 ABOUT = """# Parameters
 
-Written by `make params`. The default is the shipped [params.yaml](../params.yaml); *published* is
-the value of the publications. `dvc exp run -S KEY=VALUE` changes one parameter for one experiment.
+Written by `make params`. The default is the shipped [params.yaml](../../params.yaml); *published*
+is the value of the publications. `dvc exp run -S KEY=VALUE` changes a parameter for one experiment.
 """
 Described = tuple[str, type[Section], Section | None]
 """A section's dotted key, its class, and its values where params.yaml has it."""

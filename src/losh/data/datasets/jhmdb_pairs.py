@@ -1,7 +1,7 @@
 """Two clips of JHMDB-Sentences side by side, so that the sentence decides (ours).
 
 A pair is an ordinary video with two instances; no later stage learns where the seam is. See
-docs/datasets.md.
+docs/reference/datasets.md.
 """
 
 import hashlib

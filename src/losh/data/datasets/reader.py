@@ -1,7 +1,7 @@
 """The interface of datasets to the stages: videos, expressions, frames and masks.
 
 No later stage knows which dataset it has. A published dataset is one module in `published/`, named
-as its `kind` in params.yaml; docs/add_a_dataset.md explains how to add one.
+as its `kind` in params.yaml; docs/design.md explains how to add one.
 """
 
 from abc import ABC, abstractmethod
@@ -167,7 +167,7 @@ class DatasetReader(ABC):
     layout: ClassVar[Layout]
     files: ClassVar[tuple[PublishedFile, ...]] = ()
     page: ClassVar[str] = ""
-    """The anchor of its section in docs/datasets.md, with _ for -."""
+    """The anchor of its section in docs/reference/datasets.md, with _ for -."""
 
     @property
     @abstractmethod

@@ -101,7 +101,7 @@ def source_of(name: str, kind: str) -> Path:
     raise UserError(
         f"the files of {name} are in none of: {variable_of(name)}, datasets.{name}.source, "
         f"{SOURCES / name}, {unpacked}",
-        "Put them into one of these places (docs/datasets.md says what to fetch)",
+        "Put them into one of these places (docs/reference/datasets.md says what to fetch)",
     )
 
 

@@ -106,7 +106,7 @@ def check_folder(root: Path) -> Checked:
     if not root.is_dir():
         raise UserError(
             f"{root} is not a folder" if root.exists() else f"{root} does not exist",
-            "Give the folder that holds expressions.csv, videos/ and masks/ (docs/own_data.md)",
+            "Give the folder that holds expressions.csv, videos/ and masks/ (docs/own_clips.md)",
         )
     checked = Checked()
     rows = _read_rows(root, checked)
@@ -284,7 +284,8 @@ def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterato
     if 0 < len(sparse) < len(checked.videos):
         name, video = next(iter(sparse.items()))
         what = f"covers {len(video.masks)} of {video.num_frames} frames of {name!r}"
-        yield Fault(MASKS, 0, f"{what}; J and F need all frames of all videos (docs/own_data.md)")
+        what += "; J and F need all frames of all videos (docs/reference/own_data.md)"
+        yield Fault(MASKS, 0, what)
 
 
 def _model_made(rows: list[Row]) -> Iterator[Fault]:

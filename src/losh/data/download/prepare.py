@@ -138,7 +138,7 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
         f"{name} lacks {', '.join(missing)}{f' in {folder}' if folder.is_dir() else ''}; "
         f"put these files, packed or unpacked, into {source or ours}, or name the folder that has "
         f"them in {variable_of(name)}:\n{listed}"
-        f"docs/datasets.md#{reader.page.replace('_', '-')} says more."
+        f"docs/reference/datasets.md#{reader.page.replace('_', '-')} says more."
     )
     required = [file for file in wanted if not file.optional]
     # We write into our own folder only, start no long transfer while a file is still to be fetched
@@ -238,7 +238,7 @@ def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> d
         raise UserError(
             f"the folder of {name} is missing",
             f"Put it at {sources / name}, or name it in datasets.{name}.source or "
-            f"{variable_of(name)}; docs/own_data.md says what it holds",
+            f"{variable_of(name)}; docs/reference/own_data.md says what it holds",
         )
     checked = require_faultless(source)
     reader = FolderReader(name, "folder", source, checked.record())

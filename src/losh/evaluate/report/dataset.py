@@ -71,7 +71,7 @@ class Case:
 
 @dataclass(frozen=True)
 class StepExamples:
-    """One step of the rule for short texts (docs/short_text.md), and some that it made."""
+    """One step of the rule for short texts (docs/reference/short_text.md), and some it made."""
 
     step: str
     count: int

@@ -15,7 +15,7 @@ from losh.errors import UserError
 from losh.networks.losh.header import METADATA, config_in
 
 FORMAT = 6
-"""The configuration's `format`. Formats 1 to 3 lack that key (docs/upgrading.md)."""
+"""The configuration's `format`. Formats 1 to 3 lack that key (docs/reference/upgrading.md)."""
 FROZEN = "frozen_encoders"
 ADVICE = (
     "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"

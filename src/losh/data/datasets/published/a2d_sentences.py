@@ -1,7 +1,7 @@
 """A2D-Sentences; the generated MovingShapes have the same layout.
 
 Layout and quirks: https://kgavrilyuk.github.io/publication/actor_action/ and the A2D release's
-README; see docs/datasets.md.
+README; see docs/reference/datasets.md.
 """
 
 import csv

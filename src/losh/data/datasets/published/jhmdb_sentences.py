@@ -1,7 +1,7 @@
 """JHMDB-Sentences: videos of one person with one description each; three frames are scored.
 
 Layout and quirks: http://jhmdb.is.tue.mpg.de,
-https://kgavrilyuk.github.io/publication/actor_action/; see docs/datasets.md.
+https://kgavrilyuk.github.io/publication/actor_action/; see docs/reference/datasets.md.
 """
 
 import hashlib
@@ -195,7 +195,7 @@ class Reader(DatasetReader):
             raise UserError(
                 f"{self.root} has no {SAMPLES}, and datasets.{self.name}.require_sample_list asks "
                 "for the published test set",
-                "Put that file there (docs/datasets.md says where it is from), or set "
+                "Put that file there (docs/reference/datasets.md says where it is from), or set "
                 "the parameter to false to have frames drawn",
             )
         frames = {

@@ -1,6 +1,6 @@
 """Long-RVOS: videos of a minute, in which objects leave and return.
 
-Layout: https://github.com/iSEE-Laboratory/Long_RVOS; see docs/datasets.md.
+Layout: https://github.com/iSEE-Laboratory/Long_RVOS; see docs/reference/datasets.md.
 """
 
 from dataclasses import replace

@@ -1,6 +1,6 @@
 """MeViS: a sentence means all of the objects that it names.
 
-Layout: https://github.com/henghuiding/MeViS; see docs/datasets.md.
+Layout: https://github.com/henghuiding/MeViS; see docs/reference/datasets.md.
 """
 
 from functools import cached_property

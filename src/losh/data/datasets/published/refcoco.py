@@ -1,7 +1,7 @@
 """RefCOCO: pictures of COCO with expressions. A picture is a video of one frame.
 
 Layout: https://github.com/lichengunc/refer and https://cocodataset.org; see
-docs/datasets.md. RefCOCO+ and RefCOCOg differ in folder, splits and counts.
+docs/reference/datasets.md. RefCOCO+ and RefCOCOg differ in folder, splits and counts.
 """
 
 from contextlib import suppress

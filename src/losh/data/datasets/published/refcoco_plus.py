@@ -1,4 +1,4 @@
-"""RefCOCO+: as RefCOCO, without words of place; see docs/datasets.md."""
+"""RefCOCO+: as RefCOCO, without words of place; see docs/reference/datasets.md."""
 
 from typing import ClassVar
 

@@ -1,4 +1,4 @@
-"""RefCOCOg: longer expressions, split by UMD; see docs/datasets.md."""
+"""RefCOCOg: longer expressions, split by UMD; see docs/reference/datasets.md."""
 
 from typing import ClassVar
 

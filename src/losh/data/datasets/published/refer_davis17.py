@@ -1,7 +1,7 @@
 """Refer-DAVIS17: DAVIS 2017 and the text files of its expressions.
 
 Layout: https://davischallenge.org/davis2017/code.html (unsupervised, 480p) and the expressions of
-Khoreva et al., ACCV 2018; see docs/datasets.md.
+Khoreva et al., ACCV 2018; see docs/reference/datasets.md.
 """
 
 import re

@@ -1,7 +1,7 @@
 """Refer-YouTube-VOS: masks in train and, since 2026, perhaps in valid.
 
 Layout: https://youtube-vos.org/dataset/rvos/ and https://github.com/skynbe/Refer-Youtube-VOS; see
-docs/datasets.md.
+docs/reference/datasets.md.
 """
 
 from functools import cached_property
