@@ -1,6 +1,5 @@
 """Real input: a clip and a dataset of DAVIS 2017, files as people have them."""
 
-import os
 import shutil
 from pathlib import Path
 
@@ -10,7 +9,7 @@ import pandas as pd
 import pytest
 from fixtures.literal_davis import literal_f, literal_j
 from fixtures.ready_models import save_ready_models
-from fixtures.tiny_training import ROOT, TINY_FLOW, store_dataset, tiny_params
+from fixtures.tiny_training import SHARED, TINY_FLOW, store_dataset, tiny_params
 
 import losh
 from losh.cli import main
@@ -22,9 +21,8 @@ from losh.evaluate.evaluation import evaluate
 from losh.masking.zero_shot.find import find_candidates
 from losh.predict.clips import open_clip
 
-DATA = Path(os.environ.get("LOSH_SHARED_DIR", ROOT.parent / "shared" / "data"))
-CLIP = DATA / "real_clip_judo"
-CASES, DAVIS = DATA / "field_cases", DATA / "refer_davis17_mini"
+CLIP = SHARED / "real_clip_judo"
+CASES, DAVIS = SHARED / "field_cases", SHARED / "refer_davis17_mini"
 needs_clip = pytest.mark.skipif(not CLIP.exists(), reason=f"the real clip is not at {CLIP}")
 
 needs_cases = pytest.mark.skipif(not CASES.exists(), reason=f"the field cases are not at {CASES}")
@@ -87,9 +85,9 @@ def test_a_real_dataset_is_scored_as_its_masks_are(untrained, tmp_path, monkeypa
 @pytest.mark.integration
 def test_real_video_needs_flow_of_the_original_weights():
     """How well each flow takes frame 11 to frame 10, in grey levels."""
-    weights, video = DATA / "weights" / "raft_small_real.safetensors", "JPEGImages/480p/parkour"
+    weights, video = SHARED / "weights" / "raft_small_real.safetensors", "JPEGImages/480p/parkour"
     if not (weights.exists() and DAVIS.exists()):
-        pytest.skip(f"RAFT's original weights or real frames are not in {DATA}")
+        pytest.skip(f"RAFT's original weights or real frames are not in {SHARED}")
     images = (cv2.imread(str(DAVIS / "DAVIS" / video / f"{t:05d}.jpg")) for t in (10, 11))
     before, after = (cv2.resize(image, (480, 272)) for image in images)
     errors = [np.abs(before.astype(float) - after).mean()]

@@ -1,23 +1,21 @@
 """Reading a clip from any frame on, and opening a part of it, give the frames of a whole read."""
 
-import os
 from fractions import Fraction
 from itertools import islice
-from pathlib import Path
 from types import SimpleNamespace
 
 import av
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.tiny_training import SHARED
 from PIL import Image
 
 from losh.core.media.decoding import VideoDecoder
 from losh.core.media.videos import StoredVideo, frames_from
 from losh.predict.clips import ArrayClip, Clip, cut, open_clip
 
-SHARED = Path(__file__).parents[3] / "shared" / "data"
-CASES = Path(os.environ.get("LOSH_SHARED_DIR", SHARED)) / "field_cases"
+CASES = SHARED / "field_cases"
 COUNT, GOP = 42, 12
 X264 = "keyint=12:min-keyint=12:scenecut=0:bframes=3:b-adapt=0"
 B_FRAMES = {"x264-params": X264}

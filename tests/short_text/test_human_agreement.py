@@ -1,17 +1,15 @@
 """Short texts against 3,308 human-made ones, and what must hold of every short text."""
 
-import os
 from collections import Counter
 from collections.abc import Callable, Sequence
-from pathlib import Path
 
 import pandas as pd
 import pytest
+from fixtures.tiny_training import SHARED
 
 from losh.data.moving_shapes.language import describe_scene
 from losh.short_text.shorten import Short, folded, shorten
 
-ROOT = Path(__file__).resolve().parents[2]
 ODD = [
     # no subject, or none but signs
     "!!!", "...", "?", "-", ",", "a", "the", "standing", "left", "on the left", "there is",
@@ -32,11 +30,10 @@ ODD = [
 
 
 def human_pairs() -> pd.DataFrame:
-    """The 3,308 human pairs, from ../shared/data or LOSH_SHARED_DIR; skips without them."""
-    folder = Path(os.environ.get("LOSH_SHARED_DIR") or ROOT / "../shared/data")
-    path = folder / "a2d_short_queries_dev.csv"
+    """The 3,308 human pairs, from the optional data; skips without them."""
+    path = SHARED / "a2d_short_queries_dev.csv"
     if not path.is_file():
-        pytest.skip(f"{path} is missing: set LOSH_SHARED_DIR to its folder")
+        pytest.skip(f"{path} is missing")
     return pd.read_csv(path, dtype=str, keep_default_na=False)
 
 

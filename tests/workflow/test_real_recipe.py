@@ -42,7 +42,7 @@ def few_clips(folder):
             (folder / path.name).symlink_to(path)
 
 
-@pytest.mark.skipif(not DEV.is_dir(), reason="JHMDB's dev half is not in ../shared/data")
+@pytest.mark.skipif(not DEV.is_dir(), reason=f"{DEV} is missing")
 def test_the_recipe_learns_to_mask_people_it_never_saw(tmp_path, monkeypatch):
     root = clone(tmp_path / "clone")
     monkeypatch.setenv("PYTHONPATH", str(root / "src"))

@@ -112,7 +112,7 @@ def test_it_chooses_by_default_one_object_several_or_none(two_people):
         assert all(one.label == "person" for one in ranking.chosen)
 
 
-@pytest.mark.skipif(not DOGS.is_file(), reason="DAVIS is not in ../shared/data")
+@pytest.mark.skipif(not DOGS.is_file(), reason=f"{DOGS} is missing")
 def test_a_figure_too_small_to_tell_is_not_ruled_out_by_its_sex():
     """SigLIP takes the woman between the two dogs for a man."""
     picture = np.array(Image.open(DOGS))[None]
@@ -122,7 +122,7 @@ def test_a_figure_too_small_to_tell_is_not_ruled_out_by_its_sex():
     assert sorted(one.label for one in joined.chosen) == ["dog", "dog", "person"]
 
 
-@pytest.mark.skipif(not SOAPBOX.is_file(), reason="DAVIS is not in ../shared/data")
+@pytest.mark.skipif(not SOAPBOX.is_file(), reason=f"{SOAPBOX} is missing")
 def test_what_a_sentence_denies_counts_against_the_one_who_has_it():
     """The driver wears a helmet; the man who pushes from the left does not."""
     picture = next(islice(open_clip(SOAPBOX).frames(), 65, None)).image[None]
@@ -132,7 +132,7 @@ def test_what_a_sentence_denies_counts_against_the_one_who_has_it():
     assert pusher[2] < driver[0] < 400
 
 
-@pytest.mark.skipif(not CARS.is_file(), reason="the open clips are not in ../shared/data")
+@pytest.mark.skipif(not CARS.is_file(), reason=f"{CARS} is missing")
 def test_a_plural_takes_the_car_that_the_detector_calls_a_phone():
     frames = np.stack([frame.image for frame in open_clip(CARS).frames()])
     every, two = losh.load("losh_sam2", device="cpu").candidates(

@@ -15,7 +15,7 @@ from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.data.datasets.reader import reader_class
 
 DEV = SHARED / "jhmdb_dev"
-real = pytest.mark.skipif(not DEV.is_dir(), reason="JHMDB's dev half is not in ../shared/data")
+real = pytest.mark.skipif(not DEV.is_dir(), reason=f"{DEV} is missing")
 
 
 def chosen(params, root=DEV):
