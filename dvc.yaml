@@ -157,7 +157,6 @@ stages:
         - src/losh/data/clips/samples.py
         - src/losh/masking/candidates/association.py
         - src/losh/masking/candidates/close_ups.py
-        - src/losh/masking/candidates/cues.py
         - src/losh/masking/candidates/key_frames.py
         - src/losh/masking/candidates/neighbours.py
         - src/losh/masking/candidates/outlines.py

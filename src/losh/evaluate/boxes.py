@@ -21,12 +21,9 @@ from losh.bases.objects.scenes import RIGHT, SceneStore, Sentence, foreign
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import box_iou
 from losh.evaluate.setup import ExpressionRow, Result
-from losh.masking.candidates.cues import salience, stated
-from losh.masking.candidates.proposals import SURE_CLASS
 from losh.masking.candidates.regions import Region
-from losh.masking.candidates.rules import evidence
+from losh.masking.candidates.rules import best_in_picture
 from losh.networks.pretrained.weights import find_weights
-from losh.short_text.wording import class_of, subject_of
 
 TRUE_BOXES = "true_boxes"
 BINS = 10
@@ -131,25 +128,17 @@ def _row(sentence: Sentence, detected: bool, score: float, iou: float) -> Expres
 
 
 def _is_right_by_rules(sentence: Sentence, question: Question) -> bool:
-    """Choose among the same detections by the weights of the hand-set rules, never empty."""
-    assert sentence.scene.regions
-    objects = list(zip(question.objects, sentence.scene.regions, strict=True))
-    name = class_of(subject_of(sentence.short), {one.label for one in question.objects})
-    if any(one.label == name and one.confidence >= SURE_CLASS for one in question.objects):
-        objects = [pair for pair in objects if pair[0].label == name]
-    regions = []
-    for one, row in objects:
+    """Whether the hand-set rules choose right among the same detections."""
+    objects, regions = question.objects, []
+    for one, row in zip(objects, sentence.scene.regions or (), strict=True):
         left, top, right, bottom = one.box
-        centre, is_cut = (
-            ((left + right) / 2, (top + bottom) / 2),
-            min(left, top, 1 - right, 1 - bottom) < 0.01,
-        )
+        centre = (left + right) / 2, (top + bottom) / 2
+        is_cut = min(left, top, 1 - right, 1 - bottom) < 0.01
         regions.append(
-            [Region(0, {}, one.confidence, row["area"], centre, is_cut, 0, 0, np.ones(1))]
+            Region(0, {}, one.confidence, row["area"], centre, is_cut, 0, 0, np.ones(1), one.label)
         )
-    long, short = np.array([one.cues for one, _ in objects]).T.reshape(2, len(CUES), -1)
+    long, short = np.array([one.cues for one in objects]).T.reshape(2, len(CUES), -1)
     # Back from the network's scale to SigLIP's log odds.
-    cues: Any = {"long": 4.7 * long[0], "short": 4.7 * short[0], "colour": 2.3 * short[1]}
-    cues |= {"salience": salience(regions), "long_stated": stated(regions, sentence.long)}
-    best = objects[int(np.argmax(evidence(cues, "long_short")))][0]
-    return box_iou(best.box, sentence.box) >= RIGHT
+    looks = np.stack([4.7 * long[0], 4.7 * short[0], 2.3 * short[1]])
+    best = best_in_picture((sentence.long, sentence.short), regions, looks)
+    return box_iou(objects[best].box, sentence.box) >= RIGHT

@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from losh.core.params.section import BatchSize, Fraction, OnError, Precision, Section
+from losh.core.params.zero_shot import ChoiceRule
 
 
 class EvaluateParams(Section):
@@ -12,7 +13,7 @@ class EvaluateParams(Section):
 
     rule: Literal["long", "product", "intersection", "mean"]
     """Which stream gives the mask: the long one (as released), or a combination of both (ours)."""
-    candidates: Literal["long_short", "best", "union", "long", "short", "no_text"] = "long_short"
+    candidates: ChoiceRule = "long_short"
     """Which candidates of a zero-shot model form the mask. long_short: chosen by both expressions
     (ours); best: the highest score; union: all. losh_sam2 also takes long, short and no_text."""
     chooser: str | None = None

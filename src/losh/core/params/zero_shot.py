@@ -6,6 +6,8 @@ from pydantic import Field
 
 from losh.core.params.section import Fraction, Section
 
+ChoiceRule = Literal["long_short", "best", "union", "long", "short", "no_text"]
+"""The values of evaluate.candidates."""
 NEVER_ABSENT = -1000
 Sam2Side = Annotated[int, Field(ge=64, le=2048, multiple_of=32)]
 

@@ -12,10 +12,9 @@ import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.masks import Rle, decode, mask_iou, share_within
-from losh.masking.candidates.cues import NOISE
 from losh.masking.candidates.key_frames import FLOW_SIZE, KeyFrames
 from losh.masking.candidates.outlines import WHOLE
-from losh.masking.candidates.regions import Region, cover_of
+from losh.masking.candidates.regions import NOISE, Region, cover_of
 from losh.masking.tracking.pictures import warp
 from losh.masking.tracking.thresholds import (
     ALIKE,

@@ -18,6 +18,8 @@ from losh.networks.pretrained.siglip import Matcher
 
 BATCH = 8
 """Regions that SigLIP embeds at once."""
+NOISE = 0.5
+"""Speed that optical flow finds in things at rest."""
 
 
 @dataclass(frozen=True, eq=False)

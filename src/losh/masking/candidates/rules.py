@@ -1,24 +1,37 @@
-"""Choose by hand-set rules: while a model runs, and again among stored candidates."""
+"""The hand-set rules: their cues, in units of log odds, and the choice by a weighted sum of them.
+
+They choose while a model runs, again among stored candidates, and among a picture's detections.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from math import log
-from typing import Literal
+from typing import Any
 
 import numpy as np
 import torch
 from scipy.special import log_softmax, softmax
 
 from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
+from losh.core.params.zero_shot import ChoiceRule as ChoiceRule
 from losh.masking.candidates.candidate import Candidate, Ranking
-from losh.masking.candidates.cues import salience, stated
 from losh.masking.candidates.key_frames import KeyFrames
-from losh.masking.candidates.regions import embed
+from losh.masking.candidates.proposals import SURE_CLASS
+from losh.masking.candidates.regions import NOISE, Region, embed
 from losh.networks.pretrained.siglip import load_matcher
-from losh.short_text.wording import as_caption, recoloured
+from losh.short_text.wording import (
+    as_caption,
+    class_of,
+    denies_place,
+    heading_of,
+    is_still,
+    places_of,
+    recoloured,
+    subject_of,
+)
 
-ChoiceRule = Literal["long_short", "best", "union", "long", "short", "no_text"]
-"""The values of evaluate.candidates."""
+Objects = Sequence[Sequence[Region]]
+"""The regions of each object."""
 CUES: dict[ChoiceRule, dict[str, float]] = {
     "long_short": {"salience": 1, "long": 0.5, "short": 0.5, "colour": 1, "long_stated": 1},
     "long": {"salience": 1, "long": 1, "long_stated": 1},
@@ -32,6 +45,10 @@ HOPELESS = 5.0
 """An object this far behind the most salient one is not shown to SigLIP."""
 LOOKS = 2
 """Regions of an object that SigLIP sees."""
+SAID = 5.0
+"""Weight of a position or a direction that the sentence states."""
+CLEARLY = 0.2
+"""Share of the frame by which two positions clearly differ."""
 
 
 @dataclass(frozen=True)
@@ -88,15 +105,8 @@ class Rules:
             colour = log_softmax([looks(text) for text in texts], 0)[0]
         kind = np.array([log(max(one.confidence for one in regions)) for regions in objects])
         match = np.maximum(looks(as_caption(long)), looks(as_caption(short)))
-        table = {
-            "salience": salience(objects),
-            "long": looks(long),
-            "short": looks(short),
-            "colour": colour,
-            "long_stated": stated(objects, long),
-            "short_stated": stated(objects, short),
-            "presence": match + 2 * kind - self.params.absent_below,
-        }
+        table = _cues(sentence, objects, looks(long), looks(short), colour)
+        table["presence"] = match + 2 * kind - self.params.absent_below
         return [
             replace(one, cues={name: float(table[name][i]) for name in table})
             for i, one in enumerate(candidates)
@@ -135,10 +145,70 @@ def choose(candidates: list[Candidate], long: str, rule: ChoiceRule) -> list[Can
     return [max(candidates, key=lambda one: _fit(one, long) if weigh else one.score)]
 
 
+def best_in_picture(sentence: tuple[str, str], regions: Sequence[Region], looks: np.ndarray) -> int:
+    """Return the index of the detection that `long_short` chooses; never none.
+
+    As in a video, a sure detection of the subject's class rules out the other classes.
+
+    Args:
+        looks: [3, N], the cues `long`, `short` and `colour` of the regions.
+    """
+    name = class_of(subject_of(sentence[1]), {one.label for one in regions})
+    is_sure = any(one.label == name and one.confidence >= SURE_CLASS for one in regions)
+    kept = [i for i, one in enumerate(regions) if one.label == name or not is_sure]
+    cues = _cues(sentence, [[regions[i]] for i in kept], *looks[:, kept])
+    return kept[int(np.argmax(evidence(cues, "long_short")))]
+
+
 def _fit(candidate: Candidate, long: str) -> float:
     return candidate.score * candidate.fits.get(long, 1.0)
 
 
-def evidence(cues: dict[str, float], rule: ChoiceRule) -> float:
+def evidence(cues: dict[str, Any], rule: ChoiceRule) -> float:
     """Return the sum of the cues that a rule reads."""
     return sum(weight * cues[name] for name, weight in CUES[rule].items())
+
+
+def _cues(sentence: tuple[str, str], objects: Objects, *looks: np.ndarray) -> dict[str, np.ndarray]:
+    """Return the cues of `CUES`, given those that SigLIP sees: `long`, `short` and `colour`."""
+    return {
+        "salience": salience(objects),
+        **dict(zip(("long", "short", "colour"), looks, strict=True)),
+        "long_stated": stated(objects, sentence[0]),
+        "short_stated": stated(objects, sentence[1]),
+    }
+
+
+def salience(objects: Objects) -> np.ndarray:
+    """Return how likely each object is meant, whatever is said: sure, large, lasting and moving."""
+    lasting = [np.logaddexp.reduce([region.clarity for region in regions]) for regions in objects]
+    return np.array(lasting) + _liveliness(objects)
+
+
+def stated(objects: Objects, expression: str) -> np.ndarray:
+    """Return how well each object has the position and the motion that an expression states."""
+    x, y = _mean(objects, "centre").T
+    extent = np.sqrt(_mean(objects, "area"))
+    # Each is positive where the word is true of the frame, and grows as it gets truer.
+    measures = {"left": 0.4 - x, "right": x - 0.6, "top": 0.4 - y, "bottom": y - 0.6}
+    measures |= {"middle": 0.1 - abs(x - 0.5), "near": extent, "far": 0.25 - extent}
+    salient, evidence = salience(objects), np.zeros(len(objects))
+    rivalry = np.exp((salient - salient.max()) / 3)
+    for place in places_of(expression):
+        # Penalties only: a bonus would go to any bystander at the edge.
+        measure = measures[place] / CLEARLY * (-1 if denies_place(expression) else 1)
+        outdone = (rivalry * np.tanh(measure[None] - measure[:, None])).max(1)
+        evidence -= SAID * (outdone + np.tanh(np.maximum(-measure, 0)))
+    direction = _mean(objects, "rightward") / (_mean(objects, "speed") + NOISE)
+    evidence += SAID * heading_of(expression) * direction
+    return evidence - 2 * _liveliness(objects) * is_still(expression)
+
+
+def _liveliness(objects: Objects) -> np.ndarray:
+    return np.log1p(_mean(objects, "speed") / NOISE)
+
+
+def _mean(objects: Objects, measure: str) -> np.ndarray:
+    return np.array(
+        [np.mean([getattr(region, measure) for region in regions], 0) for regions in objects]
+    )

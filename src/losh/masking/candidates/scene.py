@@ -17,9 +17,9 @@ import numpy as np
 from losh.core.media.masks import share_within, union
 from losh.masking.candidates.association import Tracklet, distinct, is_same, joined
 from losh.masking.candidates.candidate import Candidate, votes_of
-from losh.masking.candidates.cues import salience
 from losh.masking.candidates.proposals import Proposer
 from losh.masking.candidates.regions import Region
+from losh.masking.candidates.rules import salience
 from losh.masking.tracking.thresholds import PART, WEAKER
 from losh.short_text.classes import names
 from losh.short_text.wording import things_of

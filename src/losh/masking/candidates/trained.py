@@ -26,10 +26,9 @@ from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
-from losh.masking.candidates.cues import NOISE
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.neighbours import SURE
-from losh.masking.candidates.regions import embed
+from losh.masking.candidates.regions import NOISE, embed
 from losh.networks.pretrained.siglip import VIEWS, load_matcher
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.things import ALL, BODY_PARTS, CLOTHES

@@ -9,8 +9,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from losh.masking.candidates.cues import NOISE
-from losh.masking.candidates.regions import Region
+from losh.masking.candidates.regions import NOISE, Region
 from losh.short_text.negation import is_negated
 from losh.short_text.sides import GOING
 from losh.short_text.wording import STILL, heading_of, places_of

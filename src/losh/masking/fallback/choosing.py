@@ -15,9 +15,9 @@ from losh.bases.objects.answers import Answer, answer
 from losh.bases.objects.inputs import ORDINALS, Motion, Object, Question
 from losh.core.media.masks import area
 from losh.masking.candidates.candidate import Candidate, Chooser, Ranking
-from losh.masking.candidates.cues import salience, stated
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.regions import region_of
+from losh.masking.candidates.rules import salience, stated
 from losh.masking.candidates.trained import TrainedChooser, object_of
 from losh.masking.fallback.changes import amounts
 from losh.masking.fallback.words import Description, plainer
