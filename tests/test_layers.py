@@ -34,11 +34,11 @@ def file_of(module):
     return next((file for file in (f"{stem}.py", f"{stem}/__init__.py") if file in FILES), None)
 
 
-def imports(file):
+def imports(file, for_types=False):
     """Yield what a file imports of the package, also in functions: (module, its file or None)."""
     for node in ast.walk(ast.parse(FILES[file].read_text())):
         if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
-            node.body = []
+            node.body = node.body if for_types else []
         elif isinstance(node, ast.Import):
             yield from ((a.name, file_of(a.name)) for a in node.names if a.name.startswith("losh."))
         elif isinstance(node, ast.ImportFrom) and (node.module or "").split(".")[0] == "losh":
@@ -62,6 +62,16 @@ def test_no_import_runs_upwards():
         or (room(file) == "predict" and room(other) in ("train", "evaluate"))
     }
     assert not upward
+
+
+@pytest.mark.parametrize("start", ["masking/segmenters/segmenter.py", "predict/inverse.py"])
+def test_no_import_leads_back_even_for_a_type(start):
+    reached, waiting = set(), [start]
+    while waiting:
+        found = {other for _, other in imports(waiting.pop(), for_types=True) if other}
+        waiting += found - reached
+        reached |= found
+    assert start not in reached
 
 
 def test_an_earlier_path_gives_the_same_module_and_runs():

@@ -149,7 +149,7 @@ USERS_OF_THE_CHOOSER = {
     "masking/candidates/trained.py",
     "masking/fallback/choosing.py",
     "legacy/choosing.py",
-    "masking/segmenters/segmenter.py",
+    "masking/zero_shot/model.py",
     "train/features/scenes.py",
 }
 """The base `objects` is also the chooser of losh_sam2, and has its own cache and scores."""

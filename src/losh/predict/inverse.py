@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import numpy as np
 
@@ -17,7 +17,7 @@ from losh.short_text.wording import inverse_of
 from losh.short_text.words import ANIMALS, BEINGS
 
 if TYPE_CHECKING:
-    from losh.predict.model import Model
+    from losh.masking.zero_shot.model import CandidateModel
 
 FOREGROUND = "all people and all animals"
 """What "the background" leaves out where no other sentence says it (our choice)."""
@@ -113,7 +113,13 @@ class Subjects:
                 yield replace(masked, masks=masks, scores=scores, streams=streams, parts=parts)
 
 
-def rank(model: Model, clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:
+class Corrected(Protocol):
+    """What `rank` needs of a `losh.Model`."""
+
+    def corrector(self) -> CandidateModel: ...
+
+
+def rank(model: Corrected, clip: Clip, expressions: Sequence[Expression]) -> list[Ranking]:
     """Rank each searched sentence's candidates; of FOREGROUND, all sure ones are chosen."""
     groups = [KINDS if one.long == FOREGROUND else (one,) for one in expressions]
     found = iter(model.corrector().propose(clip, [one for group in groups for one in group]))

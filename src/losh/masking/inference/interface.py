@@ -26,7 +26,12 @@ class TrackedObject(Protocol):
 
 
 class Tracker(Protocol):
-    """Finds one object per sentence in a video and yields its masks frame by frame."""
+    """Finds one object per sentence in a video and yields its masks frame by frame.
+
+    Some can do more. Callers ask for that by name, so that they import no kind of model: `is_cut`,
+    `download_size` and `weights` (`CandidateModel`), `choices` (`CandidateTracker`), and
+    `untrained` (`TrainedFirst`).
+    """
 
     def start(
         self, video: Video[F], sentences: Sequence[tuple[str, str]]

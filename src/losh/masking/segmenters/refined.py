@@ -12,8 +12,7 @@ from losh.core.params import ZeroShotParams
 from losh.data.clips.samples import Sample
 from losh.masking.candidates.candidate import Expressions, FoundObject
 from losh.masking.inference.interface import Tracker
-from losh.masking.segmenters.network import NetworkSegmenter
-from losh.masking.segmenters.segmenter import SampleSet, Segmenter, frame_of
+from losh.masking.segmenters.segmenter import Network, SampleSet, Segmenter, frame_of
 from losh.masking.tracking.follower import Follower
 from losh.masking.zero_shot.model import download_size
 from losh.networks.pretrained.prompts import Prompt
@@ -75,7 +74,7 @@ class RefinedSegmenter(Segmenter):
         super().__init__(self.refiner, f"{inner.description}; refined by SAM 2", inner.reads_short)
 
     @property
-    def network(self) -> NetworkSegmenter | None:
+    def network(self) -> Network | None:
         """See Segmenter."""
         return self.inner.network
 

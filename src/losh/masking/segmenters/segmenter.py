@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
 import numpy as np
 
@@ -14,10 +14,7 @@ from losh.core.media.videos import Size, StoredVideo
 from losh.data.clips.samples import Sample
 from losh.errors import UserError
 from losh.masking.inference.interface import Tracker
-from losh.masking.zero_shot.model import CandidateModel
-
-if TYPE_CHECKING:
-    from losh.masking.segmenters.network import NetworkSegmenter
+from losh.masking.inference.predictor import Predictor
 
 
 @dataclass(frozen=True)
@@ -76,6 +73,13 @@ class SampleSet:
         return [videos[name] for name in sorted(videos)][self.share]
 
 
+class Network(Protocol):
+    """A trained network, and the configuration in its model file."""
+
+    predictor: Predictor
+    config: dict[str, Any]
+
+
 class Segmenter:
     """A model, as evaluation, `losh predict`, the demo and the library see it.
 
@@ -91,7 +95,7 @@ class Segmenter:
         self.tracker, self.description, self.reads_short = tracker, description, reads_short
 
     @property
-    def network(self) -> NetworkSegmenter | None:
+    def network(self) -> Network | None:
         """The trained network that finds the objects; None for a zero-shot model."""
         return None
 
@@ -131,12 +135,7 @@ class Segmenter:
 
     def is_cut(self, sentence: str) -> bool:
         """Return True if the model silently reads only the beginning of the sentence."""
-        # Here, so that a network that reads frames does not load the chooser.
-        from losh.bases.objects.inputs import MOST_WORDS, words_read
-        from losh.masking.candidates.trained import TrainedChooser
-
-        chooser = self.tracker.own_chooser if isinstance(self.tracker, CandidateModel) else None
-        return isinstance(chooser, TrainedChooser) and len(words_read(sentence)) > MOST_WORDS
+        return self.tracker.is_cut(sentence) if hasattr(self.tracker, "is_cut") else False
 
     def download_size(self, search: bool = True) -> int:
         """Return the bytes of the weights that the first video will download.
@@ -144,4 +143,5 @@ class Segmenter:
         Args:
             search: False where boxes or points give all objects.
         """
-        return self.tracker.download_size(search) if isinstance(self.tracker, CandidateModel) else 0
+        tracker = self.tracker
+        return tracker.download_size(search) if hasattr(tracker, "download_size") else 0

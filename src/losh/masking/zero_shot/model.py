@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 
 import torch
 
+from losh.bases.objects.inputs import MOST_WORDS, words_read
 from losh.core.media.videos import F, Video
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.hub import model_size
@@ -22,6 +23,7 @@ from losh.masking.candidates.candidate import (
 )
 from losh.masking.candidates.key_frames import KeyFrames, read_key_frames
 from losh.masking.candidates.rules import ChoiceRule
+from losh.masking.candidates.trained import TrainedChooser
 from losh.masking.tracking.cuts import find_shots, measure_changes
 from losh.masking.tracking.follower import Follower
 from losh.masking.zero_shot import MODELS
@@ -129,6 +131,11 @@ class CandidateModel(ABC):
         """One line about the weights."""
         names = (name.partition("@")[0] for name in self.weights.values() if name)
         return f"{self.name} ({', '.join(names)})"
+
+    def is_cut(self, sentence: str) -> bool:
+        """Whether its chooser silently reads only the beginning of the sentence."""
+        is_trained = isinstance(self.own_chooser, TrainedChooser)
+        return is_trained and len(words_read(sentence)) > MOST_WORDS
 
     def download_size(self, search: bool = True) -> int:
         """Return the bytes that the first video will download; without a search, SAM 2's."""
