@@ -2,6 +2,8 @@
 the README lists every page, and generated tables are up to date.
 """
 
+import csv
+import json
 import re
 import runpy
 from collections import Counter
@@ -124,6 +126,21 @@ def test_generated_tables_are_those_of_the_code_and_of_metrics():
     assert "| **LoSh** | 0." in pages[ROOT / "docs" / "results.md"]
     stale = [page.name for page, text in pages.items() if page.read_text("utf-8") != text]
     assert not stale, "run `make reference`"
+
+
+def test_the_readme_quotes_the_recorded_scores():
+    def recorded(name):
+        return (ROOT / "metrics" / name).read_text("utf-8")
+
+    text = " ".join(README.read_text("utf-8").split())
+    runs = csv.DictReader(recorded("default_ablation.csv").splitlines())
+    rows = {run["row"]: run for run in runs if run["seed"] == "0" and not run["changes"]}
+    for key in ("map_all_queries", "mean_iou", "overall_iou"):
+        assert f".{key} {rows['all'][key]} {rows['base'][key]} " in text
+    nuclei, larynx = (json.loads(recorded(f"own_clips/{n}.json")) for n in ("nuclei", "larynx"))
+    assert f" to {nuclei['test']['j_and_f']:.2f}** with 40 labelled pictures" in text
+    before, after = (scores["test"]["j_and_f"] for scores in (larynx["untrained"], larynx))
+    assert f"from {before:.2f} to {after:.2f}" in text
 
 
 def test_the_reference_lists_every_environment_variable():
