@@ -20,6 +20,7 @@ import numpy as np
 
 from losh.core.media.decoding import NOT_CODED, VideoDecoder
 from losh.predict.ranges import Range
+from losh.predict.timeline import Timeline
 
 KEY_GAP = 8
 """Frames at least between listed key frames: in Motion JPEG or ProRes every frame is one."""
@@ -71,6 +72,7 @@ class FrameIndex:
     def scan(self) -> Iterator[tuple[int, Fraction, av.VideoFrame]]:
         """Make the first pass: yield each frame that decodes, after its number and its seconds."""
         decoder, number, last = self.decoder, self.first, -1
+        timed = 0, 0  # the number and time of the last frame that has one
         waiting: deque[KeyFrame] = deque(maxlen=2 * REORDERED)
 
         def watched(packets: Iterator[av.Packet]) -> Iterator[av.Packet]:
@@ -90,9 +92,10 @@ class FrameIndex:
                 if number >= (self.keys[-1].number if self.keys else self.first) + KEY_GAP:
                     self.keys.append(replace(key, number=number))
             if frame.pts is None:
-                pts = round(number / decoder.rate / decoder.time_base)
+                pts = timed[1] + round((number - timed[0]) / decoder.rate / decoder.time_base)
             else:
                 pts = frame.pts - decoder.start_pts
+                timed = number, pts
             last = max(last + 1, pts)
             self.times.append(last)
             self.durations.append(int(frame.duration or 0))
@@ -152,20 +155,22 @@ class FrameIndex:
                 yield None
 
     def _packets(self, key: KeyFrame | None) -> Iterator[av.Packet]:
-        """Yield the packets from a key frame's on."""
+        """Yield the packets from a key frame's on, with mended times."""
         time = key and (key.pts if key.dts is None else key.dts)
         if key and key.position is not None and time is not None:
             with self.decoder.open() as stream:
-                packets, found = stream.container.demux(stream), None
+                timeline = Timeline(stream)
+                packets, found = timeline.demux(), None
                 with suppress(av.error.FFmpegError):
                     stream.container.seek(time, stream=stream)
                     found = next((p for p in packets if (p.pos or 0) >= key.position), None)
                 if found is not None and (found.pos, found.pts) == (key.position, key.pts):
-                    yield from chain([found], packets)
+                    yield from timeline.mend(chain([found], packets), has_sought=True)
                     return
-        # Without times to seek by, packets are skipped: that reads them, but decodes none.
+        # Without times to seek by, or after a join, packets are skipped: read, but not decoded.
         with self.decoder.open() as stream:
-            yield from islice(stream.container.demux(stream), key.packet if key else 0, None)
+            timeline = Timeline(stream)
+            yield from islice(timeline.mend(timeline.demux()), key.packet if key else 0, None)
 
     def _key_before(self, wanted: Range) -> KeyFrame | None:
         """Find the last key frame before a range, and its number, by counting packets.

@@ -1,7 +1,9 @@
 """Copy a clip's sound tracks into a video that is being written, exact to the sample."""
 
 from collections.abc import Generator, Iterable, Iterator
+from contextlib import suppress
 from fractions import Fraction
+from functools import cache, partial
 from itertools import chain, dropwhile, groupby
 from pathlib import Path
 from typing import Any
@@ -10,9 +12,10 @@ import av
 import numpy as np
 from av.stream import Discard
 
+from losh.core.media.decoding import VideoDecoder
+from losh.predict.timeline import GAP, Join, Timeline, may_jump
+
 PCM = "pcm_s16le"
-GAP = Fraction(1, 20)
-"""Seconds from which a jump in a track's times is silence, and not their rounding (our choice)."""
 
 
 class SoundTrack:
@@ -68,10 +71,12 @@ class SoundTrack:
         with av.open(str(path), metadata_errors="ignore") as source:
             for stream in source.streams:
                 stream.discard = Discard.default if stream.index == index else Discard.all
+            track = source.streams[index]
+            timeline = Timeline(track, cache(partial(_joins_of, path)))
             # A decoder needs a few packets before its sound is right.
             packets = dropwhile(
                 lambda packet: packet.pts is not None and packet.pts * packet.time_base < begin - 1,
-                source.demux(source.streams[index]),
+                timeline.mend(timeline.demux()),
             )
             # A resampler takes one format, and broadcasts switch between stereo and 5.1.
             for form, run in groupby(self._decoded(packets, begin), _format_of):
@@ -80,7 +85,10 @@ class SoundTrack:
                     if frame.pts is not None and frame.time_base is not None:
                         gap = round((frame.pts * frame.time_base - begin) * rate) - done
                     # One lost packet is shorter than GAP, and all later sound would come early.
-                    gap = 0 if done and gap < (GAP * rate if place else 0) else gap
+                    least = GAP * rate if place else 0
+                    # At a join, sound that outlasts its video would make all later sound late.
+                    overlaps = gap < -GAP * rate and may_jump(track)
+                    gap = 0 if done and gap < least and not overlaps else gap
                     for left in range(gap, 0, -rate):
                         yield np.zeros((min(left, rate), layout.nb_channels), np.int32)
                     if frame.samples + gap > 0:
@@ -129,6 +137,16 @@ class SoundTrack:
                 f"sound track {self.number} is damaged, first at {float(seconds):.1f} s: what does "
                 "not decode is silent"
             )
+
+
+def _joins_of(path: Path) -> list[Join]:
+    """Return where a file's video goes on with another clock, as far as it can be read."""
+    with VideoDecoder(path).open() as stream:
+        timeline = Timeline(stream)
+        with suppress(av.error.FFmpegError):
+            for _ in timeline.mend(timeline.demux()):
+                pass
+    return timeline.joins
 
 
 def _format_of(frame: av.AudioFrame | None) -> tuple[str, str, int] | None:
