@@ -76,3 +76,30 @@ def test_workers_end_with_a_killed_parent(tmp_path: Path):
     parent.kill()
     parent.wait()
     wait_for(lambda: not any(Path(f"/proc/{pid}").exists() for pid in workers))
+
+
+AFTER_THE_MAIN_THREAD = """
+import os, threading
+from losh.core.media import videos
+from losh.core.runtime import files, parallel
+
+def work():
+    begun = videos.read_ahead(iter(range(9)), 2)
+    first = [next(begun) for _ in range(3)]
+    has_begun.set()
+    threading.main_thread().join()
+    os.environ["LOSH_WORKERS"] = "2"
+    with parallel.map_items(abs, range(9), parallel.WorkerRequirements(1)) as mapped:
+        print(first + [*begun] == [*files.read_ahead(range(9), 2)] == [*mapped] == [*range(9)])
+
+has_begun = threading.Event()
+threading.Thread(target=work).start()
+has_begun.wait()
+"""
+
+
+def test_a_thread_that_outlives_the_main_one_still_gets_its_items():
+    done = subprocess.run(
+        [sys.executable, "-c", AFTER_THE_MAIN_THREAD], capture_output=True, text=True, timeout=300
+    )
+    assert done.stdout == "True\n", done.stderr

@@ -1,9 +1,7 @@
 """Videos that are read frame by frame: their interface, and those of a stored dataset."""
 
 import inspect
-from collections import deque
 from collections.abc import Generator, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Protocol, TypeVar
@@ -11,6 +9,7 @@ from typing import Any, Protocol, TypeVar
 import numpy as np
 
 from losh.core.media.stores import FrameStore
+from losh.core.runtime import files
 
 Size = tuple[int, int]
 """Height and width in pixels."""
@@ -67,14 +66,7 @@ def read_ahead(frames: Iterator[F], most: int) -> Generator[F]:
     A caller that wants only the first frame starts no thread.
     """
     yield from islice(frames, 1)
-    reader = ThreadPoolExecutor(1)
-    try:
-        waiting = deque(reader.submit(next, frames, None) for _ in range(most))
-        while (frame := waiting.popleft().result()) is not None:
-            waiting.append(reader.submit(next, frames, None))
-            yield frame
-    finally:
-        reader.shutdown(wait=False, cancel_futures=True)  # the garbage collector may be in it
+    yield from files.read_ahead(frames, most, wait=False)  # the garbage collector may be in it
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 from urllib.parse import quote
@@ -227,17 +227,30 @@ def _opened(files: OpenFiles[File], path: Path, process: int) -> File:
     return files.opener(path)
 
 
-def read_ahead(items: Iterable[Item], size: int) -> Generator[Item]:
+def read_ahead(items: Iterable[Item], size: int, wait: bool = True) -> Generator[Item]:
     """Yield the items in order while a thread makes up to `size` of them ready.
 
     Errors of the items are raised here. Closing the generator ends the thread.
+
+    Args:
+        wait: whether closing waits for the item that is being made.
     """
     iterator, end = iter(items), object()
-    with ThreadPoolExecutor(1, "read-ahead") as thread:
-        ready = deque(thread.submit(next, iterator, end) for _ in range(size))
-        try:
-            while (item := ready.popleft().result()) is not end:
-                ready.append(thread.submit(next, iterator, end))
-                yield item  # type: ignore[misc]
-        finally:
-            thread.shutdown(cancel_futures=True)
+    thread, is_refused = ThreadPoolExecutor(1, "read-ahead"), False
+
+    def ask() -> Callable[[], Any]:
+        nonlocal is_refused
+        if not is_refused:
+            try:
+                return thread.submit(next, iterator, end).result
+            except RuntimeError:  # a pool takes no work once the main thread has ended
+                is_refused = True
+        return partial(next, iterator, end)
+
+    try:
+        ready = deque(ask() for _ in range(size))
+        while (item := ready.popleft()()) is not end:
+            ready.append(ask())
+            yield item
+    finally:
+        thread.shutdown(wait, cancel_futures=True)

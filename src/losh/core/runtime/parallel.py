@@ -123,7 +123,8 @@ def _on_machine(items: int, needs: WorkerRequirements) -> Iterator[Callable[...,
         asked = whole_number("LOSH_WORKERS", least=0) is not None
         limit = max(len(gpus), limit) if asked else len(gpus)
     workers = worker_count(min(items, limit))
-    if workers == 1:
+    # A pool takes no work once the main thread has ended.
+    if workers == 1 or not threading.main_thread().is_alive():
         yield map  # it works on an item when its result is asked for
         return
     # Not fork: a child would wait forever for threads of OpenCV or torch that it does not have.
