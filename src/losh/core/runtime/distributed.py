@@ -23,7 +23,7 @@ import torch.multiprocessing as mp
 from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
 from losh.core.runtime.stage import recorded
 from losh.core.runtime.stopping import Stopped, say_stopped
-from losh.errors import UserError
+from losh.errors import UserError, first_line
 
 RENDEZVOUS = "LOSH_RENDEZVOUS"
 """Environment variable: the address where the processes of `launch` meet; torchrun has its own."""
@@ -78,7 +78,11 @@ class Processes:
 
 
 def start() -> Processes:
-    """Join the processes that `launch` or torchrun started, or be the only one."""
+    """Join the processes that `launch` or torchrun started, or be the only one.
+
+    Raises:
+        UserError: Gloo cannot connect them.
+    """
     rank, world, local = (
         int(os.environ.get(name, default))
         for name, default in (("RANK", 0), ("WORLD_SIZE", 1), ("LOCAL_RANK", 0))
@@ -89,9 +93,19 @@ def start() -> Processes:
     if world > 1 and not dist.is_initialized():
         backend = "cpu:gloo,cuda:nccl" if device.type == "cuda" else "gloo"
         address = os.environ.get(RENDEZVOUS)
-        dist.init_process_group(
-            backend, timeout=PATIENCE, init_method=address, rank=rank, world_size=world
-        )
+        try:
+            dist.init_process_group(
+                backend, timeout=PATIENCE, init_method=address, rank=rank, world_size=world
+            )
+        except RuntimeError as error:
+            if "gloo" not in str(error).lower():
+                raise
+            # Gloo takes the address of the host's name, on Debian and Ubuntu often a loopback one.
+            raise UserError(
+                f"the processes cannot reach each other ({first_line(error)})",
+                "Set GLOO_SOCKET_IFNAME on each machine to the interface that they share, such as "
+                "eth0; `ip -brief address` lists them",
+            ) from None
     return Processes(rank, world, device)
 
 
