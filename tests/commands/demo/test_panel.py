@@ -11,6 +11,7 @@ from predict.made_clips import source
 import losh
 from losh.commands.demo.masking import export, mask_clip
 from losh.commands.demo.search import Result, Search
+from losh.core.media.masks import encode_mask
 from losh.networks.pretrained.prompts import Prompt
 from losh.predict.clips import open_clip
 
@@ -56,3 +57,24 @@ def test_masks_of_the_stored_size_are_drawn_on_the_stretched_frame(tmp_path, mon
     assert drawn.shape == (48, 96) and drawn[:, :48].all() and not drawn[:, 50:].any()
     coco = json.loads(export(video, tmp_path, "COCO instances", False, "ours")[0].read_text())
     assert coco["annotations"][0]["bbox"] == [0, 0, 32, 48]
+
+
+def test_a_search_and_a_chosen_candidate_show_a_frame_that_has_the_mask(clip, monkeypatch):
+    from losh.commands.demo import correction
+
+    masks = np.zeros((6, 64, 80), bool)
+    masks[2, :2], masks[3:5, :30] = True, True  # it enters, is seen, and has left
+    monkeypatch.setattr(correction, "stored_masks", lambda _: [*map(encode_mask, masks)])
+    video, said = open_clip(clip), ("the square", "square")
+    (ranking,) = TwoHalves(monkeypatch).propose(video, [said])
+    search = Search(str(clip), *said, ranking, (Result((1,), clip.parent, [], None),))
+    with gr.Blocks(analytics_enabled=False) as page:
+        panel = correction.CorrectionPanel(lambda path: video)
+        panel.connect(lambda search, *_: search, lambda _: {}, None, outputs=panel.outputs)
+        shown = panel.after_search(search, video)
+    assert shown[panel.shown_frame] == shown[panel.slider].value == 3
+    assert (shown[panel.frame] != [*video.frames()][3].image).any()
+
+    pick = {event.targets[0][0]: event.fn for event in page.fns.values()}[panel.gallery._id]
+    click = gr.SelectData(panel.gallery, {"index": 1, "value": None})
+    assert [pick(search, t, False, click)[panel.slider] for t in (0, 4, 5)] == [3, 4, 3]

@@ -11,7 +11,7 @@ import numpy as np
 from losh.commands.demo.masking import stored_masks
 from losh.commands.demo.search import Search
 from losh.core.media.drawing import overlay
-from losh.core.media.masks import decode
+from losh.core.media.masks import area, decode
 from losh.core.media.resizing import resize_mask
 from losh.core.media.videos import frames_from
 from losh.errors import UserError
@@ -105,9 +105,10 @@ class CorrectionPanel:
     def after_search(self, search: Search, clip: Clip) -> Values:
         """Return the components' values after a search."""
         assert search.ranking is not None
-        return self._draw(search, 0) | {
+        t = _frame_with_mask(search)
+        return self._draw(search, t) | {
             self.gallery: gr.Gallery(draw_tiles(clip, search.ranking.options), selected_index=None),
-            self.slider: gr.Slider(maximum=max(1, clip.count - 1), value=0),
+            self.slider: gr.Slider(maximum=max(1, clip.count - 1), value=t),
         }
 
     def connect(
@@ -129,7 +130,10 @@ class CorrectionPanel:
                 if all(isinstance(part, Prompt) and part.exclude for part in parts):
                     raise UserError("there is no mask to remove from", "Click the object first")
                 search = track(search, tuple(dict.fromkeys(parts)), progress)
-                return show(search) | self._draw(search, t)
+                if isinstance(parts[-1], Prompt):
+                    return show(search) | self._draw(search, t)
+                t = _frame_with_mask(search, t)  # a candidate may be out of sight in this frame
+                return show(search) | self._draw(search, t) | {self.slider: t}
             except UserError as error:
                 return fail(error, search.path) | {self.corner: None}
 
@@ -210,6 +214,16 @@ class CorrectionPanel:
             if isinstance(part, Prompt) and part.frame == t:
                 _mark(image, part, WHITE if part is corner else RED if part.exclude else GREEN)
         return {self.frame: image, self.shown_frame: t, self.corner: corner}
+
+
+def _frame_with_mask(search: Search, shown: int | None = None) -> int:
+    """Return `shown` if it has a mask, else the first frame with half of the largest or more."""
+    masks = stored_masks(search.results[-1].folder) if search.results else []
+    areas = [area(mask) for mask in masks] or [0]
+    if shown is not None and (areas[shown] or not any(areas)):
+        return shown
+    half = max(areas) / 2
+    return next(t for t, pixels in enumerate(areas) if pixels >= half)
 
 
 def _mark(image: np.ndarray, prompt: Prompt, colour: tuple[int, int, int]) -> None:

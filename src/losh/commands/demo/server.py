@@ -6,6 +6,9 @@ import shlex
 import sys
 import tempfile
 import threading
+import webbrowser
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from importlib import metadata
 from pathlib import Path
@@ -41,7 +44,7 @@ def serve(
         port: None: the first free one from 7860.
 
     Raises:
-        UserError: a fitting Gradio or the model is missing, or the port is taken.
+        UserError: a fitting Gradio or the model is missing, or the page does not start.
     """
     _require_gradio()
     loaded = load(model, settings=settings)
@@ -58,23 +61,23 @@ def serve(
         results = Path(folder) / "results"
         page = build_page(loaded, results, max_megabytes, max_seconds, max_side, model.name)
         try:
-            _, url, _ = page.queue(max_size=MAX_QUEUE).launch(
-                server_name=host,
-                server_port=port,
-                inbrowser=open_browser and display,
-                max_file_size=round(max_megabytes * 1_000_000),
-                # Nothing leaves the machine.
-                share=False,
-                enable_monitoring=False,
-                mcp_server=False,
-                run_history=False,
-                footer_links=[],
-                ssr_mode=False,
-                pwa=False,
-                quiet=True,
-                prevent_thread_lock=True,
-                **page.look,
-            )
+            with _starting(host, port):
+                _, url, _ = page.queue(max_size=MAX_QUEUE).launch(
+                    server_name=host,
+                    server_port=port,
+                    max_file_size=round(max_megabytes * 1_000_000),
+                    # Nothing leaves the machine.
+                    share=False,
+                    enable_monitoring=False,
+                    mcp_server=False,
+                    run_history=False,
+                    footer_links=[],
+                    ssr_mode=False,
+                    pwa=False,
+                    quiet=True,
+                    prevent_thread_lock=True,
+                    **page.look,
+                )
             print(f"the page is at {url} (Ctrl-C ends it)", flush=True)
             if host not in ("127.0.0.1", "localhost", "::1"):
                 print(
@@ -82,14 +85,28 @@ def serve(
                     "password and no encryption",
                     file=sys.stderr,
                 )
+            if open_browser and display:  # not by Gradio: the browser keeps the user's proxy
+                webbrowser.open(url)
             threading.Event().wait()
-        except OSError as error:
-            raise UserError(
-                f"the page cannot listen at {host}:{port or 7860} ({first_line(error)})",
-                "Give another --port or --host",
-            ) from None
         finally:
             page.close(verbose=False)
+
+
+@contextmanager
+def _starting(host: str, port: int | None) -> Iterator[None]:
+    """Let Gradio request its own page without a proxy, and turn its failure into a UserError."""
+    before = os.environ.get("no_proxy")  # it goes before NO_PROXY
+    os.environ["no_proxy"] = "*"
+    try:
+        yield
+    except Exception as error:  # Gradio raises that very class
+        raise UserError(
+            f"the page cannot listen at {host}:{port or 7860} ({first_line(error)})",
+            "Give another --port or --host",
+        ) from None
+    finally:  # weights that are fetched later need the proxy
+        os.environ.pop("no_proxy")
+        os.environ.update({} if before is None else {"no_proxy": before})
 
 
 def _require_gradio() -> None:
