@@ -5,6 +5,8 @@ export PATH := $(CURDIR)/$(VENV)/bin:$(PATH)
 export DVC_NO_ANALYTICS := 1
 CODE := src stages scripts tests docs/conf.py
 INSTALL_LOCKED := $(VENV)/bin/python -m pip install --quiet --progress-bar off --require-hashes -r
+COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version 3.11 --generate-hashes \
+	--no-header --no-annotate $(UPGRADE:%=--upgrade-package %)
 PYTEST := python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder
 
 .DEFAULT_GOAL := help
@@ -18,24 +20,24 @@ run: install ## install what is missing and run the whole workflow on the embedd
 	dvc repro
 	@python -m losh.cli summary --brief
 
-test: $(VENV)/.test-model ## run the quick tests; they need no network
+test: $(VENV)/.for-tests ## run the quick tests; they need no network
 	$(PYTEST) -m "not integration and not slow"
 
 test-all: test test-rest ## run all tests; downloads 2 GB of weights once
 
-test-rest: $(VENV)/.test-model ## run those that `make test` leaves out
+test-rest: $(VENV)/.for-tests ## run those that `make test` leaves out
 	$(PYTEST) -m "integration or slow"
 
-test-slow: $(VENV)/.test-model ## of those, the ones marked slow
+test-slow: $(VENV)/.for-tests ## of those, the ones marked slow
 	python -m pytest tests -m slow
 
-test-manual: $(VENV)/.test-model ## of those, the README's commands and the workflow from a wheel
+test-manual: $(VENV)/.for-tests ## of those, the README's commands and the workflow from a wheel
 	python -m pytest tests/workflow/test_readme.py tests/workflow/test_wheel.py -n 2 -m slow -rs
 
 test-default: install ## check the default's gain over its control, which is trained if dvc.lock is out of date or TRAIN=1
 	python scripts/check_default.py$(if $(TRAIN), --train)
 
-test-slurm: $(VENV)/.test-model ## test scripts/slurm on a real Slurm of two nodes; needs root
+test-slurm: $(VENV)/.for-tests ## test scripts/slurm on a real Slurm of two nodes; needs root
 	python -m pytest tests/slurm/on_real_slurm.py -x -rs
 
 benchmark: install ## speed and memory on this machine; OTHER=path: and of another checkout
@@ -66,13 +68,16 @@ docs: install ## build the pages as a site, site/index.html; a broken link fails
 
 install: $(VENV)/.installed ## install everything into .venv
 
-lock: ## write requirements.lock from pyproject.toml; versions stay, but for UPGRADE="names"
+lock: ## write requirements.lock and tests/demo.lock from pyproject.toml; versions stay, but for UPGRADE="names"
 	@command -v uv >/dev/null || { echo "error: uv is not installed. Run: pip install uv" >&2; exit 1; }
-	uv pip compile pyproject.toml --quiet --extra test --universal --python-version 3.11 \
-		--generate-hashes --no-header --no-annotate $(UPGRADE:%=--upgrade-package %) -o requirements.lock
+	$(COMPILE) --extra test -o requirements.lock
+	@# Gradio wants an earlier tomlkit than the locked one, only for its own command line.
+	@echo tomlkit | $(COMPILE) --extra browser-test -c requirements.lock --override - -o tests/demo.lock \
+		$$(sed -n 's/^\([^ ]*\)==.*/--no-emit-package \1/p' requirements.lock)
+	@sed -i.all '/^#/d; /^$$/d' tests/demo.lock && rm tests/demo.lock.all
 
-$(VENV)/.test-model: $(VENV)/.installed tests/spacy_model.lock
-	$(INSTALL_LOCKED) tests/spacy_model.lock --no-deps
+$(VENV)/.for-tests: $(VENV)/.installed tests/spacy_model.lock tests/demo.lock
+	$(INSTALL_LOCKED) tests/spacy_model.lock -r tests/demo.lock --no-deps
 	@touch $@
 
 $(VENV)/.installed: requirements.lock pyproject.toml

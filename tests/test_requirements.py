@@ -1,4 +1,4 @@
-"""requirements.lock: exact versions with hashes, and no addresses."""
+"""The locks: exact versions with hashes, and no addresses."""
 
 import re
 import tomllib
@@ -9,6 +9,8 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 LOCK = Path(__file__).parents[1] / "requirements.lock"
+DEMO = LOCK.parent / "tests" / "demo.lock"
+PROJECT = tomllib.loads(LOCK.with_name("pyproject.toml").read_text())["project"]
 ENTRY = re.compile(
     r"^([A-Za-z0-9._-]+)==(\S+)(?: ; [^\\/\n]+)?((?: \\\n    --hash=sha256:[0-9a-f]{64})+)$", re.M
 )
@@ -29,7 +31,28 @@ def test_each_platform_gets_one_fitting_version_of_each_requirement(system, mach
     here = [(pin.name, v) for pin, v in pins if not pin.marker or pin.marker.evaluate(platform)]
     locked = dict(here)
     assert len(locked) == len(here) and ("triton" in locked) == (system == "linux")
-    project = tomllib.loads(LOCK.with_name("pyproject.toml").read_text())["project"]
-    for text in project["dependencies"] + project["optional-dependencies"]["test"]:
+    for text in PROJECT["dependencies"] + PROJECT["optional-dependencies"]["test"]:
         wanted = Requirement(text)
         assert locked[canonicalize_name(wanted.name)] in wanted.specifier, "run `make lock`"
+
+
+def test_the_demos_lock_adds_its_packages_and_changes_no_other():
+    entries = list(ENTRY.finditer(DEMO.read_text()))
+    assert "".join(entry[0] + "\n" for entry in entries) == DEMO.read_text()
+    locked, extras = {entry[1]: entry[2] for entry in entries}, PROJECT["optional-dependencies"]
+    assert not locked.keys() & {entry[1] for entry in ENTRY.finditer(LOCK.read_text())}
+    for wanted in map(Requirement, extras["demo"] + extras["browser-test"]):
+        assert wanted.name == "losh" or locked[wanted.name] in wanted.specifier, "run `make lock`"
+
+
+@pytest.mark.parametrize(
+    ("name", "version"),
+    [
+        ("pydantic", "2.8.2"),  # lacks json_schema_input_type
+        ("pillow", "10.0.1"),  # lacks has_transparency_data
+        ("dvc", "3.65.0"),  # admits pathspec 1, and fails with it
+    ],
+)
+def test_a_version_that_fails_is_not_admitted(name, version):
+    (wanted,) = (one for one in map(Requirement, PROJECT["dependencies"]) if one.name == name)
+    assert version not in wanted.specifier
