@@ -307,6 +307,7 @@ stages:
       - src/losh/core/media/stores.py
       - src/losh/core/media/windows.py
       - src/losh/core/params/model.py
+      - src/losh/core/params/start.py
       - src/losh/core/params/training.py
       - src/losh/core/runtime/distributed.py
       - src/losh/core/runtime/precision.py
@@ -363,6 +364,7 @@ stages:
         - src/losh/core/media
         - src/losh/core/params/evaluate.py
         - src/losh/core/params/model.py
+        - src/losh/core/params/start.py
         - src/losh/core/params/training.py
         - src/losh/core/params/zero_shot.py
         - src/losh/core/runtime/distributed.py

@@ -19,7 +19,11 @@ if __name__ == "__main__":
     run_dataset_stage(
         lambda params, name: launch(
             partial(
-                evaluate, name, params.evaluate, zero_shot=params.zero_shot, start=params.start_file
+                evaluate,
+                name,
+                params.evaluate,
+                zero_shot=params.zero_shot,
+                start=params.train.start.file,
             ),
             processes_wanted(),
         )

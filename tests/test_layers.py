@@ -74,6 +74,17 @@ def test_no_import_leads_back_even_for_a_type(start):
     assert start not in reached
 
 
+def test_only_the_schema_reads_start_from():
+    """All others ask `params.train.start` what it means."""
+    readers = {
+        file
+        for file, path in FILES.items()
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.Attribute) and node.attr in ("start_from", "start_file")
+    }
+    assert readers == {"core/params/training.py"}
+
+
 def test_an_earlier_path_gives_the_same_module_and_runs():
     for old, new in tomllib.loads((PACKAGE / "legacy/packages.toml").read_text()).items():
         assert import_module(f"losh.{old}") is import_module(f"losh.{new}")

@@ -18,6 +18,7 @@ from safetensors.torch import load_file
 
 from losh.commands.check import check_inputs
 from losh.core.params import Params
+from losh.core.params.start import EMBEDDED_START, Start
 from losh.core.runtime.files import write_json
 from losh.errors import UserError
 from losh.networks.losh.checkpoint import build_model
@@ -166,3 +167,23 @@ def test_the_folders_of_old_finished_trainings_go(
         train(tiny_params(), tmp_path, tmp_path, tiny_data, tmp_path / "scratch")
     left = {path.name for path in (tmp_path / "scratch" / "train").glob("old*")}
     assert left == {f"old{age}" for age in range(KEPT + 2) if age != 1}
+
+
+@pytest.mark.parametrize(
+    ("name", "zero_shot", "source", "file"),
+    [
+        (None, None, None, None),
+        ("embedded", None, EMBEDDED_START, EMBEDDED_START),
+        ("mine.safetensors", None, Path("mine.safetensors"), Path("mine.safetensors")),
+        ("theirs.pth", None, Path("theirs.pth"), Path("theirs.safetensors")),
+        ("sam3", "sam3", None, None),
+    ],
+)
+def test_each_meaning_of_start_from(name, zero_shot, source, file):
+    params = tiny_params(train__start_from=name, train__epochs=0 if name else 1)
+    start = params.train.start
+    assert start == Start(name) and start.is_embedded == (name == "embedded")
+    assert (start.zero_shot, start.source, start.file) == (zero_shot, source, file)
+    # As earlier releases offer them.
+    assert params.start_source == (source or Path(str(name)))
+    assert params.start_file == (file or Path(str(name)))

@@ -95,8 +95,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     fetch_from_libraries(params)
     models = fetch_models(params)
     scored = [config["model"].get("base", "") for config in scored_files(params).values()]
-    read = {"train.start_from": params.start_file}  # of a released checkpoint, its conversion
-    digest_of = {file.key: content_digest(read.get(file.key, file.path)) for file in named}
+    read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
+    digest_of = {file.key: content_digest(read.get(file.key) or file.path) for file in named}
     for stage in STAGES:
         content: dict[str, Any] = {
             "files": {file.key: digest_of[file.key] for file in named if stage in file.stages}
@@ -121,8 +121,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
 
 def _further_files(params: Params) -> Iterator[Path]:
     """Yield what a run reads besides the `named_files`: a conversion, and datasets' own files."""
-    if params.train.start_from is not None:
-        yield params.start_file
+    yield from filter(None, [params.train.start.file])
     for name, dataset in params.datasets.items():
         if not isinstance(dataset, MovingShapesParams):
             from losh.data.download.versions import place_of  # imports OpenCV
@@ -185,10 +184,8 @@ def import_released(params: Params) -> None:
     Raises:
         UserError: another model file is there.
     """
-    if params.train.start_from is None or params.zero_shot_model is not None:
-        return
-    source, out = params.start_source, params.start_file
-    if source == out:
+    source, out = params.train.start.source, params.train.start.file
+    if source is None or out is None or source == out:
         return
     from losh.bases.released.convert import (  # slow, and seldom needed
         import_checkpoint,
@@ -299,10 +296,10 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             ("evaluate",),
             "Give a copy of data/model/model.safetensors of a training, or null",
         )
-    if params.train.start_from is not None and params.zero_shot_model is None:
+    if source := params.train.start.source:
         yield NamedFile(
             "train.start_from",
-            params.start_source,
+            source,
             ("train",),
             "Give a released checkpoint, a copy of data/model/model.safetensors, or null",
         )

@@ -89,8 +89,8 @@ def trained_chooser(params: Params) -> str | None:
 def scored_files(params: Params) -> dict[str, dict[str, Any]]:
     """Return the configurations of the model files that evaluate loads and no stage trains."""
     paths = {}
-    if params.train.epochs == 0 and params.zero_shot_model is None:
-        paths["train.start_from"] = params.start_file
+    if params.train.epochs == 0 and (start := params.train.start.file):
+        paths["train.start_from"] = start
     if params.evaluate.chooser is not None:
         paths["evaluate.chooser"] = resolve_in_repo(Path(params.evaluate.chooser))
     return {key: config for key, path in paths.items() if "model" in (config := _config_of(path))}

@@ -13,9 +13,9 @@ from ruamel.yaml import YAML, YAMLError
 from losh import bases
 from losh.core.params import Params, PipelineParams
 from losh.core.params.section import Section, explain
+from losh.core.params.start import Start
 from losh.errors import UserError
 from losh.legacy.parameters import translate
-from losh.masking.zero_shot import MODELS
 
 
 def parse_yaml(text: str) -> Any:
@@ -91,7 +91,7 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
                 raise _no_pipeline(base, where)
             train = raw.get("train")
             if base is not None and isinstance(train, dict) and train.get("epochs", 0) is None:
-                ready = str(train.get("start_from")) in MODELS
+                ready = Start(str(train.get("start_from"))).zero_shot
                 epochs = 0 if ready else sections["pipelines"][base].epochs
                 if epochs is None:
                     raise UserError(

@@ -12,7 +12,7 @@ from pydantic import ValidationError
 from safetensors.torch import save_file
 
 from losh.core.media.stores import FrameStore
-from losh.core.params import ModelParams, Params, PipelineParams
+from losh.core.params import EMBEDDED_START, ModelParams, Params, PipelineParams
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import (
     atomic_write,
@@ -243,14 +243,12 @@ def start_file(params: Params) -> Path | None:
 
     The embedded one counts only where it fits, so that the default also runs with other sizes.
     """
-    if params.train.start_from is None or params.zero_shot_model is not None:
-        return None
-    return None if embedded_misfit(params) else params.start_file
+    return None if embedded_misfit(params) else params.train.start.file
 
 
 def embedded_misfit(params: Params) -> str | None:
     """Say in which parameter the embedded start differs, if it is named and training follows."""
-    if params.train.start_from != "embedded" or params.train.epochs == 0:
+    if not params.train.start.is_embedded or params.train.epochs == 0:
         return None
 
     def network(model: ModelParams, pipeline: PipelineParams) -> dict[str, Any]:
@@ -261,7 +259,7 @@ def embedded_misfit(params: Params) -> str | None:
             "model.text_encoder": model.text_encoder,
         }
 
-    there = network(*sections_of(read_model_file(params.start_file, weights=False)[0]))
+    there = network(*sections_of(read_model_file(EMBEDDED_START, weights=False)[0]))
     here = network(params.model, params.pipeline)
     return next((f"{key} {there.get(key)}" for key in here if here[key] != there.get(key)), None)
 
@@ -283,7 +281,8 @@ def start_from(model: LoSh, params: Params) -> list[str]:
             f"note: the embedded start has {misfit}, so this model trains without it. That takes "
             "more clips and steps than the quick default has: `losh recipe moving_shapes`"
         ]
-    path = params.start_file
+    if (path := params.train.start.file) is None:
+        return []
     config, state = read_model_file(path)
     _require_same_sizes(path, config, params)
     require_same_encoders(config, params.model)
@@ -314,7 +313,7 @@ def start_from(model: LoSh, params: Params) -> list[str]:
             ADVICE,
         )
     model.load_state_dict(taken, strict=False)
-    name = EMBEDDED_NAME if params.train.start_from == "embedded" else path
+    name = EMBEDDED_NAME if params.train.start.is_embedded else path
     notes = [f"train: starts from {name}, {len(taken)} of its {len(state)} weights"]
     if surplus | unwanted:
         notes.append(f"train: left out of it: {_summary(surplus | unwanted)}")
@@ -331,8 +330,8 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
     Raises:
         UserError: it is not a model file, or one of another base pipeline.
     """
-    path = params.start_file
-    if params.zero_shot_model is None:
+    start = params.train.start
+    if path := start.file:
         base = read_model_file(path)[0]["model"]["base"]
         if base != params.model.base:
             raise UserError(
@@ -341,19 +340,16 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
                 f"Set model.base to {base}",
             )
     with atomic_write(out / "model.safetensors") as part:
-        if params.zero_shot_model is None:
+        if path:
             shutil.copyfile(path, part)  # not a link: DVC protects its outputs
         else:
-            config = {"format": FORMAT, "zero_shot_model": params.zero_shot_model}
+            config = {"format": FORMAT, "zero_shot_model": start.zero_shot}
             save_file({}, part, {METADATA: json.dumps(config)})
     link(out / "model.safetensors", out / "last.safetensors")
     write_empty_curves(metrics / "train")
     draw_curves([], metrics / "train" / "curves.png")
     summary: dict[str, Any] = {"epochs": 0, "loss": {}, "validation": {}}
-    summary |= {
-        "start_from": params.train.start_from,
-        "sha256": sha256_of(out / "model.safetensors"),
-    }
+    summary |= {"start_from": start.name, "sha256": sha256_of(out / "model.safetensors")}
     write_json(metrics / "train.json", summary)
     return summary
 

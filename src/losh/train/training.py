@@ -150,10 +150,9 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> tupl
             )
     torch.manual_seed(options.seed)
     model = build_model(params.model, params.pipeline)
-    if options.start_from is not None:
-        notes = start_from(model, params)
-        if processes.is_main:
-            print("\n".join(notes))
+    notes = start_from(model, params)
+    if notes and processes.is_main:
+        print("\n".join(notes))
     if options.checkpoint_blocks:
         model.checkpoint_blocks()
     model.base.backbone.freeze_stages(options.backbone_frozen_stages)

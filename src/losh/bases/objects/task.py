@@ -101,14 +101,14 @@ class Training(OwnTraining):
         self.model = ChooserNetwork(params.model, self.own, len(centre), store.probes.shape[1])
         self.model.base.centre.copy_(torch.from_numpy(centre))
         self.model.base.probes.copy_(torch.from_numpy(store.probes))
-        if params.train.start_from is not None:
-            start, config = load_chooser(params.start_file)
-            require_encoders(params.start_file, config, self.encoders)
+        if path := params.train.start.file:
+            start, config = load_chooser(path)
+            require_encoders(path, config, self.encoders)
             try:
                 self.model.load_state_dict(start.state_dict())
             except RuntimeError:
                 raise UserError(
-                    f"train.start_from: {params.start_file} has other sizes or parts",
+                    f"train.start_from: {path} has other sizes or parts",
                     "Set the parameters of that file, or start from another",
                 ) from None
         self.step = TrainingStep(self.model, self.own.losses, params.train.losses)

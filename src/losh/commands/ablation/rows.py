@@ -10,6 +10,7 @@ from typing import Any
 from losh import bases
 from losh.commands.experiments import dvc, references
 from losh.core.params import Params, load_params, parse_yaml
+from losh.core.params.start import Start
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.git import git
 from losh.core.runtime.stage import fingerprint
@@ -143,7 +144,7 @@ def plan(
         )
     # DVC refuses a name that it has, so other changes need other names.
     suffix = f"-{fingerprint(sorted(changes))[:6]}" if changes else ""
-    if given.get("train.start_from", params.train.start_from) == "embedded":
+    if Start(given.get("train.start_from", params.train.start.name)).is_embedded:
         print(
             "note: rows of the default's SgMg start from the embedded one, and others train "
             "briefly without it. The recorded ablation is that of `losh recipe moving_shapes`",

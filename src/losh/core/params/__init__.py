@@ -28,6 +28,7 @@ from losh.core.params.model import (
     PipelineParams,
 )
 from losh.core.params.section import Fraction, NotNegative, Section, explain
+from losh.core.params.start import EMBEDDED_START, RELEASED
 from losh.core.params.training import (
     AugmentationParams,
     ColourParams,
@@ -37,17 +38,9 @@ from losh.core.params.training import (
     TrainParams,
 )
 from losh.core.params.zero_shot import ZeroShotParams
-from losh.core.runtime.files import resolve_in_repo
-from losh.core.runtime.layout import PACKAGE
-from losh.masking.zero_shot import MODELS
 
 if TYPE_CHECKING:
     from losh.core.configuration import check_params, check_pipeline, load_params, parse_yaml
-
-RELEASED = (".pth", ".pt", ".tar", ".ckpt")
-"""Endings of released checkpoints."""
-EMBEDDED_START = PACKAGE / "train" / "embedded_start.safetensors"
-"""`train.start_from: embedded`: SgMg alone, as the recipe moving_shapes_pretrain trains it."""
 
 
 class Params(Section):
@@ -98,7 +91,7 @@ class Params(Section):
     @property
     def zero_shot_model(self) -> str | None:
         """The zero-shot model that runs, of `losh.masking.zero_shot.MODELS`, or None."""
-        return self.train.start_from if self.train.start_from in MODELS else None
+        return self.train.start.zero_shot
 
     @property
     def fallback_model(self) -> str | None:
@@ -109,15 +102,13 @@ class Params(Section):
 
     @property
     def start_source(self) -> Path:
-        """The file that `train.start_from` names: a model file or a released checkpoint."""
-        name = str(self.train.start_from)
-        return EMBEDDED_START if name == "embedded" else resolve_in_repo(Path(name))
+        """`train.start.source`, for programs of earlier releases: never None."""
+        return self.train.start.source or Path(str(self.train.start.name))
 
     @property
     def start_file(self) -> Path:
-        """The model file of `train.start_from`: beside a released checkpoint, see stage check."""
-        path = self.start_source
-        return path.with_suffix(".safetensors") if path.suffix in RELEASED else path
+        """`train.start.file`, in the same way."""
+        return self.train.start.file or self.start_source
 
     def by_section(self) -> dict[str, Any]:
         """Return all values as in params.yaml: section -> key -> value."""

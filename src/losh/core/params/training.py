@@ -18,7 +18,7 @@ from losh.core.params.section import (
     Seed,
     Side,
 )
-from losh.masking.zero_shot import MODELS
+from losh.core.params.start import Start
 
 
 class LossParams(Section):
@@ -252,7 +252,7 @@ class TrainParams(Section):
                 f"datasets names {twice[0]} twice. Name it once; sampling_weights gives it a "
                 "larger share"
             )
-        if self.epochs > 0 and self.start_from in MODELS:
+        if self.epochs > 0 and self.start.zero_shot:
             raise ValueError(
                 f"start_from is {self.start_from}, which is not trained here. Set epochs to null"
             )
@@ -271,6 +271,11 @@ class TrainParams(Section):
                 "epochs. Lower them, or give [] to keep the rates"
             )
         return self
+
+    @property
+    def start(self) -> Start:
+        """What `start_from` means."""
+        return Start(self.start_from)
 
     @property
     def consistency_has_weights(self) -> bool:

@@ -91,7 +91,7 @@ def write_report(
         training=training_section(places.root / places.metrics),
         base=params.model.base,
         rule=params.evaluate.rule,
-        checkpoint=None if params.train.epochs else params.train.start_from,
+        checkpoint=None if params.train.epochs else params.train.start.name,
     )
     with atomic_write(out) as part:
         part.write_text(page, encoding="utf-8")

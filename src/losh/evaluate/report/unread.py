@@ -73,7 +73,7 @@ def _rules(params: Params, given: dict[str, Any]) -> Iterator[tuple[tuple[str, .
     """Yield the beginnings of keys that are not read, with the key that decides so."""
     model, train = params.model, params.train
     if train.epochs == 0 and not params.caches_scenes:
-        why = f"train.start_from ({train.start_from}) is scored without training"
+        why = f"train.start_from ({train.start.name}) is scored without training"
         yield ("model.", f"{model.base}.", "train.", "flow."), why
     if given.get("train.epochs") is not None:
         yield (f"{model.base}.epochs",), "train.epochs is set, and is read instead"

@@ -1,0 +1,44 @@
+"""What `train.start_from` means."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.layout import PACKAGE
+from losh.masking.zero_shot import MODELS
+
+RELEASED = (".pth", ".pt", ".tar", ".ckpt")
+"""Endings of released checkpoints."""
+EMBEDDED_START = PACKAGE / "train" / "embedded_start.safetensors"
+"""SgMg alone, as the recipe moving_shapes_pretrain trains it."""
+
+
+@dataclass(frozen=True)
+class Start:
+    """Nothing, the embedded SgMg, a model file, a released checkpoint, or a zero-shot model."""
+
+    name: str | None
+    """As in params.yaml."""
+
+    @property
+    def is_embedded(self) -> bool:
+        """Whether it is `EMBEDDED_START`."""
+        return self.name == "embedded"
+
+    @property
+    def zero_shot(self) -> str | None:
+        """The model of `MODELS` that runs in place of a training, or None."""
+        return self.name if self.name in MODELS else None
+
+    @property
+    def source(self) -> Path | None:
+        """The file that is named; None for nothing and for a zero-shot model."""
+        if self.name is None or self.zero_shot:
+            return None
+        return EMBEDDED_START if self.is_embedded else resolve_in_repo(Path(self.name))
+
+    @property
+    def file(self) -> Path | None:
+        """The model file: `source`, or what the stage check writes beside a released checkpoint."""
+        path = self.source
+        return path.with_suffix(".safetensors") if path and path.suffix in RELEASED else path
