@@ -316,7 +316,6 @@ stages:
       - src/losh/data/validation.py
       - src/losh/legacy/model_files.py
       - src/losh/legacy/parameters.py
-      - src/losh/masking/fallback/subjects.py
       - src/losh/masking/inference/cached.py
       - src/losh/masking/inference/overlap.py
       - src/losh/masking/inference/predictor.py
@@ -377,49 +376,30 @@ stages:
         - src/losh/data/identity.py
         - src/losh/data/moving_shapes/scene.py
         - src/losh/data/moving_shapes/truth.py
-        - src/losh/data/validation.py
         - src/losh/evaluate/annotated_frames.py
         - src/losh/evaluate/bootstrap.py
-        - src/losh/evaluate/boxes.py
         - src/losh/evaluate/cases.py
         - src/losh/evaluate/davis.py
         - src/losh/evaluate/diagnostics.py
         - src/losh/evaluate/evaluation.py
         - src/losh/evaluate/main_scores.py
         - src/losh/evaluate/oracles.py
-        - src/losh/evaluate/outcomes.py
         - src/losh/evaluate/protocols.py
         - src/losh/evaluate/setup.py
-        - src/losh/evaluate/subjects.py
         - src/losh/evaluate/untrained.py
         - src/losh/evaluate/videos.py
         - src/losh/legacy/model_files.py
         - src/losh/legacy/parameters.py
-        - src/losh/masking/candidates
-        - src/losh/masking/fallback/changes.py
-        - src/losh/masking/fallback/choosing.py
-        - src/losh/masking/fallback/footage.py
-        - src/losh/masking/fallback/model.py
-        - src/losh/masking/fallback/pieces.py
-        - src/losh/masking/fallback/requests.py
-        - src/losh/masking/fallback/subjects.py
-        - src/losh/masking/fallback/tracks.py
-        - src/losh/masking/fallback/untrained.py
-        - src/losh/masking/fallback/words.py
         - src/losh/masking/inference
-        - src/losh/masking/segmenters
-        - src/losh/masking/tracking
-        - src/losh/masking/zero_shot
-        - src/losh/networks
-        - src/losh/short_text/classes.py
+        - src/losh/masking/segmenters/factory.py
+        - src/losh/masking/segmenters/network.py
+        - src/losh/masking/segmenters/segmenter.py
+        - src/losh/networks/backbones
+        - src/losh/networks/losh
+        - src/losh/networks/pretrained/frozen
+        - src/losh/networks/pretrained/weights.py
         - src/losh/short_text/colours.py
-        - src/losh/short_text/negation.py
-        - src/losh/short_text/openings.py
-        - src/losh/short_text/scope.py
         - src/losh/short_text/sides.py
-        - src/losh/short_text/tags.py
-        - src/losh/short_text/things.py
-        - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
         - data/model
         - data/features/${key}

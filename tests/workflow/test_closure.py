@@ -55,7 +55,6 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
     # All stages read the whole of params.yaml.
     shared = ("core/params/", "core/runtime/precision.py", "data/datasets/published/__init__.py")
     shared += ("legacy/imports.py", "legacy/parameters.py", *code.HARMLESS)
-    shared += ("bases/objects/",)  # with other bases, evaluate only takes a file's name from there
     for script, files in found.items():
         names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}
         unwatched = names - code.stage_code(Path(script), [BASE])

@@ -15,7 +15,7 @@ from losh.commands.models import (
     is_flow_file,
     is_path,
     loaded_models,
-    scored_files,
+    scored_bases,
     trained_chooser,
     warned,
     zero_shot_models,
@@ -94,7 +94,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     check_features(params)
     fetch_from_libraries(params)
     models = fetch_models(params)
-    scored = [config["model"].get("base", "") for config in scored_files(params).values()]
+    scored = scored_bases(params)
     read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
     digest_of = {file.key: content_digest(read.get(file.key) or file.path) for file in named}
     for stage in STAGES:

@@ -11,11 +11,12 @@ from typing import Any
 from safetensors import SafetensorError, safe_open
 
 from losh.core.params import Params
+from losh.core.runtime.code import TOOL
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
 from losh.masking.zero_shot import MODELS
-from losh.networks.losh.header import CHOOSES_FOR, config_in
+from losh.networks.losh.header import CHOOSES_FOR, config_in, is_zero_shot_file
 from losh.train.features.plan import SCENE_NETWORKS
 
 
@@ -94,6 +95,15 @@ def scored_files(params: Params) -> dict[str, dict[str, Any]]:
     if params.evaluate.chooser is not None:
         paths["evaluate.chooser"] = resolve_in_repo(Path(params.evaluate.chooser))
     return {key: config for key, path in paths.items() if "model" in (config := _config_of(path))}
+
+
+def scored_bases(params: Params) -> list[str]:
+    """Return the bases of `scored_files`, and `TOOL` if evaluate may meet candidates or SAM 2."""
+    start = params.train.start
+    proposes = start.zero_shot or (start.file and is_zero_shot_file(start.file))
+    has_tool = bool(proposes or params.evaluate.refine or not params.pipeline.reads_frames)
+    bases = [config["model"].get("base", "") for config in scored_files(params).values()]
+    return bases + [TOOL] * has_tool
 
 
 def _config_of(path: Path) -> dict[str, Any]:

@@ -1,6 +1,6 @@
 """Stage evaluate: score the trained model on one dataset by its published protocol."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import fields
 from functools import partial
 from pathlib import Path
@@ -9,7 +9,6 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from losh.bases.objects.scenes import SCENES
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.runtime.distributed import require_shared_folder, stop
@@ -26,13 +25,10 @@ from losh.evaluate.main_scores import main_scores
 from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
-from losh.evaluate.subjects import write_subjects
 from losh.evaluate.untrained import score_untrained
-from losh.masking.fallback.model import TrainedFirst
-from losh.masking.fallback.untrained import answers_file
 from losh.masking.segmenters.factory import Options, make_segmenter
-from losh.masking.segmenters.segmenter import Segmenter
 from losh.networks.losh.header import FINE_TUNED
+from losh.networks.pretrained.frozen.store import SCENES
 
 
 def evaluate(
@@ -87,40 +83,22 @@ def evaluate(
         segmenter = make_segmenter(path, processes.device, options)
         setup = EvaluationSetup(None, store, root, params, processes, out, model=segmenter)
         expressions = read_expressions(root / "short_text" / f"{name}.csv")
-        tracker, before = segmenter.tracker, None
-        known = tracker.subjects if isinstance(tracker, TrainedFirst) else {}
-        compared = expressions
-        if isinstance(tracker, TrainedFirst):
-            protocol = protocol_of(store.index, whole_videos=True)
-            if folder := tracker.stored:  # train.fallback_clips
-                compared = compared[[answers_file(folder, v).is_file() for v in compared["video"]]]
+        is_fine_tuned = segmenter.network and segmenter.network.config.get(FINE_TUNED)
         with tf32_products(params.tf32):
-            result = protocol.evaluate(setup, expressions, name)
-            if params.untrained and (untrained := _untrained(segmenter, start, options, setup)):
-                before = score_untrained(setup, protocol, compared, *untrained, scratch)
-        if not processes.is_main:
-            return {}
-        if before and before.metrics:
-            result.metrics["untrained"] = before.beside(result.rows)
-        if before and known:
-            write_subjects(setup, result.rows, before, known)
-        return _write(setup, result, name, metrics)
+            if hasattr(segmenter.tracker, "untrained"):
+                from losh.evaluate.subjects import evaluate_with_fallback  # imports the chooser
+
+                result = evaluate_with_fallback(setup, expressions, name, scratch)
+            else:
+                result = protocol.evaluate(setup, expressions, name)
+            if params.untrained and start and is_fine_tuned:
+                make = partial(make_segmenter, start, processes.device, options)
+                identity = content_digest(start), options.zero_shot().model_dump()
+                before = score_untrained(setup, protocol, expressions, make, identity, scratch)
+                before.add_to(result)
+        return _write(setup, result, name, metrics) if processes.is_main else {}
     finally:
         stop()
-
-
-def _untrained(
-    trained: Segmenter, start: Path | None, options: Options, setup: EvaluationSetup
-) -> tuple[Callable[[], Segmenter], Any] | None:
-    """Return what makes the model before training, and what identifies it; None without one."""
-    tracker, settings = trained.tracker, options.zero_shot().model_dump()
-    if isinstance(tracker, TrainedFirst):
-        stored = content_digest(tracker.stored) if tracker.stored else None
-        return partial(Segmenter, tracker.untrained()), (stored, settings)
-    if start is None or not (trained.network and trained.network.config.get(FINE_TUNED)):
-        return None
-    make = partial(make_segmenter, start, setup.processes.device, options)
-    return make, (content_digest(start), settings)
 
 
 def _write(setup: EvaluationSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:

@@ -15,7 +15,6 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.distributed import Processes
 from losh.data.clips.samples import Sample
-from losh.masking.candidates.stored import CandidateTracker
 from losh.masking.inference.interface import Tracker
 from losh.masking.inference.predictor import Predictor
 from losh.masking.segmenters.network import NetworkSegmenter
@@ -151,7 +150,7 @@ class EvaluationSetup:
     processes: Processes
     out: Path
     """The folder data/evaluate/D."""
-    candidates: CandidateTracker | None = None
+    candidates: Tracker | None = None
     """Chooses among objects that a zero-shot model has found."""
     model: Segmenter | None = None
 

@@ -1,16 +1,24 @@
 """Did training pay? Each subject's scores before and after it, with pictures, and what to label."""
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from pathlib import Path
 from statistics import fmean
 from typing import Any
 
+import pandas as pd
+
 from losh.core.media.masks import decode
-from losh.core.runtime.files import write_json
+from losh.core.runtime.files import content_digest, write_json
 from losh.evaluate.cases import write_comparison
-from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow
-from losh.evaluate.untrained import Untrained
+from losh.evaluate.protocols import protocol_of
+from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
+from losh.evaluate.untrained import Untrained, score_untrained
+from losh.masking.fallback.model import TrainedFirst
 from losh.masking.fallback.requests import Vocabulary
 from losh.masking.fallback.subjects import Subject
+from losh.masking.fallback.untrained import answers_file
+from losh.masking.segmenters.segmenter import Segmenter
 from losh.short_text.wording import subject_name
 
 SUBJECTS = "subjects.json"
@@ -18,6 +26,26 @@ GOOD = 0.8
 """J&F from which more labels have little to gain."""
 NAMED, DRAWN = 3, 12
 """Subjects and clips that the advice names, and subjects that get a picture."""
+
+
+def evaluate_with_fallback(
+    setup: EvaluationSetup, expressions: pd.DataFrame, name: str, scratch: Path
+) -> Result:
+    """Score a model of `train.fallback` on whole videos, and, if asked, its fallback alone."""
+    model, protocol = setup.tracker, protocol_of(setup.store.index, whole_videos=True)
+    assert isinstance(model, TrainedFirst)
+    result = protocol.evaluate(setup, expressions, name)
+    if not setup.params.untrained:
+        return result
+    if folder := model.stored:  # train.fallback_clips
+        expressions = expressions[[answers_file(folder, v).is_file() for v in expressions["video"]]]
+    identity = content_digest(folder) if folder else None, model.params.model_dump()
+    make = partial(Segmenter, model.untrained())
+    before = score_untrained(setup, protocol, expressions, make, identity, scratch)
+    before.add_to(result)
+    if setup.processes.is_main and model.subjects:
+        write_subjects(setup, result.rows, before, model.subjects)
+    return result
 
 
 def write_subjects(

@@ -12,7 +12,7 @@ import pandas as pd
 from losh.core.runtime.files import read_json, resolve_in_repo, sha256_of, write_json
 from losh.core.runtime.stage import fingerprint, keep_newest, library_versions, stage_digest
 from losh.evaluate.protocols import Protocol
-from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Rle
+from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle
 from losh.masking.segmenters.segmenter import Segmenter
 
 KEPT = 8
@@ -43,6 +43,11 @@ class Untrained:
                 metrics |= {split: metrics[split] | sample} if split in metrics else sample
         return metrics
 
+    def add_to(self, trained: Result) -> None:
+        """Give a result the section `untrained`, if anything was scored."""
+        if self.metrics:
+            trained.metrics["untrained"] = self.beside(trained.rows)
+
 
 def score_untrained(
     setup: EvaluationSetup,
@@ -62,7 +67,8 @@ def score_untrained(
     store, processes = setup.store, setup.processes
     params = setup.params.model_copy(update={"trivial": False, "pictures": 0})
     data = sha256_of(store.root / "index.json"), expressions.to_csv()
-    code = stage_digest("evaluate"), library_versions("torch", "transformers")
+    trained = network.config.get("model", {}) if (network := setup.segmenter.network) else {}
+    code = stage_digest("evaluate", model=trained), library_versions("torch", "transformers")
     mark = fingerprint(identity, params.model_dump(), data, code, processes.device.type)
     path = resolve_in_repo(scratch / "evaluate") / mark / "scores.json"
     if not processes.main_sees(path):

@@ -4,13 +4,15 @@ Refer-YouTube-VOS and MeViS take a submission, Refer-DAVIS17 compares label maps
 own videos the IoUs of all frames are computed too.
 """
 
+from __future__ import annotations
+
 import zipfile
 from collections.abc import Generator, Iterable
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import fmean
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import cv2
 import numpy as np
@@ -24,7 +26,6 @@ from losh.core.runtime.progress import Progress
 from losh.errors import UserError
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
 from losh.evaluate.oracles import OUTCOMES
-from losh.evaluate.outcomes import FirstOutlines
 from losh.evaluate.setup import (
     EvaluationSetup,
     ExpressionRow,
@@ -32,10 +33,12 @@ from losh.evaluate.setup import (
     ShownMask,
     encode,
 )
-from losh.masking.candidates.stored import CandidateTracker
 from losh.masking.inference.interface import TrackedObject
 from losh.masking.inference.overlap import Overlap
 from losh.networks.losh.structures import size_of
+
+if TYPE_CHECKING:
+    from losh.evaluate.outcomes import FirstOutlines
 
 
 @dataclass(frozen=True)
@@ -295,10 +298,12 @@ class VideoScorer:
 
     def _start(self, video: StoredVideo, tracks: list[_Track]) -> Generator:
         """Start the tracker; one of stored candidates also tells the tracks what it chose among."""
-        tracker = self.setup.tracker
+        tracker: Any = self.setup.tracker
         sentences = [(track.row.text, track.row.short_text) for track in tracks]
-        if not (self.explains and isinstance(tracker, CandidateTracker)):
+        if not (self.explains and hasattr(tracker, "choices")):
             return tracker.start(video, sentences)
+        from losh.evaluate.outcomes import FirstOutlines  # imports the candidates
+
         choices = tracker.choices(video, sentences)
         for track, choice in zip(tracks, choices, strict=True):
             track.outlines = FirstOutlines(choice)

@@ -29,7 +29,6 @@ from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks
-from losh.masking.fallback.subjects import Groundwork
 from losh.masking.inference.predictor import TextCache
 from losh.networks.losh.checkpoint import (
     FORMAT,
@@ -99,7 +98,11 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
     for name in params.train.datasets:
         store = FrameStore(root / "frames" / name)
         table = read_expressions(root / "short_text" / f"{name}.csv")
-        subjects = Groundwork.read(root, name).subjects if params.fallback_model else None
+        subjects = None
+        if params.fallback_model:
+            from losh.masking.fallback.subjects import Groundwork
+
+            subjects = Groundwork.read(root, name).subjects
         videos = held_out_videos(name, table, params, store.index, subjects)
         found += [s for s in samples if s.dataset == name and s.video in videos]
         valid = table[table["video"].isin(videos) & (table["split"] == VALID)]

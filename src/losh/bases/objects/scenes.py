@@ -18,8 +18,9 @@ from losh.bases.objects.inputs import Box, Object, Question, names, read
 from losh.core.runtime.files import read_json
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
+from losh.networks.pretrained.frozen.store import SCENES as SCENES
 
-SCENES, VECTORS = "scenes.json.gz", "scenes.safetensors"
+VECTORS = "scenes.safetensors"
 RIGHT = 0.5
 """IoU with the true box from which a box is right."""
 TRIES = 10

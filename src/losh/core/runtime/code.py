@@ -26,8 +26,14 @@ HARMLESS_TO = dict.fromkeys(("compute_flow", "parse_text"), ("core/params/data.p
 """The sections of these stages have no default and no derived value."""
 OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
-FALLBACK, STUDY = "fallback", "masking/fallback/decision.py"
-"""Training imports that file, and the chooser with it, only if this name is among the bases."""
+TOOL = "tool"
+"""Among the bases, this name says that those stages may run `OF_THE_TOOL`."""
+OF_THE_TOOL = (
+    *(f"masking/{name}/" for name in ("candidates", "fallback", "tracking", "zero_shot")),
+    *(f"evaluate/{name}.py" for name in ("boxes", "outcomes", "subjects")),
+    *("bases/objects/", "masking/segmenters/refined.py"),
+)
+"""What a network that reads frames does not import (tests/workflow/test_imports.py)."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""
 
@@ -39,8 +45,7 @@ def stage_code(script: Path, base_names: Collection[str]) -> set[str]:
         return imported_code([script], HARMLESS_TO.get(stage, ()))
     folders = [PACKAGE / "bases" / name for name in bases.names() if name in base_names]
     own = [file for folder in folders for file in folder.rglob("*.py")]
-    unused = [] if FALLBACK in base_names else [STUDY]
-    found = imported_code([script], [*unused, *(f"bases/{name}/" for name in bases.names())])
+    found = imported_code([script], () if TOOL in base_names else OF_THE_TOOL)
     # Reading params.yaml settles train.epochs.
     return found | imported_code(own) | ({"core/configuration.py"} if stage == "train" else set())
 

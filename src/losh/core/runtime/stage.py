@@ -26,7 +26,7 @@ import yaml
 
 from losh.core.configuration import check_params, read_yaml
 from losh.core.params import Params
-from losh.core.runtime.code import FALLBACK, OF_A_BASE, stage_code
+from losh.core.runtime.code import OF_A_BASE, TOOL, stage_code
 from losh.core.runtime.files import content_digest, write_json
 from losh.core.runtime.layout import ROOT, SOURCE, code_path
 from losh.core.runtime.machine import core_count, keep_freed_memory
@@ -205,7 +205,9 @@ def stage_digest(stage: str, **sections: Any) -> str:
         UserError: there is no dvc.yaml next to src/.
     """
     base = sections.get("model", {}).get("base")
-    bases = [base] * bool(base) + [FALLBACK] * bool(sections.get("train", {}).get(FALLBACK))
+    # What evaluate runs depends on the model file too, which is not known here.
+    has_tool = stage == "evaluate" or bool(sections.get("train", {}).get("fallback"))
+    bases = [base] * bool(base) + [TOOL] * has_tool
     code, names = _code(stage, bases), _named_code(stage, sections)
     if stage in OF_A_BASE:  # dvc.yaml names what the default's base shares with others
         idle = (name for name in names if not any(_holds(name, file) for file in code))
@@ -216,14 +218,12 @@ def stage_digest(stage: str, **sections: Any) -> str:
 def unnamed_code(stage: str, params: Params, other_bases: Iterable[str] = ()) -> str | None:
     """Digest the code that a stage runs and dvc.yaml does not name; None if there is none.
 
-    That is what another base than the default's imports, and a reader at its earlier place.
+    That is what another base or a fallback imports, and a reader at its earlier place.
 
     Args:
-        other_bases: those of further model files that the stage loads.
+        other_bases: those of further model files that the stage loads, and `TOOL` if it may run.
     """
-    code = _code(
-        stage, [params.model.base, *other_bases, *[FALLBACK] * bool(params.train.fallback)]
-    )
+    code = _code(stage, [params.model.base, *other_bases, *[TOOL] * bool(params.train.fallback)])
     unnamed = _unnamed(code, _named_code(stage, params.by_section()))
     return _digest(unnamed) if unnamed else None
 

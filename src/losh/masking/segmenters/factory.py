@@ -1,4 +1,7 @@
-"""Make any model from its name or its file."""
+"""Make any model from its name or its file.
+
+Each kind but the trained network is imported where it is made: scoring a network loads no other.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -8,21 +11,17 @@ import torch
 
 from losh.core.media.resizing import InputSize
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.params.zero_shot import ChoiceRule
+from losh.core.runtime.files import read_json, resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.machine import pick_precision
-from losh.masking.candidates.rules import ChoiceRule
-from losh.masking.fallback.subjects import UNTRAINED
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.predictor import Predictor, Rule
 from losh.masking.inference.text_cache import TextCache
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.segmenters.network import NetworkSegmenter
-from losh.masking.segmenters.refined import RefinedSegmenter
 from losh.masking.segmenters.segmenter import Segmenter
 from losh.masking.zero_shot import MODELS
-from losh.masking.zero_shot.find import make_model, stored_candidates
-from losh.masking.zero_shot.model import CandidateModel
 from losh.networks.losh.checkpoint import load_model, read_model_file
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, zero_shot_name
 
@@ -63,18 +62,16 @@ def make_segmenter(model: str | Path, device: torch.device, options: Options) ->
         UserError: the file is missing, or is not a model file.
     """
     segmenter = _unrefined(model, device, options)
-    has_sam2 = isinstance(segmenter.tracker, CandidateModel) and "sam2" in segmenter.tracker.weights
-    if options.refine is None or has_sam2:
+    if options.refine is None or "sam2" in getattr(segmenter.tracker, "weights", ()):
         return segmenter
+    from losh.masking.segmenters.refined import RefinedSegmenter
+
     return RefinedSegmenter(segmenter, options.zero_shot(), device)
 
 
 def _unrefined(model: str | Path, device: torch.device, options: Options) -> Segmenter:
-    if options.stored and (stored := stored_candidates(options.stored, options.candidates)):
-        if options.chooser:
-            chooser = _network(resolve_in_repo(Path(options.chooser)), device, options)
-            stored = replace(stored, chooser=chooser.tracker)
-        return Segmenter(stored)
+    if options.stored and (stored := _stored(options.stored, device, options)):
+        return stored
     name, own = str(model), {}
     if name not in MODELS:
         path = model_file(Path(model))
@@ -85,12 +82,28 @@ def _unrefined(model: str | Path, device: torch.device, options: Options) -> Seg
             network = _network(path, device, options)
             return _trained_first(network, device, options) if FALLBACK in config else network
         own = {"chooser": str(path.absolute())} if CHOOSES_FOR in config else {}
+    from losh.masking.zero_shot.find import make_model
+
     ready = make_model(name, options.zero_shot().model_copy(update=own), device)
     return Segmenter(ready, ready.description, ready.reads_short)
 
 
+def _stored(folder: Path, device: torch.device, options: Options) -> Segmenter | None:
+    index = folder / "index.json"
+    if not (index.is_file() and read_json(index, "dvc repro")["model"]):
+        return None
+    from losh.masking.zero_shot.find import stored_candidates
+
+    stored = stored_candidates(folder, options.candidates)
+    if stored and options.chooser:
+        chooser = _network(resolve_in_repo(Path(options.chooser)), device, options)
+        stored = replace(stored, chooser=chooser.tracker)
+    return Segmenter(stored) if stored else None
+
+
 def _trained_first(network: NetworkSegmenter, device: torch.device, options: Options) -> Segmenter:
-    from losh.masking.fallback.model import CHUNK, TrainedFirst  # imports the detectors
+    from losh.masking.fallback.model import CHUNK, TrainedFirst
+    from losh.masking.fallback.subjects import UNTRAINED
 
     predictor, stored, features = network.predictor, options.stored, None
     if stored and (stored / UNTRAINED).is_file():  # the stages have seen this dataset's videos

@@ -13,6 +13,8 @@ from losh.core.runtime.files import quoted, read_json
 from losh.errors import UserError, first_line
 
 SENTENCES = "sentences.safetensors"
+SCENES = "scenes.json.gz"
+"""Only a dataset of pictures that is cached for the chooser has this file."""
 
 
 def video_file(root: Path, video: str) -> Path:

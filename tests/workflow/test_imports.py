@@ -1,0 +1,127 @@
+"""A network that reads frames is trained and scored without the video tool.
+
+A run that can use the tool watches its code.
+"""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from fixtures.tiny_training import ROOT, tiny_params, tiny_raw
+from safetensors.numpy import save_file
+
+from losh.commands import check
+from losh.core.runtime import code, stage
+from losh.evaluate.evaluation import evaluate
+from losh.networks.losh.checkpoint import load_model, save_model
+from losh.networks.losh.header import FINE_TUNED
+
+BASES = ("mttr", "referformer", "sgmg")
+TOOL = (
+    *("bases/objects/", "masking/candidates/", "masking/fallback/", "masking/tracking/"),
+    *("masking/zero_shot/", "networks/pretrained/sam2.py", "predict/", "short_text/things.py"),
+)
+SCHEMA = {"bases/objects/parameters.py", "masking/zero_shot/__init__.py"}
+"""Every stage checks the whole of params.yaml, with the section objects and the models' names."""
+RUN = """
+import json, sys
+from pathlib import Path
+from losh.core.params import check_params
+from losh.evaluate.evaluation import evaluate
+from losh.train.training import train
+
+data = Path(sys.argv[1])
+for raw in json.loads(sys.argv[2]):
+    params = check_params(raw)
+    train(params, data / "model", Path("metrics"), data)
+    for protocol in ("a2d", "davis"):
+        index = data / "frames/tiny/index.json"
+        index.write_text(json.dumps(json.loads(index.read_text()) | {"protocol": protocol}))
+        assert evaluate("tiny", params.evaluate, data, start=params.train.start.file)["samples"]
+    index.write_text(json.dumps(json.loads(index.read_text()) | {"protocol": "a2d"}))
+print(json.dumps([one.__file__ for name, one in sys.modules.items() if name.startswith("losh.")]))
+"""
+
+
+@pytest.mark.integration
+def test_training_and_evaluating_a_network_import_no_tool(copied_data, tmp_path):
+    (copied_data / "candidates/tiny").mkdir(parents=True)
+    (copied_data / "candidates/tiny/index.json").write_text('{"model": null}')
+    short = {"train__epochs": 1, "train__steps_per_epoch": 1}
+    raws = [tiny_raw({"tiny": {"kind": "a2d_sentences"}}, model__base=b, **short) for b in BASES]
+    command = [sys.executable, "-c", RUN, str(copied_data), json.dumps(raws)]
+    files = json.loads(subprocess.check_output(command, cwd=tmp_path).splitlines()[-1])
+    files = [Path(file) for file in files if code.has_code(Path(file))]
+    loaded = {file.relative_to(code.PACKAGE).as_posix() for file in files}
+    assert {f"bases/{base}/network.py" for base in BASES} <= loaded
+    assert {name for name in loaded if name.startswith(TOOL + code.OF_THE_TOOL)} == SCHEMA
+
+
+@pytest.mark.parametrize("name", ["train", "evaluate"])
+def test_their_stages_depend_on_no_tool(name):
+    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES)
+    assert not [file for file in watched if file.startswith(TOOL)]
+
+
+def edit(monkeypatch, name):
+    """Let digests of code be those of the files' names, and another for the file `name`."""
+    file = code.PACKAGE / name
+    assert file.exists()
+    monkeypatch.setattr(stage, "content_digest", lambda p: str(p) * (1 + file.is_relative_to(p)))
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("changes", "file", "stages"),
+    [
+        ({}, "masking/tracking/follower.py", set()),
+        ({"evaluate__refine": "sam2"}, "masking/tracking/follower.py", {"evaluate"}),
+        ({"train__start_from": "sam3", "train__epochs": 0}, "evaluate/outcomes.py", {"evaluate"}),
+        ({"train__start_from": "given.safetensors"}, "bases/objects/network.py", {"evaluate"}),
+        ({"model__base": "objects"}, "masking/candidates/rules.py", {"evaluate"}),
+        ({"train__fallback": "losh_sam2"}, "bases/objects/network.py", {"train", "evaluate"}),
+        ({"train__fallback": "losh_sam2"}, "masking/fallback/subjects.py", {"train", "evaluate"}),
+    ],
+)
+def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    save_file({}, "given.safetensors", {"losh": json.dumps({"fallback": {}})})
+    for name in ("fetch_from_libraries", "check_features", "recipes", "watch_sources"):
+        monkeypatch.setattr(check, name, lambda *_: None)
+    monkeypatch.setattr(check, "fetch_models", lambda _: {})
+    params = tiny_params(**changes | {"train__fallback": None})
+    # Unchecked: a fallback needs a dense head, and that frozen encoders.
+    train = params.train.model_copy(update={"fallback": changes.get("train__fallback")})
+    params = params.model_copy(update={"train": train})
+
+    def digests(edited):
+        edit(monkeypatch, edited)
+        check.check_inputs(params)
+        names = ("train", "evaluate")
+        return (
+            {(name, Path(f"data/inputs/{name}.json").read_text()) for name in names},
+            {(name, stage.stage_digest(name, **params.by_section())) for name in names},
+        )
+
+    for_dvc, for_scratch = (
+        {name for name, _ in after - before}
+        for before, after in zip(digests("cli.py"), digests(file), strict=True)
+    )
+    assert for_dvc == stages and for_scratch >= stages
+
+
+@pytest.mark.integration
+def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_path, monkeypatch):
+    network, config = load_model(untrained)
+    save_model(tuned := tmp_path / "tuned.safetensors", network, config | {FINE_TUNED: True})
+    params = tiny_params(evaluate__untrained=True, evaluate__pictures=0).evaluate
+    for edited, kept in (
+        ("cli.py", 1),
+        ("errors.py", 1),
+        (f"bases/{config['model']['base']}/network.py", 2),
+    ):
+        edit(monkeypatch, edited)
+        evaluate("tiny", params, copied_data, tmp_path, tuned, start=untrained, scratch=tmp_path)
+        assert len([*tmp_path.glob("evaluate/*/scores.json")]) == kept
