@@ -124,6 +124,16 @@ def test_a_mask_does_not_gain_a_look_alike_far_from_it(followed):
 
 
 @pytest.mark.parametrize(
+    ("script", "frames", "expected"),
+    [("r-bb", (0, 2), "x---"), ("bb-r", (3, 1), "---x"), ("r-rr", (0, 2), "x-xx")],
+    ids=["onward", "backward", "no stranger"],
+)
+def test_a_wrongly_linked_detection_starts_no_stranger(followed, script, frames, expected):
+    sightings = [Sighting(t, mask=blocks("x")) for t in frames]
+    assert "".join(followed(script, sightings)[0]) == expected
+
+
+@pytest.mark.parametrize(
     ("tracks", "sightings", "expected"),
     [
         (["aa---", "---bb"], [[0], [3]], ["aa---", "---bb"]),

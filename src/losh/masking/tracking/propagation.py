@@ -137,7 +137,7 @@ class Propagation:
             frames: what `look` has returned.
         """
         still, starting = self.still(image), self.starting(t)
-        self._start_objects(starting, frames)
+        self._start_objects(t, image, starting, frames)
         self._start_neighbours(t, frames, still)
         for one, other in permutations(self.company, 2):
             one.meets(other)  # which decides, once, whether they are apart
@@ -229,13 +229,21 @@ class Propagation:
             settle(t, [*objects, *neighbours])
         return frame
 
-    def _start_objects(self, starting: dict[int, Prompt], frames: list[Encoded]) -> None:
+    def _start_objects(
+        self, t: int, image: np.ndarray, starting: dict[int, Prompt], frames: list[Encoded]
+    ) -> None:
         for i, prompt in starting.items():
             if i not in self.objects and self._join(i, prompt):
                 continue
-            if i not in self.objects or not self.objects[i].mask:
+            known = self.objects.get(i)
+            if not known or not (known.mask or self._is_stranger(known, t, image, prompt)):
                 track = Track(self.encoder.sam, _showing(prompt, frames), prompt, len(self.numbers))
                 self.objects[i] = Followed(track, track.mask, self.rivals[i])
+
+    def _is_stranger(self, lost: Followed, t: int, image: np.ndarray, prompt: Prompt) -> bool:
+        """Whether a detection is not the lost object: association links whoever takes its place."""
+        trail, mask = lost.trail, isinstance(prompt, Sighting) and prompt.mask
+        return bool(self.guards and trail and mask and not trail.admits(t, image, mask))
 
     def _start_neighbours(self, t: int, frames: list[Encoded], still: Collection[int]) -> None:
         self.neighbours = kept_neighbours(self.neighbours, self.objects.values())
