@@ -160,6 +160,17 @@ def photos() -> str:
     return table("test photos | sentences | right | 95 % interval over photos | no mask", [row])
 
 
+def presence() -> str:
+    rows = []
+    for nouns in "COCO's classes", "other nouns":
+        rows.append([nouns])
+        for there, fault in ("no", 1), ("yes", 0):
+            where = {"nouns": nouns, "there": there, "scored": "yes"}
+            masked = column("real_video/losh_sam2_presence.csv", "masked", **where)
+            rows[-1] += [len(masked), masked.count(fault) / len(masked)]
+    return table("| absent things | that get a mask | things that are there | refused", rows, 2)
+
+
 def chooser() -> str:
     """Score the shipped chooser on each split of RefCOCO, RefCOCO+ and RefCOCOg."""
     rows = []

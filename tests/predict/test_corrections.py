@@ -167,6 +167,7 @@ def test_what_nothing_fits_is_said_and_has_empty_masks(run):
     printed = run("--masks m --candidates c.png", ["a unicorn", "a ghost", "a dog"])
     assert printed.count("nothing fits") == 2 and printed.count("no object was found") == 1
     assert [masks(f"m/{n}").mean() for n in (1, 2, 3)] == [0, 0, 0.5]
+    assert len(re.findall(r"nearest is candidate 1 .*--pick 1", printed)) == 1
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from losh.short_text.wording import (
     rest_of,
     split_lack,
     subject_of,
+    things_of,
 )
 
 
@@ -149,3 +150,17 @@ def test_a_thing_names_its_classes_by_any_usual_noun():
     named = {"bmx bike": labels[:2], "glass": labels[2:4], "wine glass": ["wine glass"]}
     named |= {"hot dog": ["hot dog"], "surfer": ["person"], "surf-board": ["surfboard"], "pig": []}
     assert {thing: [x for x in labels if names((thing,), x)] for thing in named} == named
+
+
+@pytest.mark.parametrize(
+    ("text", "is_person"),
+    [
+        *((f"the {noun}", False) for noun in ("record player", "old DVD players", "table runner")),
+        *((f"a {noun}", False) for noun in ("dream catcher", "screw driver", "jet fighter")),
+        *((f"the {noun}", True) for noun in ("tall player", "tennis player", "bus driver")),
+        ("the left volleyball player", True),
+    ],
+)
+def test_a_compound_of_an_agent_noun_need_not_be_a_person(text, is_person):
+    assert names(tuple(things_of(text)), "person") == is_person
+    assert is_person or class_of(subject_of(text), ["person"]) is None

@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from losh.errors import UserError
+from losh.masking.candidates.candidate import Ranking
 from losh.networks.pretrained.prompts import Prompt
 
 if TYPE_CHECKING:
-    from losh.masking.candidates.candidate import Candidate, Ranking, Target
+    from losh.masking.candidates.candidate import Candidate, Target
     from losh.predict.clips import Clip
 
 AUTO = "auto"
@@ -111,12 +112,11 @@ class Choice:
         parts = [in_part(one, clip) if isinstance(one, Prompt) else one for one in self._parts]
         return parts if len(parts) > 1 else next(iter(parts), None)
 
-    def describe(self, sentence: str) -> str:
-        """Return one line about it."""
+    def describe(self, sentence: str, how: str = "--pick 1 takes it") -> str:
+        """Return one line about it; `how` says how to take the nearest if nothing fits."""
         options = self.ranking.options if self.ranking else []
         if not self._parts:
-            why = "" if options else " (no object was found)"
-            return f'nothing fits "{sentence}"{why}: its masks are empty'
+            return Ranking(sentence, options, fits=False).nothing_fits(how)
         chosen = [one for one in self._parts if not isinstance(one, Prompt)]
         prompts = _counted([one for one in self._parts if isinstance(one, Prompt)])
         if not chosen:

@@ -4,7 +4,8 @@ import re
 from collections.abc import Collection
 from functools import lru_cache
 
-from losh.short_text.words import ROLES, word_set
+from losh.short_text.things import things_of
+from losh.short_text.words import MOVERS, ROLES, word_set
 
 PEOPLE = re.compile(
     r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
@@ -43,12 +44,28 @@ OTHER_NAMES = {
     "wine glass": word_set("glass"),
 }
 """COCO's class -> other nouns for it. Any further noun goes to the open-vocabulary detector."""
+AGENTS = word_set("player runner driver catcher fighter")
+"""Nouns for people that name things too: a record player, a screw driver, a dream catcher."""
+PURSUITS = MOVERS | word_set(
+    "tennis soccer rugby hockey cricket golf polo badminton frisbee lacrosse chess wii team base "
+    "marathon judo karate sumo fire taxi cab guitar piano violin trumpet saxophone drum"
+)
+"""Before one of `AGENTS`, these and words in -ball make it a person. After any other noun, the
+open-vocabulary detector decides."""
+
+
+def _may_be_thing(subject: str) -> bool:
+    """Whether a subject is a compound of `AGENTS` that is not known to be a person."""
+    if subject.rpartition(" ")[2].removesuffix("s") not in AGENTS:
+        return False
+    *before, _ = next(iter(things_of(subject)), subject).split()
+    return bool(before) and before[-1] not in PURSUITS and not before[-1].endswith("ball")
 
 
 def class_of(subject: str, classes: Collection[str]) -> str | None:
     """Return the detector's class that a subject names outright, or None."""
     if "person" in classes and PEOPLE.fullmatch(subject.rpartition(" ")[2]):
-        return "person"
+        return None if _may_be_thing(subject) else "person"
     within = (name for name in classes if name in subject)
     named = [name for name in within if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
     return max(named, key=len, default=None)
@@ -63,6 +80,6 @@ def names(things: tuple[str, ...], label: str) -> bool:
     for thing in (one.replace("-", "") for one in things):
         outright = class_of(thing, [own := label.replace("-", ""), *OTHER_NAMES])
         is_other_name = thing.rpartition(" ")[2] in OTHER_NAMES.get(label, ())
-        if outright == own or (is_other_name and not outright):
+        if outright == own or (is_other_name and not outright and not _may_be_thing(thing)):
             return True
     return False

@@ -5,7 +5,7 @@ from fixtures.phrasings import STREET
 
 from losh.bases.objects.appearance import CUES
 from losh.bases.objects.inputs import Motion, Object, Question
-from losh.bases.objects.kinds import confirmed, contenders
+from losh.bases.objects.kinds import confirmed, contenders, odds_of
 
 SMALL, AROUND, BESIDE = (0.1, 0.1, 0.2, 0.2), (0, 0, 0.5, 1), (0.5, 0, 1, 1)
 FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)
@@ -71,3 +71,55 @@ def test_nothing_unseen_and_no_part_of_a_member_is_confirmed(seen, nested, expec
     objects = [Object("car", AROUND), Object("clock", SMALL), Object("car", BESIDE, 0.5)]
     question = Question("all the cars", "the cars", objects, seen=True)
     assert [*confirmed(question, seen, lambda i, j: {i, j} == nested)] == expected
+
+
+def cued(label, confidence=1.0, long=0.0, short=None, kind=0.0, **more):
+    """An object that SigLIP matches so well with each text."""
+    cues = [
+        {"match": match, "surroundings": match, "kind": kind}.get(name, 0)
+        for match in (long, long if short is None else short)
+        for name in CUES
+    ]
+    return Object(label, BESIDE, confidence, cues=tuple(cues), **more)
+
+
+@pytest.mark.parametrize(
+    ("one", "score", "searched", "is_there"),
+    [
+        (cued("horse", long=-1.5), 0.02, 1, False),
+        (cued("horse", long=0), 0.02, 1, True),
+        (cued("horse", long=-1.5), 0.2, 1, True),
+        (cued("horse", long=-1.5), 0.2, 30, False),
+        (cued("horse", long=-2.5, short=0), 0.02, 1, True),
+        (cued("fork", 0.9, long=-2), 0, 0, True),
+        (cued("fork", 0.3, long=-2), 0, 1, False),
+    ],
+    ids=["weak", "looks", "score", "long video", "wrong detail", "class", "doubted class"],
+)
+def test_the_evidence_for_a_kind_adds_up(one, score, searched, is_there):
+    assert (odds_of(one, ("fork",), score, searched) >= 0) == is_there
+
+
+@pytest.mark.parametrize(
+    ("text", "odds", "other", "contends"),
+    [
+        ("the rope of the man in black", 1, cued("person", odds=2), False),
+        ("the rope of the man in black", -3, cued("person", odds=2), True),
+        ("the rope dancer", 1, cued("person", odds=2, found=0.6), True),
+        ("red shirt", 4, cued("person", odds=-4), True),
+        ("the rope in white", 4, cued("truck", odds=-1), False),
+        ("the rope in white", 1, cued("truck", odds=-1), True),
+    ],
+    ids=["holder", "no rope", "found", "wearer", "colour", "in doubt"],
+)
+def test_the_odds_decide_where_no_detector_is_sure(text, odds, other, contends):
+    thing = Object("rope", SMALL, 0, 0.5, odds=odds)
+    question = Question(text, text, [thing, other], seen=True, searched=True)
+    assert contenders(question)[1] == contends
+
+
+@pytest.mark.parametrize(("kind", "contends"), [(-1, True), (-2, False)])
+def test_a_passing_member_leaves_room_for_what_looks_like_one(kind, contends):
+    passing = Object("car", SMALL, motion=Motion(0.8), odds=5)
+    question = Question("the car", "the car", [passing, cued("boat", kind=kind, odds=-4)], True)
+    assert contenders(question) == [True, contends]

@@ -142,3 +142,22 @@ def test_a_missed_class_is_sought_in_enlarged_frames(networks, monkeypatch):
 def test_a_doubtful_part_is_no_candidate_beside_its_whole(networks, monkeypatch, score, stays):
     also_detecting(networks, monkeypatch, "hat", score, "person")
     assert ("hat" in proposed("the man")) == stays
+
+
+def test_a_candidate_keeps_the_phrase_detectors_own_score(networks):
+    frames = read_key_frames(ArrayClip(np.stack([PICTURE] * 3)), 3)
+    proposer = Proposer(frames, ZeroShotParams(), torch.device("cpu"))
+    (candidates,) = propose_scene(proposer, ["the camel"], 3)
+    scores = {one.label: one.cues["phrase_score"] for one in candidates}
+    assert scores == pytest.approx({"horse": 0.9, "person": 0, "dog": 0})
+
+
+@pytest.mark.parametrize(("sentence", "count"), [("the dog", 1), ("all the dogs", 3)])
+def test_a_plural_keeps_more_tracklets_than_there_are_objects_at_once(networks, sentence, count):
+    pictures = np.zeros((3, 200, 400, 3), np.uint8)
+    for t, picture in enumerate(pictures):
+        picture[120:140, 170 * t + 10 : 170 * t + 30] = PAINTS["dog"]
+    frames = read_key_frames(ArrayClip(pictures), 3)
+    proposer = Proposer(frames, ZeroShotParams(max_objects=1), torch.device("cpu"))
+    proposer.link = lambda regions, searched: [[one] for one in regions]
+    assert len(propose_scene(proposer, [sentence], 3)[0]) == count

@@ -1,6 +1,7 @@
 """losh_sam2 with its published weights (1.7 GB) on real frames."""
 
 import json
+from itertools import islice
 from zipfile import ZipFile
 
 import numpy as np
@@ -13,6 +14,8 @@ from PIL import Image
 import losh
 from losh.core.media.masks import box_iou, box_of, encode, mask_iou
 from losh.core.params import ZeroShotParams
+from losh.masking.candidates.candidate import ONE_OF_ALL
+from losh.masking.tracking.follower import Follower
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.masking.zero_shot.model import download_size
 from losh.networks.pretrained.prompts import Prompt
@@ -112,6 +115,37 @@ def test_a_small_thing_wins_against_a_large_one_beside_it(photo):
     for text, (mask,) in zip(texts, masks, strict=True):
         x, y, width, height = boxes[text]
         assert box_iou(box_of(encode(mask)), (x, y, x + width, y + height)) > 0.5, text
+
+
+def test_an_absent_noun_gets_no_mask_and_is_not_tracked(capfd, monkeypatch):
+    frames, settings = frames_of(PEOPLE)[:5], losh.Settings(zero_shot={"key_frames": 2})
+    model = losh.load("losh_sam2", device="cpu", settings=settings)
+    monkeypatch.setattr(Follower, "track", lambda *_: pytest.fail("something was tracked"))
+    absent = ["the forklift", "the ladder on the left", "the record player"]
+    assert not model.segment(frames, absent).any()
+    assert capfd.readouterr().err.count("The nearest is candidate 1") == len(absent)
+    assert model.candidates(frames, "the floor")[0].fits
+    known = losh.Settings(zero_shot={"key_frames": 2, "absent_below": -1000})
+    assert losh.load("losh_sam2", device="cpu", settings=known).candidates(frames, absent)[0].fits
+
+
+def test_a_held_thing_wins_against_its_holder():
+    if not (clip := SHARED / "several_objects/kite-surf.mp4").is_file():
+        pytest.skip(f"{clip} is missing")
+    model = losh.load("losh_sam2", device="cpu")
+    (ranking,) = model.candidates(frames_of(clip), "the rope of the man in black")
+    assert ranking.fits and ranking.best.label == "rope"
+
+
+def test_a_bare_plural_keeps_the_smallest_of_a_crowd():
+    """She wears red and walks at the top. The box is MOT15's, in the clip's 54th frame."""
+    if not (clip := SHARED / "several_objects/PETS09-S2L1.mp4").is_file():
+        pytest.skip(f"{clip} is missing")
+    frames = np.stack([frame.image for frame in islice(open_clip(clip).frames(), 690, 780)])
+    (ranking,) = losh.load("losh_sam2", device="cpu").candidates(frames, "all the people")
+    masks = [one.masks[53] for one in ranking.chosen if one.masks[53]]
+    assert max(box_iou(box_of(mask), (635, 113, 656, 173)) for mask in masks) > 0.5
+    assert all(ONE_OF_ALL in one.cues for one in ranking.chosen)
 
 
 def test_the_larger_and_the_smaller_of_two_like_animals():

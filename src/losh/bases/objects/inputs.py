@@ -29,11 +29,12 @@ from losh.short_text.wording import (
     without_contrast,
 )
 
-VERSION = 3
+VERSION = 4
 """Of all that turns sentences and objects into inputs; a chooser's file records it.
 
 1: files that record none. 2: left and right by their role, what a negation denies, and no rest on
 a vehicle. 3: other names of classes, only what is said of the subject, and a lack in the cues.
+4: a "record player" is no person.
 """
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
@@ -103,6 +104,8 @@ class Object:
     motion: Motion = PICTURE
     cues: tuple[float, ...] = (0.0,) * 2 * len(CUES)
     """`CUES` of the long text, then of the short one."""
+    odds: float | None = None
+    """`kinds.odds_of`, where it has been measured. The network does not read it."""
 
 
 @dataclass(slots=True)

@@ -1,8 +1,12 @@
-"""The named thing wins: the long text's object lies among those of its subject's kind."""
+"""Whether the kind that a sentence names is there, and which objects may be of that kind."""
 
 from collections.abc import Callable, Iterable
+from math import log
 
-from losh.bases.objects.appearance import CUES
+import numpy as np
+from scipy.special import logit
+
+from losh.bases.objects.appearance import CUES, MATCHES
 from losh.bases.objects.inputs import FOUND, Object, Question, head_of, read
 from losh.core.media.masks import box_within
 from losh.short_text.classes import names
@@ -18,6 +22,30 @@ AGREES = -0.05
 """The cue `kind` from which no class fits better, but for rounding."""
 HOLDS = 0.7
 """Share of a box within another, whose crop then shows it: SigLIP calls a table after its cake."""
+LEAST_SCORE = 0.005
+"""Stands for the phrase detector's score of an object that it has not found."""
+LEAD = 3.0
+"""In `odds_of`, a lead that decides between two objects."""
+UNLIKE = -1.2
+"""The cue `kind` below which a thing is not of the named kind, whatever else is in view."""
+
+
+def odds_of(one: Object, things: tuple[str, ...], phrase_score: float, searched: int) -> float:
+    """Return the evidence that an object is of a named kind: log odds, and 0 or more if it is.
+
+    The weights are those of a logistic regression on the best object of each sentence. Its offset
+    is raised by 1.5, so that in doubt a thing gets a mask. docs/results.md gives the data.
+
+    Args:
+        one: with SigLIP's cues.
+        phrase_score: the phrase detector's own, 0 to 1; 0 if it has not looked.
+        searched: the frames in which it has looked. The more, the higher a false score gets.
+    """
+    by_phrase = 1.45 * logit(max(phrase_score, LEAST_SCORE)) - 0.9 * log(max(searched, 1))
+    by_class = 8.8 * one.confidence * names(things, one.label)
+    # The better of the long and the short text: a wrong detail does not make a thing absent.
+    matches = np.reshape(one.cues, (2, -1))[:, [CUES.index(name) for name in MATCHES]]
+    return float(7.9 + by_phrase + by_class + 2.7 * matches.mean(1).max())
 
 
 def is_named(one: Object, things: tuple[str, ...]) -> bool:
@@ -26,14 +54,49 @@ def is_named(one: Object, things: tuple[str, ...]) -> bool:
 
 
 def contenders(question: Question) -> list[bool]:
-    """Return which objects may be chosen: all, unless something of the named kind is there.
+    """Return which objects may be chosen; at least one.
 
-    An object is of that kind if a detector or SigLIP says so. But the class detector is trusted to
-    tell people from things. A bare "red shirt" may mean its wearer, as in RefCOCO.
-
-    Before the objects have cues, the result also holds those that SigLIP has yet to see.
+    Objects with `odds` are judged by them. Others, such as a stage's stored ones or those that
+    SigLIP has yet to see, are left out only beside one that a detector is sure of.
     """
-    (words, things, _), objects = read(question.long), question.objects
+    possible = _beside_sure(question)
+    if len(read(question.long).things) != 1 or question.objects[0].odds is None:
+        return possible
+    likely = [a and b for a, b in zip(possible, _by_odds(question), strict=True)]
+    return likely if any(likely) else possible
+
+
+def _by_odds(question: Question) -> list[bool]:
+    """Return which objects are of the one named kind, or not far behind the likeliest."""
+    things, odds = read(question.long).things, {one: one.odds or 0.0 for one in question.objects}
+    least = min(0, max(odds.values()) - LEAD)
+    named = [odds[one] for one in odds if is_named(one, things) and one.label != "person"]
+    lasts = any(odds[one] >= 0 and one.motion.absence <= BRIEF for one in odds)
+
+    def may_be(one: Object) -> bool:
+        if one.confidence and names(things, one.label):
+            return True
+        if one.label != "person":  # a car that passes behind a go-kart does not rule it out
+            return odds[one] >= least or (not lasts and one.cues[CUES.index("kind")] >= UNLIKE)
+        # SigLIP sees the held thing in its holder's crop too, and all that is said of the holder.
+        holds = not is_named(one, things) and any(odds[one] < other + LEAD for other in named)
+        return _means_wearer(question.long) or (odds[one] >= least and not holds)
+
+    return [*map(may_be, odds)]
+
+
+def _means_wearer(sentence: str) -> bool:
+    """Whether a sentence may mean a person by their clothes: a bare "red shirt", as in RefCOCO."""
+    words, things, _ = read(sentence)
+    return head_of(things[0]) in WORN_OR_CARRIED and not {"'s", *DETERMINERS} & {*words[:2]}
+
+
+def _beside_sure(question: Question) -> list[bool]:
+    """Return all, unless a detector is sure of the named kind; then those that may be of it.
+
+    The class detector is trusted to tell people from things.
+    """
+    things, objects = read(question.long).things, question.objects
     named = [one for one in objects if is_named(one, things)]
     sure = [o for o in named if max(o.confidence * names(things, o.label), o.found) >= THERE]
     sure = [one for one in sure if one.motion.absence <= BRIEF]
@@ -41,11 +104,10 @@ def contenders(question: Question) -> list[bool]:
     each = all(any(names((thing,), one.label) for one in sure) for thing in things)
     if not (things and sure and (each or len(things) == 1)):
         return [True] * len(objects)
-    is_bare = head_of(things[0]) in WORN_OR_CARRIED and not {"'s", *DETERMINERS} & {*words[:2]}
     are_people = all(names((thing,), "person") for thing in things)
 
     def may_be(one: Object) -> bool:
-        if one.label == "person" and is_bare:
+        if one.label == "person" and _means_wearer(question.long):
             return True
         if not question.searched and (one.label == "person" or are_people):
             return False

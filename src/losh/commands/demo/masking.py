@@ -128,7 +128,7 @@ def mask_clip(
     shutil.make_archive(str(folder / "masks"), "zip", masks)
     shutil.rmtree(masks)
     warnings = [*subjects.lines, *warnings_about(subjects.searched, model)]
-    chosen = [choice.describe(subjects.searched[0])] if choice else []
+    chosen = [choice.describe(subjects.searched[0], "a click on it takes it")] if choice else []
     notes = [f"masked {summary.frames} frames", *chosen, *warnings, *summary.notes]
     return notes, pd.DataFrame(rows)
 

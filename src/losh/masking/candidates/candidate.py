@@ -134,6 +134,17 @@ class Ranking:
         """The first option, or None if nothing fits."""
         return self.options[0] if self.fits else None
 
+    def nothing_fits(self, how: str) -> str:
+        """Say that the masks are empty, which option is nearest, and `how` to take it."""
+        if not self.options:
+            return f'nothing fits "{self.sentence}" (no object was found): its masks are empty'
+        nearest = self.options[0]
+        about = ", ".join(filter(None, (nearest.label, f"score {nearest.score:.2f}")))
+        return (
+            f'nothing fits "{self.sentence}": its masks are empty. '
+            f"The nearest is candidate 1 ({about}); {how}"
+        )
+
     def pick(self, number: int) -> Candidate:
         """Return an option by its number, counted from 1.
 

@@ -45,6 +45,8 @@ class Proposer(Outliner):
     def __init__(self, frames: KeyFrames, params: ZeroShotParams, device: torch.device) -> None:
         super().__init__(load_sam2(params, device), frames, params, device)
         self.detected: dict[int, list[Detection]] = {}
+        self.scales: dict[str, float] = {}
+        """By phrase: the detector's score that `phrased` has given the confidence 1."""
 
     def propose(self, subjects: Collection[str]) -> dict[str, list[list[Region]]]:
         """Return the regions of each subject's objects, from the cheapest sure source.
@@ -127,7 +129,7 @@ class Proposer(Outliner):
         regions = {}
         for phrase in phrases:
             named = _labelled(detected, phrase)
-            sure = max(_highest(named), SURE_PHRASE)
+            sure = self.scales[phrase] = max(_highest(named), SURE_PHRASE)
             shares = {
                 t: [
                     replace(one, score=one.score / sure)

@@ -1,8 +1,9 @@
 """Propose for the trained chooser: the prominent objects of any class, and what a sentence names.
 
 A candidate's `cues` say how it was found: `found` is the phrase detector's confidence that it is
-what the sentence names (only if that detector has looked), `classed` is 1 if the class detector
-found it, and `absence` is the share of the searched frames, at most `LASTING`, that lack it.
+what the sentence names, `phrase_score` its own score for that, and `searched` the frames that it
+has searched (all three only if it has looked). `classed` is 1 if the class detector found it, and
+`absence` is the share of the searched frames, at most `LASTING`, that lack it.
 """
 
 from collections import Counter
@@ -14,15 +15,17 @@ from statistics import fmean
 
 import numpy as np
 
+from losh.bases.objects.inputs import read
 from losh.core.media.masks import share_within, union
 from losh.masking.candidates.association import Tracklet, distinct, is_same, joined
 from losh.masking.candidates.candidate import Candidate, votes_of
+from losh.masking.candidates.neighbours import SURE
 from losh.masking.candidates.proposals import Proposer
 from losh.masking.candidates.regions import Region
 from losh.masking.candidates.rules import salience
 from losh.masking.tracking.thresholds import PART, WEAKER
 from losh.short_text.classes import names
-from losh.short_text.wording import things_of
+from losh.short_text.wording import count_of, things_of
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""
@@ -31,6 +34,8 @@ DOUBTFUL, MISSING = 0.9, 0.6
 detector is asked too. Above MISSING, its false boxes do more harm than its true ones help."""
 LASTING = 5
 """Key frames from which an object counts as always there; in a long video all come and go."""
+SUREST = 2
+"""Regions whose mean confidence is an object's: one lucky frame is not enough."""
 
 
 def propose_scene(
@@ -39,7 +44,13 @@ def propose_scene(
     """Return the candidates of each sentence, in a video of `count` frames."""
     things = [things_of(sentence) for sentence in sentences]
     search = _Search(proposer, {*chain(*things)}, count)
-    return [search.candidates(asked) for asked in things]
+    return [
+        search.candidates(*pair) for pair in zip(things, map(_is_plural, sentences), strict=True)
+    ]
+
+
+def _is_plural(sentence: str) -> bool:
+    return bool(read(sentence).flag("plural") or count_of(sentence))
 
 
 class _Search:
@@ -55,8 +66,12 @@ class _Search:
         self.phrased, self.searched = proposer.phrased(self._scoring_below(MISSING))
         self.by_phrases: dict[tuple[str, ...], list[Tracklet]] = {}
 
-    def candidates(self, things: list[str]) -> list[Candidate]:
-        """Return the candidates of a sentence that asks for these things."""
+    def candidates(self, things: list[str], is_plural: bool = False) -> list[Candidate]:
+        """Return the candidates of a sentence that asks for these things.
+
+        A plural keeps every sure one: in a crowd an object falls into several tracklets, and
+        those of the large ones would use up `most`.
+        """
         labels, phrases = self._labels_of(things), tuple(x for x in things if x in self.phrased)
         hits = [region for phrase in phrases for region in self.phrased[phrase]]
         if phrases not in self.by_phrases:
@@ -70,17 +85,32 @@ class _Search:
             cues["absence"] = max(1 - len(seen) / min(searched, LASTING), 0)
             if phrases:
                 cues.setdefault("found", _found(seen, hits, self.searched))
+                cues["phrase_score"] = self._phrase_score(seen, hits)
+                cues["searched"] = len(self.searched)
             return replace(Candidate.of(seen, self.count), cues=cues)
 
         named = [s for s in by_class if labels & {*votes_of(s)} or _found(s, hits, self.searched)]
         others = [seen for seen in by_class if seen not in named]
-        kept = _most_salient(named, self.most) + _most_salient(others, OTHERS)
+        kept = _most_salient(named, self.most)
+        if is_plural:
+            sure = (s for s in named if any(r.label in labels and r.confidence >= SURE for r in s))
+            kept += [seen for seen in sure if seen not in kept]
+        kept += _most_salient(others, OTHERS)
         proposed = [candidate(seen, len(self.proposer.frames), classed=1) for seen in kept]
         proposed += [candidate(s, len(self.searched)) for s in _most_salient(by_phrase, self.most)]
         is_sure = any(one.confidence >= 1 for one in hits)  # a score reached SURE_PHRASE
         if phrases and not is_sure and not any(map(self.proposer.score_of, labels)):
             proposed += [candidate(seen, 1, found=0) for seen in self._class_free]
         return _wholes(proposed, labels) if len(things) == 1 else proposed
+
+    def _phrase_score(self, seen: Tracklet, hits: list[Region]) -> float:
+        """Return the mean of the phrase detector's `SUREST` scores for an object."""
+        scales, count = self.proposer.scales, min(SUREST, len(self.searched))
+        scores = [
+            max((x.confidence * scales[x.label] for x in hits if is_same(x, region)), default=0.0)
+            for region in seen
+        ]
+        return sum(sorted(scores)[-count:]) / count
 
     def _labels_of(self, things: Collection[str]) -> set[str]:
         return {label for thing in things for label in self.labels[thing]}

@@ -4,13 +4,14 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
+from math import exp
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import torch
 
-from losh.bases.objects.answers import Answer, answer
+from losh.bases.objects.answers import PRESENT, Answer, answer
 from losh.bases.objects.appearance import (
     Looks,
     colour_shares,
@@ -18,7 +19,7 @@ from losh.bases.objects.appearance import (
 )
 from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
 from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
-from losh.bases.objects.kinds import HOLDS, THERE, confirmed, contenders, is_named
+from losh.bases.objects.kinds import HOLDS, THERE, confirmed, contenders, is_named, odds_of
 from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import area, box_within, decode
@@ -29,16 +30,16 @@ from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.neighbours import SURE
 from losh.masking.candidates.regions import NOISE, embed
+from losh.masking.candidates.scene import SUREST
 from losh.networks.pretrained.siglip import VIEWS, load_matcher
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.things import ALL, BODY_PARTS, CLOTHES
 from losh.short_text.wording import count_of
+from losh.short_text.words import DETERMINERS
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 LOOKS = 3
 """Regions of an object of the named kind that SigLIP sees."""
-SUREST = 2
-"""Regions whose mean confidence is an object's: one lucky frame is not enough."""
 
 
 def chooser_file(name: str) -> Path:
@@ -75,14 +76,16 @@ class TrainedChooser:
             return Ranking(long, [], fits=False)
         labelled = [one for one in candidates if one.label]
         every = [*labelled, *(one for one in candidates if not one.label)]
-        result, classes = self._answer(sentence, labelled or every, frames)
+        result, classes, odds = self._answer(sentence, labelled or every, frames)
         if not result.chosen and len(result.if_present) < len(every):
-            result, classes = self._answer(sentence, every, frames)
+            result, classes, odds = self._answer(sentence, every, frames)
         for i, label in classes.items():
             regions = tuple(replace(region, label=label) for region in every[i].regions)
             every[i] = replace(every[i], regions=regions)
         if self.params.absent_below == NEVER_ABSENT:
             result = replace(result, present=1.0)
+        elif odds < 0:
+            result = replace(result, present=min(result.present, PRESENT * exp(odds)))
         _note_missed_part(long, [every[i] for i in result.chosen])
         if _means_all(long, every, result.chosen):
             for i in result.chosen:
@@ -92,8 +95,11 @@ class TrainedChooser:
 
     def _answer(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
-    ) -> tuple[Answer, dict[int, str]]:
-        """Return the network's answer, and the classes that SigLIP has `confirmed` for it."""
+    ) -> tuple[Answer, dict[int, str], float]:
+        """Return the network's answer, the classes that SigLIP has `confirmed`, and the best odds.
+
+        The odds are 0 if the sentence names no kind.
+        """
         model, vectors, config = self.loaded()
         objects = [object_of(one, frames) for one in candidates]
         searched = any("found" in one.cues for one in candidates)
@@ -112,7 +118,15 @@ class TrainedChooser:
         classes = confirmed(question, shown, lambda i, j: _is_nested(candidates[i], candidates[j]))
         for i, label in classes.items():
             objects[i].label, objects[i].confidence = label, max(objects[i].confidence, THERE)
-        return answer(model, vectors, [question])[0], classes
+        odds = [
+            odds_of(
+                one, things, found.cues.get("phrase_score", 0), int(found.cues.get("searched", 0))
+            )
+            for one, found in zip(objects, candidates, strict=True)
+        ]
+        for one, own in zip(objects, odds, strict=True):
+            one.odds = own
+        return answer(model, vectors, [question])[0], classes, max(odds) if things else 0.0
 
     @property
     def word_encoder(self) -> str:
@@ -156,11 +170,16 @@ def _load(
 
 
 def _means_all(sentence: str, candidates: Sequence[Candidate], chosen: Sequence[int]) -> bool:
-    """Whether a plural without a number leaves out no sure candidate of its classes."""
-    labels = {candidates[i].label for i in chosen}
+    """Whether a plural without a number means all of its classes.
+
+    It does if it names nothing but them, or leaves out no sure candidate of them.
+    """
+    reading, labels = read(sentence), {candidates[i].label for i in chosen}
     sure = {i for i, one in enumerate(candidates) if one.label in labels and one.score >= SURE}
-    is_open = bool(read(sentence).flag("plural")) and count_of(sentence) in (0, ALL)
-    return is_open and len(chosen) > 1 and sure <= {*chosen}
+    is_open = bool(reading.flag("plural")) and count_of(sentence) in (0, ALL)
+    said = [word for word in reading.words if word not in {*DETERMINERS, "all", "of"}]
+    is_bare = len(said) <= len(" ".join(reading.things).split())
+    return is_open and len(chosen) > 1 and (is_bare or sure <= {*chosen})
 
 
 def _is_nested(one: Candidate, other: Candidate) -> bool:

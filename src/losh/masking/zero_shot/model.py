@@ -58,9 +58,8 @@ class CandidateModel(ABC):
         rankings = self.propose(video, sentences)
         for ranking in rankings:
             if not ranking.fits:
-                print(
-                    f'note: nothing fits "{ranking.sentence}": its masks are empty', file=sys.stderr
-                )
+                how = "pass candidates(...).pick(1) to track() to take it"
+                print(f"note: {ranking.nothing_fits(how)}", file=sys.stderr)
         yield from self.follow(video, [ranking.chosen for ranking in rankings])
 
     def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
