@@ -167,7 +167,7 @@ def presence() -> str:
         for there, fault in ("no", 1), ("yes", 0):
             where = {"nouns": nouns, "there": there, "scored": "yes"}
             masked = column("real_video/losh_sam2_presence.csv", "masked", **where)
-            rows[-1] += [len(masked), masked.count(fault) / len(masked)]
+            rows[-1] += [len(masked), masked.count(fault) / max(len(masked), 1)]
     return table("| absent things | that get a mask | things that are there | refused", rows, 2)
 
 
