@@ -34,18 +34,19 @@ def odds_of(one: Object, things: tuple[str, ...], phrase_score: float, searched:
     """Return the evidence that an object is of a named kind: log odds, and 0 or more if it is.
 
     The weights are those of a logistic regression on the best object of each sentence. Its offset
-    is raised by 1.5, so that in doubt a thing gets a mask. docs/results.md gives the data.
+    is raised by 0.75, so that in doubt a thing gets a mask. The weight of `searched` refuses absent
+    things in photos and clips about equally often. docs/results.md gives the data.
 
     Args:
         one: with SigLIP's cues.
         phrase_score: the phrase detector's own, 0 to 1; 0 if it has not looked.
         searched: the frames in which it has looked. The more, the higher a false score gets.
     """
-    by_phrase = 1.45 * logit(max(phrase_score, LEAST_SCORE)) - 0.9 * log(max(searched, 1))
+    by_phrase = 1.45 * logit(max(phrase_score, LEAST_SCORE)) - 0.45 * log(max(searched, 1))
     by_class = 8.8 * one.confidence * names(things, one.label)
     # The better of the long and the short text: a wrong detail does not make a thing absent.
     matches = np.reshape(one.cues, (2, -1))[:, [CUES.index(name) for name in MATCHES]]
-    return float(7.9 + by_phrase + by_class + 2.7 * matches.mean(1).max())
+    return float(7.15 + by_phrase + by_class + 2.7 * matches.mean(1).max())
 
 
 def is_named(one: Object, things: tuple[str, ...]) -> bool:
