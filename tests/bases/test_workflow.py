@@ -145,6 +145,7 @@ def test_a_base_without_its_section_is_refused() -> None:
 
 USERS_OF_THE_CHOOSER = {
     "evaluate/boxes.py",
+    "masking/candidates/scene.py",
     "masking/candidates/trained.py",
     "masking/fallback/choosing.py",
     "legacy/choosing.py",
