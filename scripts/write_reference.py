@@ -165,10 +165,10 @@ def presence() -> str:
     for nouns in "COCO's classes", "other nouns":
         rows.append([nouns])
         for there, fault in ("no", 1), ("yes", 0):
-            where = {"nouns": nouns, "there": there, "scored": "yes"}
+            where = {"nouns": nouns, "there": there}
             masked = column("real_video/losh_sam2_presence.csv", "masked", **where)
-            rows[-1] += [len(masked), masked.count(fault) / max(len(masked), 1)]
-    return table("| absent things | that get a mask | things that are there | refused", rows, 2)
+            rows[-1] += [len(masked), masked.count(fault) / len(masked)]
+    return table("| absent things | that get a mask | things that are there | refused", rows)
 
 
 def chooser() -> str:
