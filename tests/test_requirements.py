@@ -51,6 +51,7 @@ def test_the_demos_lock_adds_its_packages_and_changes_no_other():
         ("pydantic", "2.8.2"),  # lacks json_schema_input_type
         ("pillow", "10.0.1"),  # lacks has_transparency_data
         ("dvc", "3.65.0"),  # admits pathspec 1, and fails with it
+        ("opencv-python", "4.11.0.86"),  # lacks IMWRITE_PNG_FILTER
     ],
 )
 def test_a_version_that_fails_is_not_admitted(name, version):
