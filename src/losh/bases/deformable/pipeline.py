@@ -33,6 +33,7 @@ from losh.errors import UserError
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.layers import Attention, group_norm, sine_position, text_position
 from losh.networks.losh.structures import (
+    InputFormat,
     LayerPred,
     TextFeats,
     Tokens,
@@ -93,6 +94,10 @@ class DeformablePipeline(RVOSPipeline):
         self.box_heads = box_heads(width, layers)
         self.mask_layers = mask_layers
         self.controller = controller(width, parameter_count(width, mask_layers))
+
+    def window_format(self) -> InputFormat:
+        """See RVOSPipeline: the released codes batch these windows as those of training."""
+        return self.input_format(training=True)
 
     @staticmethod
     def folds_text(protocol: str, training: bool) -> bool:

@@ -53,7 +53,7 @@ class ReferFormer(DeformablePipeline):
 
     @staticmethod
     def input_format(training: bool) -> InputFormat:
-        """See RVOSPipeline: released inference pads to the batch's largest clip alone."""
+        """See RVOSPipeline: released inference does not pad whole videos."""
         return InputFormat(multiple=32 if training else 1)
 
     def encode_text(self, text: TextFeats) -> TextFeats:

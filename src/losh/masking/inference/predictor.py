@@ -154,7 +154,7 @@ class Predictor:
         batches = _batches(groups, self.batch_size)[share]
         dataset = ClipDataset(root, groups, self.input_size, features=cached)
         loader = load_batches(dataset, batches, device)
-        input_format = self.model.base.input_format(training=False)
+        input_format = self.model.base.window_format()
         for indices, items in zip(batches, loader, strict=True):
             loaded = readable(items, "stop" if skipped is None else "skip")
             if skipped is not None:

@@ -174,6 +174,10 @@ class RVOSPipeline(nn.Module, ABC):
         """Return how frames are normalised and padded."""
         return IMAGENET
 
+    def window_format(self) -> InputFormat:
+        """Return the same for windows that are scored in batches; by default that of inference."""
+        return self.input_format(training=False)
+
     @staticmethod
     def folds_text(protocol: str, training: bool) -> bool:
         """Return True if sentences are lower-cased and their white space folded.
