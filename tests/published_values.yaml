@@ -14,6 +14,7 @@
   train.warmup_steps: 0
   train.schedule: milestones
   train.flip: 0.5
+  train.augmentation.mirror: before_resizing
   train.precision: fp32
   train.seed: 42
   train.tf32: true # PyTorch 1.10 or 1.11 on A6000, A40 or RTX 3090
@@ -90,12 +91,14 @@ referformer|sgmg:
   model.backbone.checkpoint: null
   train.sampling_weights: null
   train.augmentation: {clips: sparse, reverse: 0.0, reach: 3, long_side: 640}
+  train.augmentation.boxes: transformed
   train.augmentation.short_sides: [288, 320, 352, 392, 416, 448, 480, 512]
   train.augmentation.crop: {probability: 0.5, short_sides: [400, 500, 600], sides: [384, 600]}
   train.augmentation.crop.keeps: some
   train.augmentation.crop.final_short_sides: []
   train.augmentation.colour: {probability: 0.5, brightness: 32.0}
 losh_(referformer|sgmg): {train.augmentation.reach: 1}
+(referformer|sgmg)_(a2d|pretrain): {evaluate.batch_size: 2}
 (referformer|sgmg)_a2d: {frames.keep: all, frames.jpeg_quality: lossless, train.long_side: 640}
 (referformer|sgmg).*(scratch|pretrain|joint):
   train: {start_from: null, start_without: []}
@@ -121,12 +124,13 @@ sgmg:
   model.base: sgmg
   BASE.losses: {focal_low: 2.0, dice_low: 5.0}
   train: {learning_rate: 2.5e-5, backbone_learning_rate: 1.25e-5, batch_size: 2}
-  train.augmentation: {reverse: 0.3, colour.when: after_resizing}
+  train.augmentation: {reverse: 0.3, mirror: after_resizing, colour.when: after_resizing}
   train.augmentation.colour: {contrast: 0.2, saturation: 0.2, hue: 0.0, permutation: 0.2}
   train.augmentation.colour.clip: after_brightness
   evaluate.precision: fp16
 sgmg_refer.*scratch:
   train: {learning_rate: 5e-5, backbone_learning_rate: 2.5e-5, precision: fp16}
+sgmg_(a2d|pretrain): {train.augmentation.mirror: before_resizing}
 sgmg_a2d:
   train: {batch_size: 4, augmentation.reverse: 0.0, augmentation.colour.when: before_resizing}
   evaluate.precision: fp32

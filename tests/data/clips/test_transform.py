@@ -5,11 +5,15 @@ at every point.
 """
 
 import colorsys
+from dataclasses import replace
 
 import cv2
 import numpy as np
 import pytest
+import torch
+import torch.nn.functional as F
 
+from losh.core.media.resizing import network_size
 from losh.core.params import ColourParams
 from losh.data.clips.transform import Crop, Transform, distort, mirror_words, sample_grid
 
@@ -143,3 +147,39 @@ def test_what_leaves_the_range_wraps_round_unless_it_is_clipped():
         for seed in range(100)
     ]
     assert min(more) < 45, "contrast comes after that clipping: 300 is 44"
+
+
+def test_published_masks_are_resized_as_pytorch_does():
+    others = 0
+    for width in range(200, 801, 6):
+        stripes = np.add.outer(np.arange(320), np.arange(width)) % 2 == 0
+        size = network_size(320, width, 320, 576)
+        expected = F.interpolate(torch.from_numpy(stripes)[None, None].float(), size)[0, 0] > 0.5
+        assert np.array_equal(Transform(size, resize_filter="pil_bilinear").mask(stripes), expected)
+        others += not np.array_equal(Transform(size).mask(stripes), expected)
+    assert others, "OpenCV's neighbours are the same at these sizes"
+
+
+def test_a_mirror_that_comes_first_shows_the_same_part_from_other_neighbours():
+    last = Transform((70, 61), Crop((100, 177), 15, 60, 66, 58), mirrored=True)
+    first, mask = replace(last, mirrors_first=True), clip()[0][..., 0] > 127
+    expected = Transform((70, 61), Crop((100, 177), 15, 59, 66, 58)).mask(mask[:, ::-1].copy())
+    assert np.array_equal(first.mask(mask), expected)
+    assert 0.8 < (first.mask(mask) == last.mask(mask)).mean() < 1
+
+
+@pytest.mark.parametrize(
+    ("transform", "expected"),
+    [
+        (Transform((30, 60)), (0.3, 0.4, 0.2, 0.4)),
+        (Transform((30, 60), mirrored=True), (0.7, 0.4, 0.2, 0.4)),
+        (Transform((30, 60), Crop((100, 200), 0, 60, 50, 100)), (0.1, 0.7, 0.2, 0.6)),
+        (Transform((30, 60), Crop((100, 200), 0, 80, 50, 100)), (0, 0, 0, 0)),
+        (Transform((30, 60), Crop((100, 200), 0, 80, 50, 100), True), (1, 0, 0, 0)),
+        (Transform((30, 60), Crop((100, 200), 0, 80, 50, 100), True, mirrors_first=True), [0] * 4),
+    ],
+)
+def test_a_box_is_mirrored_and_clipped_to_the_crop(transform: Transform, expected: tuple):
+    mask = np.zeros((50, 100), bool)
+    mask[10, 20] = mask[30, 40] = True
+    assert transform.box(mask) == pytest.approx(expected)

@@ -46,7 +46,7 @@ class OneTarget(Targets):
     """
 
     boxes: Tensor
-    """[n, K, 4] cxcywh as parts of the clip without padding; zeros where it is not visible."""
+    """[n, K, 4] cxcywh as parts of the clip without padding; no area where it is not visible."""
 
 
 @dataclass(frozen=True)
@@ -113,12 +113,16 @@ class OneObject(Objective):
             first = max(target.referred, 0)
             masks = target.masks[first : first + (target.referred >= 0)]
             visible = target.visible.to(masks.device, non_blocking=True)
+            if target.given_boxes is None:
+                boxes = boxes_of_masks(masks) * visible[:, None]
+            else:
+                boxes = target.given_boxes[None][: len(masks)]
             prepared.append(
                 OneTarget(
                     masks=target_masks(Targets(masks, 0, target.visible), size),
                     referred=0 if len(masks) else -1,
                     visible=visible,
-                    boxes=boxes_of_masks(masks) * visible[:, None],
+                    boxes=boxes,
                 )
             )
         return prepared

@@ -11,7 +11,7 @@ from PIL import Image
 
 Filter = Literal["area", "pil_bilinear"]
 """`area` (ours): OpenCV's area means to shrink, bilinear to enlarge. `pil_bilinear` (published):
-Pillow's antialiased bilinear filter.
+Pillow's antialiased bilinear filter. Masks take the nearest neighbour, see `resize_mask`.
 """
 
 
@@ -65,10 +65,21 @@ def resize_frame(
     )
 
 
-def resize_mask(mask: np.ndarray, size: tuple[int, int]) -> np.ndarray:
-    """Resize bool [H, W] to `size` = (height, width), nearest neighbour."""
+def resize_mask(
+    mask: np.ndarray, size: tuple[int, int], resize_filter: Filter = "area"
+) -> np.ndarray:
+    """Resize bool [H, W] to `size` = (height, width), nearest neighbour.
+
+    With the frames' filter `area` it is OpenCV's, with `pil_bilinear` PyTorch's (published). That
+    computes in float32, and so takes some rows and columns from the next pixel.
+    """
     if mask.shape == size:
         return mask
+    if resize_filter == "pil_bilinear":
+        for axis, (old, new) in enumerate(zip(mask.shape, size, strict=True)):
+            source = np.arange(new, dtype=np.float32) * (np.float32(old) / np.float32(new))
+            mask = mask.take(source.astype(np.intp), axis, mode="clip")
+        return mask.astype(bool, copy=False)
     return cv2.resize(mask.astype(np.uint8), size[::-1], interpolation=cv2.INTER_NEAREST).astype(
         bool
     )

@@ -128,6 +128,12 @@ class AugmentationParams(Section):
     320, 352, 392, 416, 448, 480, 512]"""
     long_side: Side | None = None
     """Largest long side in px where short_sides is used; null: train.long_side. Published: 640"""
+    mirror: Literal["before_resizing", "after_resizing"] = "after_resizing"
+    """When train.flip mirrors a clip; it moves a resized mask by up to a pixel. Published:
+    before_resizing, but after_resizing for SgMg on Refer-YouTube-VOS"""
+    boxes: Literal["of_masks", "transformed"] = "of_masks"
+    """Target boxes. of_masks: around the augmented masks (ours); transformed: the stored masks'
+    boxes, flipped, resized and clipped to the crop. Published: transformed (ReferFormer, SgMg)"""
     crop: CropParams = CropParams()
     """A resize, a crop and a resize, drawn once per clip."""
     colour: ColourParams = ColourParams()

@@ -104,8 +104,9 @@ class AugmentedClips(ClipDataset):
         transform = draw_transform(frames[0].shape[:2], self.input_size, params, rng, mirrored, box)
         if params.colour.is_on:
             transform = replace(transform, colour=params.colour, seed=(*seed, COLOUR))
-        may_be_absent = transform.crop is not None or params.clips == "sparse"
-        return self._load(group, frames, targets, transform, may_be_absent)
+        with_boxes = params.boxes == "transformed" and not group[0].dense
+        may_be_absent = transform.crop is not None or params.clips == "sparse" or with_boxes
+        return self._load(group, frames, targets, transform, may_be_absent, with_boxes)
 
     def _draw_window(
         self, sample: Sample, rng: np.random.Generator
@@ -150,7 +151,8 @@ def draw_transform(
         shorts = params.crop.final_short_sides or shorts
         limit = params.crop.final_long_side or limit
     size = network_size(*frame, _one_of(shorts, rng), limit)
-    return Transform(size, crop, mirrored, usual.resize_filter)
+    first = params.mirror == "before_resizing"
+    return Transform(size, crop, mirrored, usual.resize_filter, mirrors_first=first)
 
 
 def _draw_crop(

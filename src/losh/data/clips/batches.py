@@ -230,9 +230,10 @@ def make_batch(
                 seen,
                 alike=tuple(rows.index(i) for i in alike if i in rows),
                 void=None if void is None else copy_to(void, device),
+                given_boxes=None if boxes is None else copy_to(boxes, device),
             )
-            for rows, referred, seen, alike, void in zip_longest(
-                clip.rows, clip.referred, clip.visible, clip.alike, clip.void
+            for rows, referred, seen, alike, void, boxes in zip_longest(
+                clip.rows, clip.referred, clip.visible, clip.alike, clip.void, clip.boxes
             )
         ]
     counts = [len(clip.samples) for clip in loaded]

@@ -49,6 +49,8 @@ class LoadedClip:
     """Cached features, see `FeatureStore.window`."""
     void: Sequence[torch.Tensor | None] = ()
     """Per expression of dense samples, [K, H, W]: 1 less a pixel's weight; 1 is unknown."""
+    boxes: Sequence[torch.Tensor] = ()
+    """Per expression, [K, 4] of `Transform.box`; empty where boxes follow from `masks`."""
 
 
 @dataclass(frozen=True)
@@ -125,18 +127,26 @@ class ClipDataset(Dataset):
         targets: list[dict[str, np.ndarray]],
         transform: Transform,
         may_be_absent: bool = False,
+        with_boxes: bool = False,
     ) -> LoadedClip | None:
         """Make the clip of a group of samples from what `_read_window` returned.
 
         Args:
             may_be_absent: leave out expressions whose instance is not visible, and return None if
                 none is left; otherwise that is an error.
+            with_boxes: transform the referred instances' boxes too. Such an instance is visible
+                where its box has an area (published).
 
         Raises:
             UserError: flow that cannot be read, or an instance without a mask.
         """
         masks, visible = _transform_masks(targets, transform)
         void = masks.pop(str(VOID), None)
+        boxes = {
+            name: np.stack([transform.box(target.get(name)) for target in targets])
+            for name in ({sample.instance for sample in group} if with_boxes else ())
+        }
+        visible |= {name: (box[:, 2] > 0).tolist() for name, box in boxes.items()}
         # Instances without a pixel in the annotated frames are not targets, but of dense samples.
         wanted = {sample.instance for sample in group if sample.dense}
         for name in wanted - masks.keys():
@@ -171,6 +181,7 @@ class ClipDataset(Dataset):
             [[names.index(name) for name in s.alike if name in names] for s in samples],
             cache.window(group[0].video, window) if cache else (),
             [x for x, sample in zip(voids, group, strict=True) if sample in samples],
+            [torch.from_numpy(boxes[sample.instance]) for sample in samples if with_boxes],
         )
 
     def _flow(self, sample: Sample, transform: Transform) -> dict[str, np.ndarray] | None:

@@ -1,6 +1,6 @@
-"""The transform from stored frames to the network's input, for frames, masks and flow."""
+"""The transform from stored frames to the network's input, for frames, masks, boxes and flow."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import cv2
 import numpy as np
@@ -33,7 +33,8 @@ class Transform:
     """Resize a frame to `size` = (height, width), or resize, crop and resize it; then mirror it.
 
     `colour` changes frames alone, before or after that, by `seed` and, where each frame has its own
-    change, the frame's position.
+    change, the frame's position. With `mirrors_first` the same part is shown, but it is mirrored
+    before it is resized: the nearest neighbours of a mask are then others.
     """
 
     size: tuple[int, int]
@@ -42,9 +43,12 @@ class Transform:
     resize_filter: Filter = "area"
     colour: ColourParams | None = None
     seed: tuple[int, ...] = ()
+    mirrors_first: bool = False
 
     def frame(self, frame: np.ndarray, position: int = 0) -> np.ndarray:
         """Transform the frame at a position of the window, uint8 [H, W, 3]."""
+        if self.mirrored and self.mirrors_first:
+            return self._of_mirrored().frame(self._mirror(frame), position)
         frame = self._recolour(frame, position, "before_resizing")
         if self.crop is not None:
             frame = self.crop.of(resize_frame(frame, self.crop.before, self.resize_filter))
@@ -54,9 +58,33 @@ class Transform:
 
     def mask(self, mask: np.ndarray) -> np.ndarray:
         """Transform bool [H, W]."""
+        if self.mirrored and self.mirrors_first:
+            return self._of_mirrored().mask(self._mirror(mask))
         if self.crop is not None:
-            mask = np.ascontiguousarray(self.crop.of(resize_mask(mask, self.crop.before)))
-        return self._mirror(resize_mask(mask, self.size))
+            mask = self.crop.of(resize_mask(mask, self.crop.before, self.resize_filter))
+            mask = np.ascontiguousarray(mask)
+        return self._mirror(resize_mask(mask, self.size, self.resize_filter))
+
+    def box(self, mask: np.ndarray | None) -> np.ndarray:
+        """Transform the box of a stored mask, bool [H, W], as ReferFormer and SgMg do.
+
+        The box goes from the index of the first pixel to that of the last, and is clipped to the
+        crop. One without an area becomes zeros; a mirror that comes last still moves it to x = 1.
+
+        Returns:
+            float32 [4]: centre x, centre y, width and height, as parts of the input's sides.
+        """
+        corners = np.zeros((2, 2))  # first and last (x, y)
+        if mask is not None and mask.any():
+            corners = np.stack([np.flatnonzero(mask.any(axis))[[0, -1]] for axis in (0, 1)], 1)
+            crop = self.crop or Crop(self.size, 0, 0, *self.size)
+            corners = corners * crop.before[::-1] / mask.shape[::-1] - (crop.left, crop.top)
+            corners = (corners / (crop.width, crop.height)).clip(0, 1)
+        has_area = bool((corners[1] > corners[0]).all())
+        box = np.r_[corners.mean(0), corners[1] - corners[0]] * has_area
+        if self.mirrored and (has_area or not self.mirrors_first):
+            box[0] = 1 - box[0]
+        return box.astype(np.float32)
 
     def flow(self, field: np.ndarray, stride: int) -> np.ndarray:
         """Transform a flow field that covers the whole frame.
@@ -86,6 +114,13 @@ class Transform:
         flow[0] *= width / crop.width / per_x / stride * (-1 if self.mirrored else 1)
         flow[1] *= height / crop.height / per_y / stride
         return flow
+
+    def _of_mirrored(self) -> "Transform":
+        """Return what is left to do to a frame that is mirrored already."""
+        crop = self.crop
+        if crop is not None:
+            crop = replace(crop, left=crop.before[1] - crop.left - crop.width)
+        return replace(self, crop=crop, mirrored=False)
 
     def _mirror(self, image: np.ndarray) -> np.ndarray:
         return np.ascontiguousarray(image[:, ::-1]) if self.mirrored else image

@@ -248,6 +248,8 @@ class Targets(Tensors):
     """Other instances that the short text fits too."""
     void: Tensor | None = field(default=None, kw_only=True)
     """[K, H_i, W_i]: 1 less a pixel's weight, so 1 is unknown. Only a dense head gets it."""
+    given_boxes: Tensor | None = field(default=None, kw_only=True)
+    """[K, 4] cxcywh of the referred instance, as parts of the clip; None: around its masks."""
 
     def widened(self) -> Targets:
         """Add the `alike` instances to the mask of the referred one."""
@@ -257,7 +259,7 @@ class Targets(Tensors):
         masks[self.referred] = self.masks[[self.referred, *self.alike]].any(0)
         visible = self.visible.to(masks.device, non_blocking=True)
         visible = visible | masks[self.referred].flatten(1).any(1)
-        return replace(self, masks=masks, visible=visible)
+        return replace(self, masks=masks, visible=visible, given_boxes=None)
 
 
 @dataclass(frozen=True)
