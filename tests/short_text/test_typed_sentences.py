@@ -87,6 +87,12 @@ a small drawing on the wall | a small drawing
 the tennis balls slowly roll | the tennis balls
 a few apple slices | a few apple slices
 the dog toys | the dog toys
+a glass bottle on the table | a glass bottle
+the grass field behind the house | the grass field
+a canvas bag on the chair | a canvas bag
+a cactus plant by the window | a cactus plant
+an octopus toy on the bed | an octopus toy
+a darts board on the wall | a darts board
 """
 PLAIN_VERBS = """
 cows graze near the fence | cows
@@ -95,6 +101,7 @@ two men wrestle | two men
 the square moves left | the square
 a dog catches flies | a dog
 birds fly | birds
+a few monks pray in the yard | a few monks
 elephants bathe in the river | elephants
 white car turn left | white car
 panda sit and eat | panda

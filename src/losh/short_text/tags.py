@@ -59,7 +59,7 @@ def _is_action(past: list[Word], word: Word, after: Word, beyond: Word) -> bool:
 def _tag(past: list[Word], word: Word, after: Word) -> str:
     """Return a word's tag; `past` are the corrected words before it."""
     before = past[-1]
-    noun, verb = ("NNS", "VBZ") if word.lower.endswith("s") else ("NN", "VBP")
+    noun, verb = ("NNS", "VBZ") if _has_ending(past, word, after) else ("NN", "VBP")
     if word.lower == "square" and (listed(after.lower, lists.VERBS) or not is_head(after)):
         return noun
     if word.lower == "non":
@@ -113,6 +113,18 @@ def _tag(past: list[Word], word: Word, after: Word) -> str:
     if directed or word.lower in lists.MOVES or not listed(word.lower, lists.THINGS):
         return verb
     return noun if noun == "NN" else word.tag
+
+
+def _has_ending(past: list[Word], word: Word, after: Word) -> bool:
+    """Whether a final -s marks a plural or a verb; not in "glass", "canvas" or "a darts board"."""
+    if not word.lower.endswith("s") or word.lower.endswith("ss"):
+        return False
+    if word.lower[:-1] in lists.VERBS | lists.BEINGS | lists.ANIMALS | lists.MOVERS:
+        return True
+    # A plural cannot follow "a", but "a few".
+    start = next(w for w in reversed(past) if w.tag != "JJ" and w.lower not in lists.COLOURS)
+    is_one = start.lower in {"a", "an"} and all(w.lower != "few" for w in past) and is_head(after)
+    return word.tag not in {"NN", "NNP"} and not is_one
 
 
 def _ends_phrase(past: list[Word]) -> bool:
