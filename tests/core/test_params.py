@@ -7,6 +7,7 @@ from fixtures.repository import WHOLE_PARAMS, default_params, git
 from fixtures.tiny_training import ROOT, shipped
 
 from losh import bases
+from losh.core.configuration import print_notes
 from losh.core.params import BackboneParams, check_params, load_params, parse_yaml
 from losh.core.params.write import PARAMS, generated
 from losh.errors import UserError
@@ -101,12 +102,13 @@ def test_a_published_backbone_has_the_stages_that_its_pipeline_uses(base, stages
         check_params(raw)
 
 
-def test_milestones_lie_within_the_epochs():
+def test_a_milestone_after_the_last_epoch_gets_a_note(capsys):
     raw = changed("train.milestones", [2, 9])
-    check_params(raw)  # cosine reads none
+    print_notes(check_params(raw))  # cosine reads none
+    assert not capsys.readouterr().out
     raw["train"]["schedule"] = "milestones"
-    with pytest.raises(UserError, match="milestones"):
-        check_params(raw)
+    print_notes(check_params(raw))
+    assert "train.milestones [9]" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("base", bases.names())

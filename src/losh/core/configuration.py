@@ -103,6 +103,14 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
         raise UserError(f"{where}: {explain(error)}") from None
 
 
+def print_notes(params: Params) -> None:
+    """Say which allowed values may not do what their user expects."""
+    train = params.train
+    late = [epoch for epoch in train.milestones if epoch > train.epochs > 0]
+    if late and train.schedule == "milestones":
+        print(f"note: train.epochs is {train.epochs}, so train.milestones {late} are not reached")
+
+
 def users_sections(values: dict[str, Any], graph: Path = Path("dvc.yaml")) -> list[str]:
     """Return the sections of a params.yaml that are not ours, and that a stage of dvc.yaml names.
 

@@ -270,12 +270,6 @@ class TrainParams(Section):
             raise ValueError("start_without needs start_from. Name a model file, or give []")
         if self.sampling_weights is not None and len(self.sampling_weights) != len(self.datasets):
             raise ValueError("sampling_weights needs one number for each of train.datasets")
-        last = max(self.milestones, default=1)
-        if self.schedule == "milestones" and 0 < self.epochs < last:
-            raise ValueError(
-                f"milestones name epoch {last}, but there are {self.epochs} "
-                "epochs. Lower them, or give [] to keep the rates"
-            )
         return self
 
     @property
