@@ -88,6 +88,21 @@ def test_an_unquoted_comma_and_an_unmatched_quotation_mark_do_no_harm(root):
     assert texts == ["a dog, barking", "a cat", "a \u2028 bird"]
 
 
+@pytest.mark.parametrize("ids", [[2, 1], [2, 1, 2]], ids=["surplus", "twice"])
+def test_an_id_takes_its_first_mask_and_other_masks_stay_without_a_sentence(root, ids):
+    stored = np.zeros((4, *SIZE[::-1]), np.uint8)  # the last has no pixel
+    for i in range(3):
+        stored[i, 10 * i : 10 * i + 5] = 1
+    with h5py.File(root / MASKS / COPIED_VIDEO / "00003.h5", "w") as file:
+        file["instance"], file["reMask"] = ids, stored[: 6 - len(ids)]
+    reader = reader_of("a2d_sentences", root)
+    masks = reader.masks(video_named(reader, COPIED_VIDEO), 2)
+    assert list(masks) == ["2", "1", "unnamed_2"]
+    np.testing.assert_array_equal(list(masks.values()), stored[:3].transpose(0, 2, 1))
+    (note,) = reader.notes(reader.videos())
+    assert f"in {COPIED_VIDEO}/00003.h5;" in note
+
+
 def test_a_broken_mask_file_names_itself(root):
     reader = reader_of("a2d_sentences", root)
     video = video_named(reader, COPIED_VIDEO)
@@ -98,7 +113,7 @@ def test_a_broken_mask_file_names_itself(root):
     path.unlink()
     with one_line_error("00003.h5"):
         reader.masks(video, 2)
-    for shape in ((2, 30, 48), (3, 64, 48), (1, 2, 64, 48)):
+    for shape in ((2, 30, 48), (1, 64, 48), (1, 2, 64, 48)):
         with h5py.File(path, "w") as file:
             file["instance"], file["reMask"] = [1, 2], np.zeros(shape, np.uint8)
         with one_line_error("00003.h5"):

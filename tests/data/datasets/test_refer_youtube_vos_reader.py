@@ -85,6 +85,16 @@ def test_valid_masks_in_one_folder_an_expression(tmp_path):
     assert list(reader.masks(video, 0)) == ["0", "1", "2"]
 
 
+def test_folders_by_object_are_not_taken_for_those_of_expressions(tmp_path):
+    make_refer_youtube_vos(tmp_path, train=1, valid_masks="expressions", valid_ids=True)
+    for key in "03":  # 1 shows object 1, and 2 object 2
+        shutil.rmtree(tmp_path / "valid/Annotations/valid000000" / key)
+    reader = reader_of(KIND, tmp_path)
+    video = video_named(reader, "valid000000")
+    assert instances_of(reader, "valid000000") == ["1", "1", "2", "2"] and not video.partial
+    np.testing.assert_array_equal(reader.masks(video, 2)["2"], draw_clip(0, 7).objects[2] == 2)
+
+
 def test_frames_are_sorted_and_expressions_are_not(root):
     def reverse(table):
         entry = table["videos"]["train000000"]

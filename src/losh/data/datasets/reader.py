@@ -5,7 +5,7 @@ as its `kind` in params.yaml; docs/design.md explains how to add one.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from importlib import import_module
@@ -215,6 +215,10 @@ class DatasetReader(ABC):
         Instances without a pixel are included as empty masks, and pixels that are not scored as
         the mask of id VOID.
         """
+
+    def notes(self, videos: Sequence[Video]) -> list[str]:
+        """Return a line for each kind of oddity in these videos' files, with how it is read."""
+        return []
 
     def boxes(self) -> dict[str, Any] | None:
         """Return the true boxes of a dataset of pictures; None if it has none.

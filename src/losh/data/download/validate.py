@@ -1,5 +1,6 @@
 """Compare the files of a dataset with what was published."""
 
+import math
 import secrets
 from collections import Counter
 from dataclasses import dataclass, field
@@ -38,6 +39,8 @@ class Report:
     videos: list[tuple[Video, int]] = field(default_factory=list)
     """Videos that exist, each with the bytes of its files."""
     faults: dict[str, list[str]] = field(default_factory=lambda: {what: [] for what in FAULTS})
+    notes: list[str] = field(default_factory=list)
+    """Oddities that are no faults, and how they are read."""
 
     @property
     def complete(self) -> bool:
@@ -68,6 +71,7 @@ class Report:
             if names:
                 lines += [f"{FAULTS[what]}: {len(names):,}", *(f"  {n}" for n in names[:SHOWN])]
                 lines += ["  ..."] if len(names) > SHOWN else []
+        lines += [f"note: {note}" for note in self.notes]
         return "\n".join(lines) + "\n"
 
     def as_json(self) -> dict[str, Any]:
@@ -119,6 +123,9 @@ def validate(reader: DatasetReader, verify: str) -> Report:
             report.videos.append((video, _check_files(reader, video, report.faults)))
             if verify == "decode":
                 report.faults["unreadable"] += next(decoded)
+    if counts["annotated frames"] >= report.expected.get("annotated frames", math.inf):
+        report.faults["partial"] = []  # all that was published is there
+    report.notes = [_relative(reader, note) for note in reader.notes(videos)]
     return report
 
 
