@@ -1,10 +1,14 @@
 """The one error for a user's mistakes, and how entry points show it."""
 
+import errno
 import functools
+import os
 import re
+import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import ParamSpec, TypeVar
 
 P = ParamSpec("P")
@@ -16,6 +20,9 @@ OUT_OF_MEMORY = re.compile(
 )
 """How PyTorch, OpenCV and the system say it: they raise no MemoryError."""
 LESS_MEMORY = "Lower the frames' size, --chunk (evaluate.chunk), the batch size or LOSH_WORKERS"
+NO_ROOM = {errno.ENOSPC: "no space left on device", errno.EDQUOT: "quota exceeded"}
+"""The errors of a full disk, and how libraries that raise no OSError quote them."""
+DISKS = "docs/cluster.md#network-disks-and-logs"
 
 
 class UserError(Exception):
@@ -54,6 +61,48 @@ def memory_advice(of_gpu: str, of_host: str) -> Iterator[None]:
         if is_out_of_memory(error):
             error.add_note(of_gpu if re.match("CUDA|HIP|MPS", str(error)) else of_host)
         raise
+
+
+def full_disk_error(error: BaseException | None) -> OSError | None:
+    """Return the OSError of a full disk that an error is, quotes or came of; else None."""
+    quoted = None
+    while error is not None:
+        if isinstance(error, OSError) and error.errno in NO_ROOM:
+            return error
+        for number, words in NO_ROOM.items():
+            if words in str(error).lower():
+                quoted = OSError(number, os.strerror(number))
+        error = error.__cause__ or error.__context__
+    return quoted
+
+
+def disk_of(path: Path) -> Path:
+    """Return the mount point of the disk that holds a path, or would hold it."""
+    path = path.resolve()
+    return next(folder for folder in (path, *path.parents) if os.path.ismount(folder))
+
+
+@contextmanager
+def disk_advice(*folders: Path) -> Iterator[None]:
+    """Turn a full disk in the block into a UserError that names the disk.
+
+    Args:
+        folders: where the block writes. An error without a file is of the fullest one's disk.
+    """
+    try:
+        yield
+    except Exception as error:
+        full = full_disk_error(error)
+        if full is None or (isinstance(error, UserError) and "Make room" in str(error)):
+            raise
+        file = full.filename2 or full.filename
+        disks = map(disk_of, [Path(file)] if file else folders)
+        disk = min(disks, key=lambda disk: shutil.disk_usage(disk).free)
+        state = "is full" if full.errno == errno.ENOSPC else "has reached your quota"
+        raise UserError(
+            f"the disk {disk} {state}, so {file or 'a file'} cannot be written",
+            f"Make room there ({DISKS}), and run the same command again: finished work is kept",
+        ) from None
 
 
 def friendly(main: Callable[P, R]) -> Callable[P, R]:

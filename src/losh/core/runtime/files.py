@@ -20,7 +20,7 @@ from urllib.parse import quote
 
 from safetensors import SafetensorError
 
-from losh.errors import UserError
+from losh.errors import UserError, full_disk_error
 
 ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
 """The earliest date of a zip entry: bytes must not depend on the clock."""
@@ -41,7 +41,11 @@ Item = TypeVar("Item")
 
 @contextmanager
 def atomic_write(path: Path) -> Iterator[Path]:
-    """Yield a temporary path beside `path`; it replaces `path` if the block succeeds."""
+    """Yield a temporary path beside `path`; it replaces `path` if the block succeeds.
+
+    Raises:
+        OSError: the disk is full, whichever library wrote; it names the file.
+    """
     path.parent.mkdir(parents=True, exist_ok=True)
     # Some writers (np.savez, ffmpeg) choose the format by the suffix, and torch.save refuses a
     # hidden name without one.
@@ -53,8 +57,26 @@ def atomic_write(path: Path) -> Iterator[Path]:
         yield temporary
         os.chmod(temporary, 0o644)
         os.replace(temporary, path)
+    except OSError as error:
+        if error.filename is None and full_disk_error(error) is error:
+            error.filename = str(path)
+        raise
+    except (RuntimeError, SafetensorError) as error:
+        # torch.save says only that it is at an unexpected position.
+        if full := full_disk_error(error) or full_disk_error(_error_of_appending(temporary)):
+            raise OSError(full.errno, full.strerror, str(path)) from error
+        raise
     finally:
         temporary.unlink(missing_ok=True)
+
+
+def _error_of_appending(path: Path) -> OSError | None:
+    try:
+        with path.open("ab") as file:
+            file.write(os.urandom(2**20))  # zeros take no room on a disk that compresses
+    except OSError as error:
+        return error
+    return None
 
 
 def write_json(path: Path, value: Any) -> None:

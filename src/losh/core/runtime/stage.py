@@ -15,6 +15,7 @@ import platform
 import resource
 import shutil
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass
@@ -33,7 +34,7 @@ from losh.core.runtime.machine import core_count, keep_freed_memory
 from losh.core.runtime.stopping import Stopped, say_stopped
 from losh.core.runtime.way_back import ABSENT, as_edit, edits, way_back
 from losh.core.runtime.way_back import RESTORE as RESTORE
-from losh.errors import UserError, friendly
+from losh.errors import UserError, disk_advice, friendly
 
 SCRATCH = Path("scratch")
 PARAMS = Path("params.yaml")
@@ -129,9 +130,14 @@ class StageRecord:
 
 @contextlib.contextmanager
 def recorded(folder: Path = RECORDS) -> Iterator[None]:
-    """Write a record of the block to `folder` if it succeeds and this is the main process."""
+    """Write a record of the block to `folder` if it succeeds and this is the main process.
+
+    Raises:
+        UserError: a disk is full. Each process of a stage runs in this block.
+    """
     start = time.monotonic()
-    yield
+    with disk_advice(Path("data"), SCRATCH, Path(tempfile.gettempdir())):
+        yield
     # A process that has launched others has the size of their world, and no rank.
     launched = "WORLD_SIZE" in os.environ and "RANK" not in os.environ
     if launched or os.environ.get("RANK", "0") != "0":
@@ -300,7 +306,11 @@ def prune(folder: Path, keep: set[str]) -> None:
 
 def keep_newest(folders: Iterable[Path], count: int) -> None:
     """Remove folders, but for the `count` that changed last and those that a process has locked."""
-    for path in sorted(folders, key=lambda path: path.stat().st_mtime_ns, reverse=True)[count:]:
+    changed = {}
+    for path in folders:
+        with contextlib.suppress(FileNotFoundError):  # another experiment has just removed it
+            changed[path] = path.stat().st_mtime_ns
+    for path in sorted(changed, key=changed.__getitem__, reverse=True)[count:]:
         with locked(path) as is_free:
             if is_free:
                 shutil.rmtree(path, ignore_errors=True)
@@ -318,12 +328,16 @@ def locked(folder: Path, wait: bool = False) -> Iterator[bool]:
         wait: for another process that has locked it.
     """
     folder.parent.mkdir(parents=True, exist_ok=True)
-    with _lock_of(folder).open("a") as file:
-        is_ours = _lock(file, fcntl.LOCK_NB)
-        if wait and is_ours is False:
-            print(f"waiting for another process that works in {folder}", flush=True)
-            is_ours = _lock(file)
-        yield bool(is_ours)
+    for is_last in (False, False, True):
+        with _lock_of(folder).open("a") as file:
+            is_ours = _lock(file, fcntl.LOCK_NB)
+            if wait and is_ours is False:
+                print(f"waiting for another process that works in {folder}", flush=True)
+                is_ours = _lock(file)
+            # Whoever removes a folder removes its lock, which then keeps nobody out.
+            if not is_ours or os.fstat(file.fileno()).st_nlink or is_last:
+                yield bool(is_ours)
+                return
 
 
 def _lock(file: IO[str], option: int = 0) -> bool | None:
