@@ -372,6 +372,7 @@ stages:
         - src/losh/data/clips/batches.py
         - src/losh/data/clips/dataset.py
         - src/losh/data/clips/samples.py
+        - src/losh/data/clips/shared_memory.py
         - src/losh/data/clips/transform.py
         - src/losh/data/identity.py
         - src/losh/data/moving_shapes/scene.py

@@ -21,6 +21,7 @@ from torch.utils.data import DataLoader, Dataset
 from losh.core.runtime.machine import loader_workers, whole_number
 from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
 from losh.data.clips.samples import Sample
+from losh.data.clips.shared_memory import fitting_workers, hand_over
 from losh.errors import UserError
 from losh.networks.losh.structures import (
     IMAGENET,
@@ -120,9 +121,13 @@ def load_batches(
     """Load the clips of each batch, in order, in as many processes as suit the network's device.
 
     The processes end when the generator is exhausted or closed, and at the latest when this
-    process exits.
+    process exits. Small shared memory lowers their number, with a note.
     """
     workers = loader_workers(device)
+    # This process waits for the first batch in any case, and so learns the size of a clip.
+    first = [[dataset[request] for request in batches[0]]] if workers and batches else []
+    if first:
+        workers = fitting_workers(workers, first[0], max(map(len, batches)))
     # Each loaded clip holds three open files, and the usual limit of 1,024 is soon reached.
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     most = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
@@ -130,9 +135,9 @@ def load_batches(
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, most), hard))
     loader = DataLoader(
         dataset,
-        batch_sampler=batches,
+        batch_sampler=batches[len(first) :],
         num_workers=workers,
-        collate_fn=list,
+        collate_fn=hand_over if workers else list,
         multiprocessing_context="fork" if workers else None,
         worker_init_fn=_ignore_foreign_sigterm,
     )
@@ -154,6 +159,8 @@ def load_batches(
     # for that moment waits five seconds for each worker.
     atexit.register(end_workers)
     try:
+        if first:
+            yield first.pop()
         yield from loaded
     finally:
         end_workers()

@@ -1,0 +1,46 @@
+"""Small shared memory lowers the loader's workers, and changes no batch."""
+
+import multiprocessing
+import shutil
+from types import SimpleNamespace
+
+import pytest
+import torch
+
+from losh.data.clips import shared_memory
+from losh.data.clips.batches import load_batches
+
+MB = 2**20
+CLIPS = [{"frames": torch.full((MB,), i, dtype=torch.uint8)} for i in range(6)]
+BATCHES = [[0, 1], [2, 3], [4, 5]]
+
+
+def load():
+    """Return the first values of the batches' clips, and how many workers there were."""
+    others = set(multiprocessing.active_children())
+    batches = load_batches(CLIPS, BATCHES, torch.device("cpu"))
+    loaded = [next(batches)]
+    workers = len(set(multiprocessing.active_children()) - others)
+    return [[int(clip["frames"][0]) for clip in clips] for clips in (*loaded, *batches)], workers
+
+
+@pytest.mark.parametrize(
+    ("free", "ranks", "workers"), [(12, 1, 2), (11, 1, 1), (7, 1, 0), (23, 2, 1), (12, 2, 0)]
+)
+def test_the_workers_of_all_ranks_fit(free, ranks, workers, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(shared_memory, "FOLDER", tmp_path)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=free * MB))
+    monkeypatch.setenv("LOSH_WORKERS", "2")
+    monkeypatch.setenv("LOCAL_WORLD_SIZE", str(ranks))
+    assert load() == load() == (BATCHES, workers)
+    assert capsys.readouterr().err.count("--shm-size=1g") == (workers < 2)
+
+
+def test_a_batch_without_room_comes_through_the_pipe(monkeypatch):
+    def refuse(_):
+        raise RuntimeError("unable to allocate shared memory: No space left on device (28)")
+
+    monkeypatch.setattr(torch.Tensor, "share_memory_", refuse)
+    monkeypatch.setenv("LOSH_WORKERS", "1")
+    *_, last = load_batches(CLIPS, BATCHES, torch.device("cpu"))
+    assert torch.equal(last[1]["frames"], CLIPS[5]["frames"]) and not last[1]["frames"].is_shared()
