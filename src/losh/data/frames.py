@@ -19,16 +19,21 @@ from losh.core.params import FramesParams
 from losh.core.runtime.files import (
     add_to_zip,
     atomic_write,
-    link,
     quoted,
     read_json,
     sha256_of,
     write_json,
 )
-from losh.core.runtime.items import prune_items, shared_items
+from losh.core.runtime.items import (
+    gather_output,
+    link_item,
+    prune_items,
+    settings_mark,
+    shared_items,
+)
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, stage_digest
+from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.data.datasets.reader import DatasetReader, Video
 from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
 from losh.errors import UserError
@@ -65,7 +70,7 @@ def _extract(
     rows: dict[str, dict[str, Any]] = {}
     skipped: list[tuple[str, str]] = []
     clamped: list[tuple[str, str]] = []
-    work = partial(_pack_or_explain, raw, items, params, stage_digest("extract_frames"))
+    work = partial(_pack_or_explain, raw, items, params, settings_mark("extract_frames", params))
     versions = video_versions(reader.root, videos, scratch)
     with map_items(work, [(video, versions[video.video]) for video in videos]) as results:
         bar = Progress(results, f"frames {reader.name}", len(videos), unit="video")
@@ -94,7 +99,7 @@ def _extract(
     out.mkdir(parents=True, exist_ok=True)
     packed = {video: items / row.pop("scratch") for video, row in rows.items()}
     for name, path in packed.items():
-        link(path, out / f"{quoted(name)}.zip")
+        link_item(path, out / f"{quoted(name)}.zip")
     prune_items(items, {file.name for path in packed.values() for file in (path, _row_of(path))})
     index = {
         "name": reader.name,
@@ -111,6 +116,7 @@ def _extract(
         if path.is_file():
             index[table] = read_json(path, f"dvc repro download@{reader.name}")
     write_json(out / "index.json", index)
+    gather_output(out, items)
     return index
 
 
@@ -127,18 +133,17 @@ def _notes(reader: DatasetReader, what: str, faults: list[tuple[str, str]]) -> l
 
 
 def _pack_or_explain(
-    raw: Path, items: Path, params: FramesParams, code: str, task: tuple[Video, str]
+    raw: Path, items: Path, params: FramesParams, settings: str, task: tuple[Video, str]
 ) -> tuple[dict[str, Any], str]:
     """Return (index row, fault); faults are returned, since this runs in a worker process."""
     reader, (video, version) = open_reader(raw), task
     try:
         if video.lacking:
             raise UserError(video.lacking, video.advice)
-        recipe = params.model_dump(exclude={"on_error"})
         # An experiment's copy reaches the same files by another path.
         root = f"{reader.root}/"
-        mark = fingerprint(code, recipe, reader.protocol, str(video).replace(root, ""), version)
-        target = items / f"{quoted(video.video)}.{mark}.zip"
+        mark = fingerprint(reader.protocol, str(video).replace(root, ""), version)
+        target = items / f"{quoted(video.video)}.{settings}.{mark}.zip"
         if not (target.exists() and _row_of(target).exists()):
             row = pack_video(reader, video, params, target) | {"scratch": target.name}
             write_json(_row_of(target), row | {"root": root})
@@ -243,7 +248,7 @@ def _encode_frames(
     for t, (frame, name) in enumerate(reader.frames(video)):
         count = t + 1
         if whole or t == 0 or t in near:
-            encoded[t], encoded_size = _encode_frame(frame, name, params, video.advice)
+            encoded[t], encoded_size = encode_frame(frame, name, params, video.advice)
             size = size if t else encoded_size
         else:
             tail.append((t, frame, name))
@@ -251,11 +256,11 @@ def _encode_frames(
         raise UserError(f"{video.media} holds no frame", video.advice)
     if any(t >= count for t in video.annotated):
         for t, frame, name in tail:
-            encoded[t], _ = _encode_frame(frame, name, params, video.advice)
+            encoded[t], _ = encode_frame(frame, name, params, video.advice)
     return encoded, size, count
 
 
-def _encode_frame(
+def encode_frame(
     frame: bytes | np.ndarray, name: str, params: FramesParams, advice: str
 ) -> tuple[bytes, tuple[int, int]]:
     """Encode a frame as JPEG or PNG; return its bytes, and height and width in px.

@@ -112,6 +112,28 @@ def test_nan_stops_the_stage_or_is_skipped_both_ways_and_counted(run, tmp_path):
     assert not store.has("a/b c#1", 6, 7) and not store.has("a/b c#1", 7, 6)
     assert store.has("a/b c#1", 5, 6)
     assert [(s["file"], list(s["pair"])) for s in index["skipped"]] == [("a/b c#1", [6, 7])]
-    # Under `stop` the faulty video is tried again, the whole one is not.
+    # Under `stop` the faulty pair is tried again, the others are not.
     estimator, index, store = run()
-    assert estimator.pairs == 4 and index["skipped"] == [] and store.has("a/b c#1", 6, 7)
+    assert estimator.pairs == 1 and index["skipped"] == [] and store.has("a/b c#1", 6, 7)
+
+
+def test_another_window_keeps_the_flow(run):
+    sparse = {"split": "train", "stored": [4, 5, 6], "annotated": [5]}
+    assert run({"a": sparse})[0].pairs == 2
+    assert run({"a": sparse | {"stored": [1, 2, 3, 4, 5, 6, 7, 8]}})[0].pairs == 0
+
+
+def test_only_new_pairs_are_computed_and_kept_ones_stay_with_their_frames(run, monkeypatch):
+    def brightness(self, frames, pairs):
+        self.pairs += len(pairs)
+        fields = np.ones((2, len(pairs), 2, *frames.shape[1:3]), np.float32)
+        return fields * frames.mean((1, 2, 3))[np.transpose(pairs)][..., None, None, None]
+
+    monkeypatch.setattr(FakeEstimator, "estimate_both", brightness)
+    video = {"split": "train", "stored": list(range(9)), "annotated": [2, 6]}
+    whole = run({"a": video})[1]["videos"]
+    assert run({"a": video | {"annotated": [6]}})[0].pairs == 0
+    estimator, index, store = run({"a": video})
+    assert estimator.pairs == 2 and index["videos"]["a"]["sha256"] == whole["a"]["sha256"]
+    (store.root / "a.h5").write_bytes(b"damaged, and so is its link in scratch/")
+    assert run({"a": video | {"annotated": [6]}})[0].pairs == 2

@@ -2,6 +2,8 @@
 
 import json
 import shutil
+import subprocess
+import sys
 from collections import namedtuple
 from dataclasses import replace
 
@@ -29,6 +31,7 @@ from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.losh.checkpoint import build_model, load_model, save_model
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.networks.pretrained.frozen.weights import Weights
+from losh.train.features import compute
 from losh.train.features.check import check_features
 from losh.train.features.compute import compute_features
 from losh.train.inputs import load_train_samples, validation_videos, without_held_out
@@ -96,6 +99,27 @@ def test_only_what_is_missing_or_damaged_is_computed(light, cached, tmp_path, mo
         compute_features("tiny", params, root / "data", root / "scratch")
     assert compute_features("tiny", params, root / "data", root / "scratch") == index
     assert len(calls) == frames
+
+
+OTHER_WORKER = """
+import sys
+from pathlib import Path
+from losh.core.runtime.stage import keep_newest
+keep_newest(Path(sys.argv[1]).glob("[!.]*"), 0)
+"""
+
+
+def test_another_worker_removes_no_features_that_are_in_use(light, cached, tmp_path, monkeypatch):
+    root, videos = shutil.copytree(cached.parent, tmp_path / "copy"), compute._videos
+    (idle := root / "scratch/compute_features/frames/idle").mkdir()
+
+    def beside_another_worker(frames, params, items, out):
+        subprocess.run([sys.executable, "-c", OTHER_WORKER, items.parent], check=True)
+        assert items.exists() and not idle.exists()
+        return videos(frames, params, items, out)
+
+    monkeypatch.setattr(compute, "_videos", beside_another_worker)
+    assert compute_features("tiny", tiny_params(**light), root / "data", root / "scratch")["videos"]
 
 
 @pytest.fixture

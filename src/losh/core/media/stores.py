@@ -64,6 +64,19 @@ class FrameStore(_Store):
         row = self.videos[video]
         return row.get("frames_digest") or row["sha256"]  # earlier releases wrote only that
 
+    def frame_checksums(self, video: str) -> dict[int, tuple[int, int]]:
+        """Return frame -> its CRC-32 and size in bytes, from the directory of the video's zip.
+
+        Raises:
+            UserError: the zip is missing or damaged.
+        """
+        try:
+            members = self._files.get(self._path(video)).infolist()
+        except UNREADABLE as error:
+            raise UserError(f"{self._path(video)} cannot be read ({error})", self.advice) from None
+        frames = (one for one in members if one.filename.startswith("frames/"))
+        return {int(Path(one.filename).stem): (one.CRC, one.file_size) for one in frames}
+
     def frame(self, video: str, t: int) -> np.ndarray:
         """Return frame `t` (0-based) as uint8 [H, W, 3] RGB.
 

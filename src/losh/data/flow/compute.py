@@ -8,9 +8,10 @@ rounding error of at most 1/128 px is far below RAFT's own, and 512 px can be st
 from __future__ import annotations
 
 import importlib.metadata
+import io
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing
-from dataclasses import dataclass
+from contextlib import closing, suppress
+from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,21 +20,26 @@ import h5py
 import numpy as np
 
 from losh.core.media.resizing import resize_frame
-from losh.core.media.stores import FrameStore
+from losh.core.media.stores import UNREADABLE, FrameStore
 from losh.core.params import FlowParams
 from losh.core.runtime.files import (
     atomic_write,
-    link,
     quoted,
     read_ahead,
     read_json,
     sha256_of,
     write_json,
 )
-from losh.core.runtime.items import prune_items, shared_items
+from losh.core.runtime.items import (
+    gather_output,
+    link_item,
+    prune_items,
+    settings_mark,
+    shared_items,
+)
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, stage_digest
+from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -57,6 +63,15 @@ class Task:
     pairs: list[Pair]
     target: Path
     """The .h5 in scratch. The .json next to it, written last, says that the video is finished."""
+    marks: dict[Pair, str] = field(default_factory=dict)
+    """Each pair's fingerprint: of its two frames, the recipe and the code."""
+    kept: dict[Pair, Path] = field(default_factory=dict)
+    """The pairs that another .h5 of this video in scratch has already, each with that file."""
+
+    @property
+    def lacking(self) -> list[Pair]:
+        """The pairs that RAFT must compute."""
+        return [pair for pair in self.pairs if pair not in self.kept]
 
 
 def compute_flow(
@@ -70,10 +85,10 @@ def compute_flow(
 
     `frames_root` is data/frames/<name>. Each video has one .h5; index.json comes last.
 
-    Finished videos are kept in scratch/compute_flow/<name>/ under the fingerprint of their frames,
-    the recipe and the stage's code. A killed run continues there, and a video is computed again
-    only if one of these changes. A dataset without training videos, or of pictures, gets an empty
-    index, without importing torch or ptlflow; so does any where flow is not `wanted`.
+    Finished videos are kept in scratch/compute_flow/<name>/, where a killed run continues. A pair
+    is computed again only if one of its two frames, the recipe or the stage's code changes. A
+    dataset without training videos, or of pictures, gets an empty index, without importing torch
+    or ptlflow; so does any where flow is not `wanted`.
 
     Raises:
         UserError: a frame or checkpoint that cannot be read; a flow that cannot be stored, unless
@@ -99,28 +114,31 @@ def _compute(
         for video, pairs in pairs_of.items():
             pairs[:] = [pair for pair in pairs if pair[1] in frames.videos[video]["annotated"]]
     recipe = _recipe(params) if pairs_of else {}
-    code = stage_digest("compute_flow")
-    tasks = []
+    settings, tasks = settings_mark("compute_flow", params), []
+    shared = fingerprint(settings, recipe)
     for video, pairs in pairs_of.items():
-        mark = fingerprint(code, recipe, frames.frames_digest(video), pairs)
-        tasks.append(Task(video, pairs, items / f"{quoted(video)}.{mark}.h5"))
+        sums = frames.frame_checksums(video)
+        marks = {pair: fingerprint(shared, pair, [sums.get(t) for t in pair]) for pair in pairs}
+        target = items / f"{quoted(video)}.{settings}.{fingerprint([*marks.values()])}.h5"
+        tasks.append(Task(video, pairs, target, marks))
     rows = _finished(items, tasks, params)
-    missing = [task for task in tasks if task.video not in rows]
+    missing = _with_kept(items, [task for task in tasks if task.video not in rows])
     work = partial(_compute_videos, frames_root.absolute(), params, recipe.get("weights", ""))
-    name, count = f"flow {frames_root.name}", sum(len(task.pairs) for task in missing)
+    name, count = f"flow {frames_root.name}", sum(len(task.lacking) for task in missing)
     with (
         Progress(desc=name, total=count, unit="pair") as bar,
         map_parts(work, missing, REQUIREMENTS) as computed,
     ):
         for task, row in zip(missing, computed, strict=True):
             rows[task.video] = row
-            bar.update(len(task.pairs))
+            bar.update(len(task.lacking))
     out.mkdir(parents=True, exist_ok=True)
     for stale in [out / "index.json", *out.glob("*.h5")]:
         # The index goes first and comes last: without it the folder is incomplete.
         stale.unlink(missing_ok=True)
     for task in tasks:
-        link(task.target, out / f"{quoted(task.video)}.h5")
+        link_item(task.target, out / f"{quoted(task.video)}.h5")
+        del rows[task.video]["marks"]
     if tasks:  # finished flow outlives runs that want none
         kept = {p.name for t in tasks for p in (t.target, t.target.with_suffix(".json"))}
         prune_items(items, kept)
@@ -137,6 +155,7 @@ def _compute(
         "skipped": skipped,
     }
     write_json(out / "index.json", index)
+    gather_output(out, items)
     return index
 
 
@@ -170,10 +189,39 @@ def _finished(items: Path, tasks: list[Task], params: FlowParams) -> dict[str, d
     return {v: row for v, row in rows.items() if params.on_error == "skip" or not row["skipped"]}
 
 
+def _with_kept(items: Path, tasks: list[Task]) -> list[Task]:
+    """Tell each task which of its pairs an earlier run has, as one of another `frames.window`."""
+    earlier: dict[str, list[Path]] = {}
+    for path in sorted(items.glob("*.h5")):
+        earlier.setdefault(path.stem.rpartition(".")[0], []).append(path)
+    told = []
+    for task in tasks:
+        files: dict[str, Path] = {}
+        for path in earlier.get(task.target.stem.rpartition(".")[0], ()):
+            with suppress(UserError, *UNREADABLE):  # then they are computed
+                row = read_json(path.with_suffix(".json"), "dvc repro")
+                if sha256_of(path) == row["sha256"]:
+                    files |= dict.fromkeys(row["marks"], path)
+        kept = {pair: files[mark] for pair, mark in task.marks.items() if mark in files}
+        told.append(replace(task, kept=kept))
+    return told
+
+
+def _kept_fields(task: Task) -> dict[Pair, np.ndarray]:
+    """Read a task's kept pairs in both directions, as `quantise` gave them."""
+    fields = {}
+    for path in set(task.kept.values()):
+        with h5py.File(io.BytesIO(path.read_bytes())) as file:
+            for i, (a, b) in enumerate(file["pairs"][:].tolist()):
+                if task.kept.get((min(a, b), max(a, b))) == path:
+                    fields[a, b] = file["flow"][i]
+    return fields
+
+
 def _compute_videos(
     frames_root: Path, params: FlowParams, weights: str, tasks: Sequence[Task]
 ) -> list[dict[str, Any]]:
-    """Write each video's flow; return its row of the index, and in it the skipped pairs."""
+    """Write each video's flow; return its row of the index, with skipped pairs and marks."""
     rows = []
     # The next batch is decoded while RAFT runs.
     with closing(read_ahead(_batches(FrameStore(frames_root), params, tasks), 1)) as batches:
@@ -187,6 +235,7 @@ def _compute_videos(
                 "width": width,
                 "sha256": sha256_of(task.target),
                 "skipped": skipped,
+                "marks": [mark for pair, mark in task.marks.items() if pair in fields],
             }
             write_json(task.target.with_suffix(".json"), row)
             rows.append(row)
@@ -197,9 +246,9 @@ def _estimate(
     task: Task, params: FlowParams, weights: str, batches: Iterator[tuple[np.ndarray, list[Pair]]]
 ) -> tuple[dict[Pair, np.ndarray], list[tuple[Pair, str]]]:
     """Return a video's flow in both directions, from `quantise`, and the skipped pairs."""
-    fields: dict[Pair, np.ndarray] = {}
+    fields = _kept_fields(task)
     skipped: list[tuple[Pair, str]] = []
-    for pairs in _cut(task.pairs, params):
+    for pairs in _cut(task.lacking, params):
         both = _new_estimator(params, weights).estimate_both(*next(batches))
         forward, backward = (to_stored_grid(way, params.stored_stride) for way in both)
         for (a, b), onward, back in zip(pairs, forward, backward, strict=True):
@@ -229,7 +278,7 @@ def _batches(
     Each is uint8 [N, H, W, 3] RGB at RAFT's size, and the two indices in it of each pair.
     """
     for task in tasks:
-        for pairs in _cut(task.pairs, params):
+        for pairs in _cut(task.lacking, params):
             numbers = sorted({t for pair in pairs for t in pair})
             images = [frames.frame(task.video, t) for t in numbers]
             height, width = images[0].shape[:2]
@@ -311,7 +360,8 @@ def write_fields(path: Path, fields: Mapping[Pair, np.ndarray]) -> None:
         np.stack([fields[pair] for pair in pairs]) if pairs else np.zeros((0, 2, 1, 1), np.int16)
     )
     options: dict[str, Any] = {"track_times": False}  # else the bytes would depend on the clock
-    with atomic_write(path) as part, h5py.File(part, "w", libver=("v110", "v110")) as file:
+    data = io.BytesIO()  # on a full disk, HDF5's own writing crashes the process
+    with h5py.File(data, "w", libver=("v110", "v110")) as file:
         file.attrs["quantum"] = QUANTUM
         file.attrs["unit"] = (
             "flow [pair, (u right, v down), row, column] = quantum * value, in pixels of this "
@@ -322,3 +372,5 @@ def write_fields(path: Path, fields: Mapping[Pair, np.ndarray]) -> None:
             options |= {"chunks": (1, *steps.shape[1:]), "compression": "gzip"}
             options |= {"compression_opts": 6, "shuffle": True}
         file.create_dataset("flow", data=steps, **options)
+    with atomic_write(path) as part:
+        part.write_bytes(data.getbuffer())

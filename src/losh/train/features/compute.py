@@ -10,6 +10,7 @@ import hashlib
 import os
 import shutil
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -23,19 +24,19 @@ from losh.core.runtime.code import imported_code
 from losh.core.runtime.files import (
     atomic_write,
     content_digest,
-    link,
     reason_of,
     resolve_in_repo,
     sha256_of,
     write_json,
 )
+from losh.core.runtime.items import gather_output, link_item, shared_items
 from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.machine import pick_device, pick_precision
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest, library_versions
 from losh.data.clips.samples import fold_text, read_expressions
-from losh.errors import UserError
+from losh.errors import UserError, full_disk_error
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import Weights, text_weights
 from losh.train.features.plan import Wanted, input_size, recipes, video_bytes, wanted_frames
@@ -82,22 +83,27 @@ def compute_features(
         print(f"features {name}: train.cache_precision auto is {index['cache_precision']} here")
     if "frames" in wanted:
         recipe = wanted["frames"], params.train.cache_precision
-        folder = _items_folder(items / "frames", recipe, _frozen_code("vision.py"))
-        index["videos"] = _videos(FrameStore(root / "frames" / name), params, folder, out)
+        with _items_folder(items / "frames", recipe, _frozen_code("vision.py")) as videos:
+            index["videos"] = _videos(FrameStore(root / "frames" / name), params, videos, out)
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
         index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
-        folder = _items_folder(items / "text", wanted["text"], _frozen_code("text.py"))
-        index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
+        with _items_folder(items / "text", wanted["text"], _frozen_code("text.py")) as folder:
+            index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
     if "scenes" in wanted:
         from losh.train.features.scenes import compute_scenes  # imports the detectors
 
-        folders = {
-            kind: _items_folder(items / kind, wanted["scenes"][kind], _scene_code(module))
-            for kind, module in SCENE_ITEMS.items()
-        }
-        index["scenes"] = compute_scenes(name, params, root, folders, _is_whole)
+        with ExitStack() as held:
+            folders = {
+                kind: held.enter_context(
+                    _items_folder(items / kind, wanted["scenes"][kind], _scene_code(module))
+                )
+                for kind, module in SCENE_ITEMS.items()
+            }
+            index["scenes"] = compute_scenes(name, params, root, folders, _is_whole)
     write_json(out / "index.json", index)
+    if "frames" in wanted:
+        gather_output(out, videos)
     return index
 
 
@@ -125,14 +131,16 @@ def _scene_code(module: str) -> set[str]:
     return imported_code([Path(__file__).with_name(module)], without=["short_text/"])
 
 
-def _items_folder(parent: Path, recipe: Any, code: set[str]) -> Path:
-    """Make the folder of a recipe's items; these files of the package compute them."""
+@contextmanager
+def _items_folder(parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
+    """Make and lock the folder of a recipe's items; these files of the package compute them."""
     digests = {name: content_digest(PACKAGE / name) for name in code}
-    folder = parent / fingerprint(recipe, digests, library_versions(*LIBRARIES))
-    folder.mkdir(parents=True, exist_ok=True)
-    os.utime(folder)
-    keep_newest([path for path in parent.iterdir() if path.is_dir()], KEPT)
-    return folder
+    mark = fingerprint(recipe, digests, library_versions(*LIBRARIES))
+    with shared_items(parent / mark) as folder:
+        os.utime(folder)
+        others = [path for path in parent.iterdir() if path.is_dir() and path != folder]
+        keep_newest(others, KEPT - 1)
+        yield folder
 
 
 def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[str, str]:
@@ -160,7 +168,7 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
     with map_parts(work, missing, REQUIREMENTS) as done:
         list(Progress(done, f"features {out.name}", len(missing), unit="video"))
     for video, target in targets.items():
-        link(target, video_file(out, video))
+        link_item(target, video_file(out, video))
     return {video: sha256_of(target) for video, target in targets.items()}
 
 
@@ -247,5 +255,7 @@ def _save(path: Path, tensors: dict[str, Tensor]) -> None:
         with atomic_write(path) as part:
             save_file({name: x.cpu().contiguous() for name, x in tensors.items()}, part)
     except (OSError, SafetensorError) as error:
+        if full_disk_error(error):  # the stage names the disk
+            raise
         what = f"{path.parent} cannot be written ({reason_of(error)})"
-        raise UserError(what, "Make room; finished features are kept") from None
+        raise UserError(what, "Check its permissions; finished features are kept") from None
