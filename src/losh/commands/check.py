@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.commands.added import require_stored
+from losh.commands.disk import check_disk
 from losh.commands.models import (
     fetch_from_libraries,
     is_flow_file,
@@ -27,7 +28,7 @@ from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
 from losh.core.runtime.stage import missing_params, prune, unnamed_code
 from losh.core.runtime.tagger import tagger_digest
-from losh.errors import UserError
+from losh.errors import DISKS, UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.features.check import check_features
 from losh.train.features.plan import recipes
@@ -74,7 +75,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     Raises:
         UserError: a file is missing, a model cannot be fetched, an environment variable is not a
             number, OpenCV cannot be imported, a folder of outputs is a link out of the
-            repository, or edits of a file under `dvc add` are not stored.
+            repository, edits of a file under `dvc add` are not stored, or a disk is too small.
     """
     require_watched_params()
     check_numbers()
@@ -117,6 +118,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         write_json(out / f"{stage}.json", content)
     watch_sources(params, out)
     require_stored([*(file.path for file in named), *_further_files(params)])
+    check_disk(params, out.parent)
 
 
 def _further_files(params: Params) -> Iterator[Path]:
@@ -218,8 +220,7 @@ def refuse_links(data: Path) -> None:
         if folder.is_symlink() and outside:
             raise UserError(
                 f"{folder} is a symbolic link out of the repository, where DVC keeps no outputs",
-                "Put the whole repository on that disk, or DVC's cache alone: "
-                "`dvc cache dir --local FOLDER`",
+                f"Put the whole repository on that disk, or scratch/ and DVC's cache ({DISKS})",
             )
 
 

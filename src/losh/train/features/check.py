@@ -1,7 +1,5 @@
 """What the stage check refuses and says about frozen encoders and their cache."""
 
-import shutil
-
 from losh.core.params import PairsParams, Params, PublishedParams
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -36,7 +34,7 @@ def check_features(params: Params) -> None:
         weights.config("vision")
     if params.caches_frames:
         needs = "; ".join(f"{name} {_disk(params, name)}" for name in params.datasets)
-        print(f"cached features: {needs}; {shutil.disk_usage('.').free / 1e9:.0f} GB are free")
+        print(f"cached features: {needs}")
 
 
 def _uncacheable(params: Params) -> str | None:
