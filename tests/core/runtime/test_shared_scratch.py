@@ -7,6 +7,7 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+import torch
 from fixtures.dataset_fixtures import make_a2d
 from fixtures.fake_estimator import FakeEstimator
 from fixtures.own_folder_fixture import make_own_folder
@@ -100,6 +101,24 @@ def test_a_video_that_the_stage_left_out_is_searched_once(tiny_data, monkeypatch
             write_json(folder / "index.json", {"fallback": "losh_sam2"})
             found = untrained.stored_answers(folder, video, [("a", "a")], ZeroShotParams())
         assert found == {"a": []} and search.call_count == 1
+
+
+def test_a_late_search_serves_only_machines_that_would_search_alike(tiny_data, monkeypatch):
+    store = FrameStore(tiny_data / "frames/tiny")
+    video, folder = StoredVideo(store, min(store.videos)), Path("data/candidates/tiny")
+    search = Mock(side_effect=lambda *given: write_candidates(given[-1].target, {"a": []}))
+    monkeypatch.setattr(untrained, "find_in_stored_video", search)
+    write_json(folder / "index.json", {"fallback": "losh_sam2"})
+
+    def searches(device, quality="auto"):
+        monkeypatch.setattr(untrained, "pick_device", lambda: torch.device(device), raising=False)
+        params = ZeroShotParams(quality=quality, precision="fp32")
+        untrained.stored_answers(folder, video, [("a", "a")], params)
+        return search.call_count
+
+    assert [searches("cpu"), searches("cuda"), searches("cuda", "fast")] == [1, 2, 2]
+    monkeypatch.setattr(untrained, "library_versions", lambda *_: {"torch": "another"})
+    assert searches("cpu") == 3
 
 
 def test_frames_and_flow_of_a_copy_serve_the_project(monkeypatch):

@@ -20,7 +20,8 @@ from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
 from losh.core.runtime.files import quoted, read_json, resolve_in_repo, write_json
-from losh.core.runtime.stage import SCRATCH, draw, fingerprint, stage_digest
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.stage import SCRATCH, draw, fingerprint, library_versions, stage_digest
 from losh.data.clips.samples import read_expressions
 from losh.data.validation import VALID, held_out_videos
 from losh.masking.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
@@ -80,11 +81,14 @@ def stored_answers(
         folder: data/candidates/<name>.
     """
     from losh.masking.candidates.stored import read_candidates
+    from losh.networks.pretrained.computing import settled
 
     if not (path := answers_file(folder, video.name)).is_file():
         index, code = read_json(folder / "index.json", "dvc repro"), stage_digest("find_candidates")
         asked = sorted(map(tuple, sentences)), video.store.frames_digest(video.name)
-        mark = fingerprint(index, code, params.model_dump(), asked)
+        params = settled(params, pick_device())  # searches of two machines must not mix
+        libraries = library_versions("torch", "transformers")
+        mark = fingerprint(index, code, libraries, params.model_dump(), asked)
         path = resolve_in_repo(folder.parents[2] / SCRATCH / "fallback") / f"{mark}.json.gz"
         if not path.is_file():
             task = Task(video.name, sentences, path)
