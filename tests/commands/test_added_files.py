@@ -1,5 +1,6 @@
 """What a run reads under `dvc add` is in DVC's cache, and `check` lets DVC delete no output."""
 
+import re
 import shlex
 import shutil
 import subprocess
@@ -14,11 +15,14 @@ from fixtures.repository import ROOT
 from fixtures.tiny_training import tiny_raw
 
 from losh.commands import check
+from losh.commands.added import require_stored
 from losh.commands.merging import merged
 from losh.core.params import check_params
 from losh.data.download import download
+from losh.errors import UserError
 
 SOURCE, SHORT = Path("data/sources/mine"), Path("checkpoints/my short.csv")
+THEIRS, MINE = SOURCE / "masks/walk/00001.png", SOURCE / "masks/ride.json"
 VALUES = tiny_raw({"mine": {"kind": "folder"}}, train__datasets=["mine"])
 VALUES["short_text"]["overrides"] = str(SHORT)
 PARAMS = check_params(VALUES)
@@ -43,10 +47,10 @@ def dvc(command, *arguments, **options):
         getattr(repo, command)(*arguments, **options)
 
 
-def edit(path):
+def edit(path, more=b"\n"):
     content = path.read_bytes()
     path.unlink()  # it is a link into the cache
-    path.write_bytes(content + b"\n")
+    path.write_bytes(content + more)
 
 
 @pytest.mark.parametrize(
@@ -94,6 +98,171 @@ def test_a_copy_that_reads_the_projects_files_holds_them_to_its_own_dvc_file(mon
         repo.add(str(project / SOURCE))
     with one_line_error("Queue it again"):
         check.check_inputs(PARAMS)
+
+
+def git(*words):
+    subprocess.run(["git", "-c", "user.name=t", "-c", "user.email=t@t.invalid", *words], check=True)
+
+
+def commit(added=SOURCE):
+    dvc("add", str(added))
+    git("add", "-A")
+    git("commit", "-qm.")
+
+
+def corrected_elsewhere(added=SOURCE, file=THEIRS, is_fetched=False):
+    """Leave the project as `git pull` does: a new .dvc file beside the old files."""
+    commit(added)
+    old, cached = file.read_bytes(), {*Path(".dvc/cache").rglob("*")}
+    edit(file)
+    commit(added)
+    file.unlink()
+    file.write_bytes(old)
+    shutil.copytree(".dvc/cache", ".git/remote")
+    with Repo() as repo, repo.config.edit("local") as config:
+        config["core"]["remote"] = "shared"
+        config["remote"]["shared"] = {"url": str(Path(".git/remote").absolute())}
+    for new in () if is_fetched else {*Path(".dvc/cache").rglob("*")} - cached:
+        if new.is_file():
+            new.unlink()
+    return old + b"\n"
+
+
+def refusal():
+    with pytest.raises(UserError) as refused:
+        require_stored([SOURCE, SHORT])
+    return str(refused.value)
+
+
+def follow(advice):
+    """Run the first command that a message names; DVC's in this process, which saves its start."""
+    for command in re.search(r"[Rr]un `(.*?)`", advice)[1].split(" && "):
+        program, *words = shlex.split(command)
+        dvc(*words) if program == "dvc" else subprocess.run([program, *words], check=True)
+
+
+def shallow():
+    """As after `git fetch --depth 1` and `git reset --hard`."""
+    Path(".git/ORIG_HEAD").write_bytes(subprocess.check_output(["git", "rev-parse", "HEAD~"]))
+    Path(".git/shallow").write_bytes(subprocess.check_output(["git", "rev-parse", "HEAD"]))
+
+
+def browsed():
+    Path(".dvcignore").write_text("")  # as in an earlier release's project
+    (SOURCE / "masks/.DS_Store").write_text("icons")
+
+
+@pytest.mark.parametrize(
+    ("added", "file", "then"),
+    [
+        (SOURCE, THEIRS, lambda: None),
+        (SOURCE, THEIRS, shallow),
+        (SOURCE, THEIRS, browsed),
+        (SOURCE, THEIRS, lambda: shutil.rmtree(".dvc/cache")),
+        (SHORT, SHORT, lambda: None),
+    ],
+)
+def test_files_that_are_behind_are_pulled(added, file, then):
+    corrected = corrected_elsewhere(added, file)
+    then()
+    advice = refusal()
+    assert "dvc pull" in advice and "dvc add" not in advice
+    follow(advice)
+    require_stored([SOURCE, SHORT])
+    assert file.read_bytes() == corrected
+
+
+def test_the_files_of_another_branch_are_no_edits():
+    old = THEIRS.read_bytes()
+    commit()
+    edit(THEIRS)
+    commit()
+    git("checkout", "-q", "HEAD~")
+    advice = refusal()
+    assert "dvc add" not in advice
+    follow(advice)  # there is no remote
+    assert THEIRS.read_bytes() == old
+
+
+@pytest.mark.parametrize(
+    ("mine", "is_fetched"), [(MINE, False), (MINE, True), (THEIRS, False), (THEIRS, True)]
+)
+def test_where_both_sides_changed_both_ways_are_named(mine, is_fetched):
+    corrected = corrected_elsewhere(is_fetched=is_fetched)
+    edit(mine, b"mine")
+    advice, name = refusal(), mine.relative_to(SOURCE)
+    assert f"`dvc add {SOURCE}`" in advice and f"edits of {name} over" in advice
+    follow(advice)
+    assert THEIRS.read_bytes() == corrected
+    assert Path(f"{SOURCE}.previous", name).read_bytes().endswith(b"mine")
+
+
+@pytest.mark.parametrize("join", ["merge -Xtheirs", "rebase -Xours", "checkout"])
+def test_committed_edits_that_a_merge_dropped_are_named(join):
+    commit()
+    git("checkout", "-qb", "theirs")
+    edit(THEIRS)
+    commit()
+    git("checkout", "-q", "-")
+    dvc("checkout")
+    edit(MINE)
+    commit()
+    git(*join.split(), "theirs")
+    advice = refusal()
+    assert "dvc pull" in advice
+    assert ("edits of masks/ride.json over" in advice) == (join != "checkout")
+
+
+@pytest.mark.parametrize("mine", [None, MINE, SOURCE / "expressions.csv"])
+def test_no_experiment_records_old_labels(mine, monkeypatch, capsys):
+    theirs = THEIRS if mine is MINE else SOURCE / "expressions.csv"
+    corrected = corrected_elsewhere(file=theirs, is_fetched=bool(mine))
+    if mine:
+        edit(mine, b"mine")
+    dvc("commit", f"{SOURCE}.dvc", force=True)  # as `dvc exp run` does first
+    require_stored([SOURCE])
+    assert "dvc pull" in capsys.readouterr().out
+    monkeypatch.setenv("DVC_EXP_BASELINE_REV", "HEAD")
+    follow(refusal())
+    require_stored([SOURCE])
+    assert theirs.read_bytes() == corrected
+
+
+def test_a_further_edit_is_only_to_be_added_and_committed(monkeypatch, capsys):
+    table = SOURCE / "expressions.csv"
+    commit()
+    edit(table, b"first\n")
+    commit()
+    edit(table, b"second\n")
+    advice = refusal()
+    assert f"commit {SOURCE}.dvc" in advice and "dvc pull" not in advice
+    follow(advice)
+    monkeypatch.setenv("DVC_EXP_BASELINE_REV", "HEAD")
+    require_stored([SOURCE])
+    assert f"commit {SOURCE}.dvc" in capsys.readouterr().out
+    commit()
+    require_stored([SOURCE])
+    assert "note" not in capsys.readouterr().out
+
+
+def test_the_guard_needs_neither_the_program_git_nor_the_usual_name(monkeypatch):
+    corrected_elsewhere()
+    monkeypatch.setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
+    assert f"`dvc pull {SOURCE}.dvc`" in refusal()
+    renamed = Path(f"{SOURCE}.dvc").rename(SOURCE.with_name("labels.dvc"))
+    assert str(renamed) in refusal()
+    renamed.write_text("<<<<<<< HEAD\n")
+    assert str(renamed) in refusal()
+
+
+def test_a_file_browsers_files_are_not_stored_and_stop_nothing():
+    dvc("add", str(SOURCE))
+    for name in (".DS_Store", "masks/._walk", "videos/Thumbs.db"):
+        (SOURCE / name).write_text("icons")
+    with Repo() as repo:
+        assert not repo.status()
+    browsed()
+    require_stored([SOURCE])
 
 
 def test_a_clip_named_scratch_is_added_whole_also_after_an_upgrade():
