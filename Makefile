@@ -35,7 +35,7 @@ test-manual: $(VENV)/.for-tests ## of those, the README's commands and the workf
 	python -m pytest tests/workflow/test_readme.py tests/workflow/test_wheel.py -n 2 -m slow -rs
 
 test-default: install ## check the default's gain over its control, which is trained if dvc.lock is out of date or TRAIN=1
-	python scripts/check_default.py$(if $(TRAIN), --train)
+	python scripts/dev/check_default.py$(if $(TRAIN), --train)
 
 test-slurm: $(VENV)/.for-tests ## test scripts/slurm on a real Slurm of two nodes; needs root
 	python -m pytest tests/slurm/on_real_slurm.py -x -rs
@@ -56,10 +56,10 @@ params: install ## write params.yaml's comments and docs/reference/parameters.md
 	python -m losh.core.params.write
 
 reference: install ## the same, and the manual's tables of commands, recipes and scores
-	python scripts/write_reference.py
+	python scripts/dev/write_reference.py
 
 deps: install ## write into dvc.yaml the code that each stage imports
-	python scripts/write_deps.py
+	python scripts/dev/write_deps.py
 
 docs: install ## build the pages as a site, site/index.html; a broken link fails
 	@python -c "import furo, myst_parser" 2>/dev/null || python -m pip install --quiet -e ".[docs]"

@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[1]
 README = ROOT / "README.md"
 REFERENCE = ROOT / "docs" / "reference"
 PAGES = sorted([*tracked("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
-FOLDER_NOTES = [ROOT / "data" / "README.md", ROOT / "metrics" / "README.md"]
+FOLDER_NOTES = [ROOT / folder / "README.md" for folder in ("data", "metrics", "scripts")]
 # The changelog may name what has gone since.
 PRESENT = [page for page in PAGES if page.name != "CHANGELOG.md"]
 
@@ -95,7 +95,7 @@ def test_code_and_recipes_name_pages_that_exist():
     files = [
         *(ROOT / "src").rglob("*.py"),
         *tracked("recipes/**/*.yaml"),
-        *(ROOT / "scripts").glob("*.py"),
+        *(ROOT / "scripts").rglob("*.py"),
     ]
     named = {
         page
@@ -104,6 +104,13 @@ def test_code_and_recipes_name_pages_that_exist():
     }
     assert named
     assert [page for page in sorted(named) if not (ROOT / page).is_file()] == []
+
+
+def test_scripts_are_still_where_earlier_manuals_named_them():
+    names = """ablate_objects benchmark benchmark_predict benchmark_sam2 make_larynx make_nuclei
+        make_own_data memory score_photos score_rules score_tracks train_backbone train_raft
+        train_text_encoder"""
+    assert [name for name in names.split() if not (ROOT / f"scripts/{name}.py").is_file()] == []
 
 
 def test_every_page_and_anchor_that_any_file_names_exists():
@@ -122,7 +129,7 @@ def test_every_page_and_anchor_that_any_file_names_exists():
 
 
 def test_generated_tables_are_those_of_the_code_and_of_metrics():
-    pages = runpy.run_path(str(ROOT / "scripts" / "write_reference.py"))["pages"]()
+    pages = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["pages"]()
     assert "| **LoSh** | 0." in pages[ROOT / "docs" / "results.md"]
     stale = [page.name for page, text in pages.items() if page.read_text("utf-8") != text]
     assert not stale, "run `make reference`"

@@ -1,4 +1,4 @@
-"""scripts/score_photos.py and scripts/benchmark_predict.py, with models whose masks are given."""
+"""The scripts score_photos.py and benchmark_predict.py, with models whose masks are given."""
 
 import gzip
 import json
@@ -39,7 +39,11 @@ class ByPaint:
 
 def test_photos_are_scored_by_their_boxes_and_only_once(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    source, model, main = make_source(tmp_path / "source"), ByPaint(), script("score_photos").main
+    source, model, main = (
+        make_source(tmp_path / "source"),
+        ByPaint(),
+        script("scores/score_photos").main,
+    )
     monkeypatch.setattr(losh, "load", lambda name: model)
 
     def run(*options):
@@ -62,7 +66,7 @@ def test_photos_are_scored_by_their_boxes_and_only_once(tmp_path, monkeypatch):
 
 
 def test_the_benchmark_scores_sentences_and_a_box(tmp_path):
-    benchmark = script("benchmark_predict")
+    benchmark = script("benchmarks/benchmark_predict")
     source = make_refer_davis17(tmp_path / "davis", train=0, val=2)
     (case,) = benchmark._davis(source, "blackswan", 4)
     labels = [np.array(Image.open(file)) for file in sorted(source.glob("*/Ann*/*/blackswan/*"))]

@@ -1,4 +1,4 @@
-"""scripts/make_larynx.py, on a drawn dataset in the layout of Vocalfolds."""
+"""scripts/tutorials/make_larynx.py, on a drawn dataset in the layout of Vocalfolds."""
 
 import runpy
 
@@ -8,7 +8,7 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import ROOT
 from PIL import Image
 
-SCRIPT = runpy.run_path(str(ROOT / "scripts/make_larynx.py"))
+SCRIPT = runpy.run_path(str(ROOT / "scripts/tutorials/make_larynx.py"))
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from losh.errors import UserError
 
 pytestmark = pytest.mark.integration
 
-SCRIPT = runpy.run_path(str(ROOT / "scripts/check_default.py"))
+SCRIPT = runpy.run_path(str(ROOT / "scripts/dev/check_default.py"))
 LOSH, CONTROL, RECORDED = "src/true-1", "src/false-0", "metrics/default_ablation.csv"
 FILES = {
     "dvc.yaml": """

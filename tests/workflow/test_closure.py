@@ -42,7 +42,7 @@ def filled(dep: str) -> str:
 
 def test_the_lists_are_up_to_date():
     graph = (ROOT / "dvc.yaml").read_text()
-    written = runpy.run_path(str(ROOT / "scripts/write_deps.py"))["with_deps"](graph)
+    written = runpy.run_path(str(ROOT / "scripts/dev/write_deps.py"))["with_deps"](graph)
     assert written == graph, "Run `make deps`"
     params = check_params(shipped())
     assert not [name for name in PIPELINE if name != "check" and stages.unnamed_code(name, params)]

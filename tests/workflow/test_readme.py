@@ -85,7 +85,7 @@ def test_commands_are_found_in_every_kind_of_block():
 def test_the_experiment_switches_all_of_losh_off_and_is_the_control_of_ci():
     (experiment,) = (command for command in commands(README) if command.startswith("dvc exp run"))
     changes = tuple(re.findall(r"-S (\S+)", experiment))
-    assert changes == runpy.run_path(str(ROOT / "scripts/check_default.py"))["WITHOUT_LOSH"]
+    assert changes == runpy.run_path(str(ROOT / "scripts/dev/check_default.py"))["WITHOUT_LOSH"]
     values = {key: yaml.safe_load(value) for key, value in (c.split("=") for c in changes)}
     control = check_params(changed(yaml.safe_load(default_params()), **values))
     assert not (control.model.short_stream or control.train.losses.consistency)
@@ -150,7 +150,7 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
         if PRETRAINED.search(command) and "losh recipe" not in command:
             continue
         if "FOLDER" in command and not (root / "FOLDER").exists():
-            type_in(root, "python scripts/make_own_data.py FOLDER --frames 8")
+            type_in(root, "python scripts/tutorials/make_own_data.py FOLDER --frames 8")
         params = (root / "params.yaml").read_bytes()
         said[command] = output = type_in(root, command, fails=command == STOPS)
         if "losh recipe" in command:

@@ -1,4 +1,4 @@
-"""Frame pairs with exact flow, on which scripts/train_raft.py trains RAFT (ours).
+"""Frame pairs with exact flow, on which scripts/weights/train_raft.py trains RAFT (ours).
 
 Some are of MovingShapes clips. Others are more varied: textured patches of many sizes drift, turn
 and grow over a textured background. All move by affine maps, so a pixel's flow follows from the map

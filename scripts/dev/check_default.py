@@ -1,4 +1,4 @@
-"""Check that the default beats its control. Usage: python scripts/check_default.py [--train]
+"""Check that the default beats its control. Usage: python scripts/dev/check_default.py [--train]
 
 The control is the README's experiment: the same training with LoSh switched off. It is trained,
 after `make run`, if dvc.lock records other code or parameters than these, or with --train.

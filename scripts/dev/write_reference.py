@@ -1,0 +1,331 @@
+"""`make reference`: write the manual's tables from the code and from metrics/.
+
+A page holds `<!-- table: NAME -->` and `<!-- end -->`, and the function NAME below gives the lines
+between them. The files of `make params` are written too.
+"""
+
+import csv
+import json
+import random
+import re
+import subprocess
+from collections.abc import Iterable, Iterator
+from importlib import import_module
+from pathlib import Path
+from statistics import mean, quantiles
+from typing import Any
+
+import typer
+
+from losh.cli import app
+from losh.commands.recipe import DEFAULT, SHIPPED, recipe_files
+from losh.core.params.write import PARAMS, generated
+from losh.data.datasets import published
+
+ROOT = Path(__file__).resolve().parents[2]
+BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
+BASES = {"sgmg": "SgMg", "referformer": "ReferFormer", "mttr": "MTTR"}
+NO_SHORTCUT = " ".join(
+    f"datasets.moving_shapes.{change}"
+    for change in ("ambiguous=0.33", "misleading=0.33", "training_actions=0")
+)
+
+
+def table(head: str, rows: Iterable[Iterable[Any]], digits: int = 3) -> str:
+    """Return a Markdown table; `head` has the columns' names between bars."""
+
+    def cell(value: Any) -> str:
+        return f"{value:.{digits}f}" if isinstance(value, float) else str(value).replace("|", "\\|")
+
+    lines = [f"| {' | '.join(map(cell, row))} |" for row in rows]
+    return "\n".join([f"| {head} |", "|---" * (head.count("|") + 1) + "|", *lines])
+
+
+def git(*words: str) -> str:
+    """Return what git prints."""
+    return subprocess.check_output(["git", *words], cwd=ROOT, encoding="utf-8")
+
+
+def recorded(name: str) -> Any:
+    """Read a file of metrics/: a JSON's value, or the rows of a CSV or of JSON lines."""
+    text = (ROOT / "metrics" / name).read_text(encoding="utf-8")
+    if name == "ablation.csv":  # `losh ablation show` adds a user's own runs to the working copy
+        text = git("show", ":./metrics/ablation.csv")
+    if name.endswith(".csv"):
+        return list(csv.DictReader(text.splitlines()))
+    return [*map(json.loads, text.splitlines())] if name.endswith(".jsonl") else json.loads(text)
+
+
+def column(name: str, key: str, **where: str) -> list[float]:
+    """Return a column of a CSV of metrics/, in the rows that have the values of `where`."""
+    return [float(row[key]) for row in recorded(name) if where.items() <= row.items()]
+
+
+def commands() -> str:
+    """List each command of `losh`, with its arguments and options."""
+    return "\n\n".join(_help("losh", typer.main.get_command(app)))
+
+
+def _help(name: str, command: Any) -> Iterator[str]:
+    if hasattr(command, "commands"):
+        for word, inner in command.commands.items():
+            if not inner.hidden:
+                yield from _help(f"{name} {word}", inner)
+        return
+    yield f"## {name}\n\n" + " ".join(command.help.partition("\n\n")[0].split())
+    records = (option.get_help_record(typer.Context(command)) for option in command.params)
+    if rows := [[f"`{typed}`", meaning] for typed, meaning in filter(None, records)]:
+        yield table("argument | meaning", rows)
+
+
+def recipes() -> str:
+    """List the recipes that git knows, by folder."""
+    folders: dict[Path, list[list[str]]] = {}
+    known = git("ls-files", "recipes").splitlines()
+    every = (file.relative_to(ROOT) for file in recipe_files(ROOT / "recipes").values())
+    for path in (path for path in every if str(path) in known):
+        text = (ROOT / path).read_text(encoding="utf-8")
+        what = text.partition("\n")[0].lstrip("# ")
+        score = re.search(r"^# Published: (?!none)(.*)", text, re.MULTILINE)
+        link = f"[`{path.stem}`](../../{path})"
+        what = SHIPPED if path.stem == DEFAULT else what
+        folders.setdefault(path.parent, []).append([link, what, score[1] if score else ""])
+    return "\n\n".join(
+        f"## `{folder}/`\n\n" + table("recipe | what it does | published", rows)
+        for folder, rows in folders.items()
+    )
+
+
+def files() -> str:
+    """List what to download for each published dataset."""
+    rows = []
+    for kind in published.kinds():
+        sources: dict[tuple[str, bool], list[str]] = {}
+        for file in import_module(f"{published.__name__}.{kind}").Reader.files:
+            page = re.sub(r"^\S+", r"<\g<0>>", file.page)
+            name = f"`{file.file}`" + " (optional)" * file.optional
+            sources.setdefault((page, bool(file.url)), []).append(name)
+        for (page, is_fetched), names in sources.items():
+            rows.append([f"`{kind}`", ", ".join(names), page, "yes" if is_fetched else "no"])
+    return table("`kind` | files | from | direct link known", rows)
+
+
+def videos() -> str:
+    """Score `losh_sam2` on the videos that guided our choices."""
+    scores = recorded("real_video/losh_sam2_videos.json")
+    by_video: dict[str, list[dict[str, str]]] = {}
+    for row in recorded("real_video/losh_sam2_videos.csv"):
+        by_video.setdefault(row["video"], []).append(row)
+    every = list(by_video.values())
+    one = [video for video in every if len({row["instance"] for row in video}) == 1]
+    several = [video for video in every if video not in one]
+    groups = [
+        (f"{len(several)} of several objects", scores["per_sentence"]["several_objects"], several),
+        (f"{len(one)} of one object", scores["per_sentence"]["one_object"], one),
+        ("all, mean over sentences", scores["per_sentence"], every),
+    ]
+    rows = [[name, s["samples"], s["j_and_f"], _interval(group)] for name, s, group in groups]
+    protocol = scores["davis_unsupervised"]["mean"]["j_and_f"]
+    rows.append(["all, by the published protocol", scores["samples"], protocol, ""])
+    return table("videos | sentences | J&F | 95 % interval", rows)
+
+
+def _interval(group: list[list[dict[str, str]]]) -> str:
+    scores = [[(float(row["j"]) + float(row["f"])) / 2 for row in video] for video in group]
+    draw = random.Random(0)
+    samples = (draw.choices(scores, k=len(scores)) for _ in range(2000))
+    low, *_, high = quantiles((sum(map(sum, s)) / sum(map(len, s)) for s in samples), n=40)
+    return f"{low:.2f} to {high:.2f}"
+
+
+def failures() -> str:
+    """Group the same sentences by the step that failed."""
+    kinds = recorded("real_video/losh_sam2_videos.json")["kinds"]
+    names = {
+        "good": "good",
+        "wrong_choice": "another object is chosen, or none",
+        "poor_outline": "a poor first outline",
+        "lost": "lost or merged while tracked",
+        "no_candidate": "no candidate",
+    }
+    rows = [[names[k], kinds[k]["samples"], kinds[k]["j_and_f"]] for k in names if k in kinds]
+    return table("[outcome](reference/artefacts.md#which-step-fails) | sentences | J&F", rows)
+
+
+def photos() -> str:
+    """Score `losh_sam2` on RefCOCO's test photos."""
+    s = recorded("real_video/losh_sam2_photos.json")
+    interval = "{low:.3f} to {high:.3f}".format(**s["box_accuracy_interval"])
+    row = [s["photos"], s["sentences"], s["box_accuracy"], interval, s["empty"]]
+    return table("test photos | sentences | right | 95 % interval over photos | no mask", [row])
+
+
+def presence() -> str:
+    rows = []
+    for nouns in "COCO's classes", "other nouns":
+        rows.append([nouns])
+        for there, fault in ("no", 1), ("yes", 0):
+            where = {"nouns": nouns, "there": there}
+            masked = column("real_video/losh_sam2_presence.csv", "masked", **where)
+            rows[-1] += [len(masked), masked.count(fault) / len(masked)]
+    return table("| absent things | that get a mask | things that are there | refused", rows)
+
+
+def chooser() -> str:
+    """Score the shipped chooser on each split of RefCOCO, RefCOCO+ and RefCOCOg."""
+    rows = []
+    for kind, name in {"": "RefCOCO", "_plus": "RefCOCO+", "g": "RefCOCOg"}.items():
+        scores = recorded(f"objects/refcoco{kind}.json")
+        for split in filter(scores.get, ("val", "testA", "testB", "test")):
+            keys = ("box_accuracy", "box_accuracy_of_rules", "right_candidate")
+            true_boxes = scores[f"{split}_true_boxes"]["box_accuracy"]
+            rows.append([f"{name} {split}", *(scores[split][key] for key in keys), true_boxes])
+    head = "box accuracy | on detections | the hand-set rules on them | some detection is right"
+    return table(f"{head} | on true boxes, without pixels", rows)
+
+
+def jhmdb() -> str:
+    """Show the ablation of the recipe `losh_jhmdb`."""
+    names = {
+        "all": "**LoSh**",
+        "without-cross-attention": "without cross-attention",
+        "without-intersection": "without the intersection loss",
+        "without-consistency": "without the consistency loss",
+        "short": "the base with the short stream",
+        "base": "the base alone",
+    }
+    single = ["mean_iou", "overall_iou", "map_all_queries"]
+    keys = [*single, "pairs_mean_iou", "right_same_action", "right_other_action"]
+    file = "real_video/losh_jhmdb_ablation.csv"
+    rows = [
+        [name, *(mean(column(file, key, row=row, same_action_share="0.5")) for key in keys)]
+        for row, name in names.items()
+    ]
+    clips = recorded("real_video/losh_jhmdb_sentences_no_text.json")
+    pairs = recorded("real_video/losh_jhmdb_pairs_no_text.json")
+    right = [pairs["sets"][kind]["right_object"] for kind in ("same_action", "other_action")]
+    blind = 'LoSh with "a person" for every sentence (one seed)'
+    rows.append([blind, *map(clips.get, single), pairs["mean_iou"], *right])
+    head = "model | clips: mean IoU | overall IoU | mAP | pairs: mean IoU"
+    return table(f"{head} | right person, same action | other action", rows)
+
+
+def default() -> str:
+    """Compare the default and its controls."""
+    rates = "train.learning_rate={} train.backbone_learning_rate={}".format
+    runs = {
+        "**LoSh**": ("all", ""),
+        "the base alone": ("base", ""),
+        "the base at twice the rates": ("base", rates(0.001, 0.0012)),
+        "the base at half the rates": ("base", rates(0.00025, 0.0003)),
+        "the base at a fifth of the rates": ("base", rates(0.0001, 0.00012)),
+    }
+    rows = [
+        [name, *column("default_ablation.csv", "mean_iou", row=row, changes=changes), "", ""][:4]
+        for name, (row, changes) in runs.items()
+    ]
+    return table("mean IoU | seed 0 | seed 1 | seed 2", rows)
+
+
+def _long(base: str, row: str, changes: str, **where: str) -> list[float]:
+    return column("ablation.csv", "mean_iou", base=base, row=row, changes=changes, **where)
+
+
+def bases() -> str:
+    """Compare each published base with and without LoSh, in the long recipe."""
+    effects = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]
+    rows = []
+    for changes, shortcut in {"": "yes", NO_SHORTCUT: "no"}.items():
+        for base, name in BASES.items():
+            alone, losh = _long(base, "base", changes), _long(base, "all", changes)
+            interval = "" if changes else "{low:.2f} to {high:.2f}".format(**effects[base])
+            rows.append([name, shortcut, len(losh), mean(alone), mean(losh), interval])
+    return table("mean IoU | shortcut | seeds | alone | with LoSh | the gain's 95 % interval", rows)
+
+
+def parts() -> str:
+    """Show what each part of LoSh adds in the long recipe."""
+    runs = [("sgmg", "", "0"), ("sgmg", NO_SHORTCUT, "3"), ("referformer", NO_SHORTCUT, "3")]
+    rows = []
+    for row in ("short", "-cross_attention", "-intersection", "-consistency", "all"):
+        gains = (_long(b, row, c, seed=s)[0] - _long(b, "base", c, seed=s)[0] for b, c, s in runs)
+        rows.append([f"`{row}`", *(f"{gain:+.3f}" for gain in gains)])
+    head = "gain of each [row](experiments.md#the-ablation) over the base, one seed"
+    return table(f"{head} | SgMg, shortcut | SgMg, no shortcut | ReferFormer, no shortcut", rows)
+
+
+def speed() -> str:
+    """Show the time and memory of `losh_sam2`."""
+    cases = recorded("real_video/losh_sam2_speed.jsonl")
+    parkour, *others, bottles = (case["this"] for case in cases if "this" in case)
+    groups = {
+        "DAVIS's `parkour`, 854 x 480: one fast object": [parkour],
+        f"{len(others)} more of DAVIS: two or three objects at once": others,
+        "two bottles, 640 x 360, mostly at rest": [bottles],
+    }
+    rows = []
+    for name, runs in groups.items():
+        totals = (round(sum(run[key] for run in runs)) for key in ("frames", "cpu_seconds"))
+        rows.append([name, *totals, max(run["peak_megabytes"] for run in runs) / 1000])
+    return table("video | frames | CPU seconds | peak memory, at most, in GB", rows, digits=1)
+
+
+def own_clips() -> str:
+    """Score the recipe `my_videos`. metrics/ does not count the labelled frames."""
+    sets = [
+        ("nuclei", 40, "nuclei nuclei_seed_1 nuclei_seed_2"),
+        *(("nuclei", count, f"nuclei_{count}_pictures") for count in (20, 10, 5)),
+        ("thin cables that cross, by colour and side (De Gregorio et al.)", 36, "cables"),
+        ("larynx", 162, "larynx"),
+        ("grey scenes of small moving things (UCSD Background Subtraction)", 160, "grey_scenes"),
+        ("everyday clips (DAVIS)", 96, "ordinary"),
+    ]
+    rows, sampled = [], []
+    for name, frames, names in sets:
+        runs = [recorded(f"own_clips/{file}.json") for file in names.split()]
+        before = {} if "pictures" in names else runs[0]["untrained"]["test"]
+        untrained = f"{before['j_and_f']:.2f}" if before else ""
+        if "sampled_videos" in before:
+            untrained += " *"
+            sampled.append(f"{before['trained_j_and_f']:.2f}")
+        trained = ", ".join(f"{run['test']['j_and_f']:.2f}" for run in runs)
+        rows.append(
+            [name, runs[0]["scored_samples"]["test"].split()[0], frames, untrained, trained]
+        )
+    note = (
+        f"\\* On three of the test pictures, where the trained model has {' and '.join(sampled)}."
+    )
+    head = "data | test sentences | labelled training frames | untrained | trained"
+    return f"{table(head, rows)}\n\n{note}"
+
+
+def larynx() -> str:
+    """Compare LoSh with its base on the larynx."""
+    file = "own_clips/larynx_ablation.csv"
+    rows = [
+        [f"`{split}`"]
+        + [
+            column(file, "j_and_f", row=row, dataset=f"my_clips {split}")[0]
+            for row in ("base", "all")
+        ]
+        for split in ("valid", "test")
+    ]
+    return table("J&F on the larynx, one seed | the base | LoSh", rows)
+
+
+def pages() -> dict[Path, str]:
+    """Return the text of each page of docs/, with its tables written anew."""
+
+    def fill(block: re.Match[str]) -> str:
+        return f"{block[1]}\n{globals()[block[2]]()}\n\n{block[3]}"
+
+    paths = sorted((ROOT / "docs").rglob("*.md"))
+    return {path: BLOCK.sub(fill, path.read_text(encoding="utf-8")) for path in paths}
+
+
+if __name__ == "__main__":
+    written = pages()
+    for path, text in generated((ROOT / PARAMS).read_text(encoding="utf-8")).items():
+        written[ROOT / path] = text
+    for path, text in written.items():
+        path.write_text(text, encoding="utf-8")
