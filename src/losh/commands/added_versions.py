@@ -71,9 +71,9 @@ class Added:
         from dvc_data.hashfile.build import build
 
         out = self.out
-        *_, found = build(
+        found: Any = build(
             out.cache, out.fs_path, out.fs, out.hash_name, dry_run=True, ignore=out.dvcignore
-        )
+        )[-1]
         digest, path = found.hash_info.value, Path(out.fs_path)
         if not found.hash_info.isdir:
             return Version(digest, {self.path.name: (digest, path)})
