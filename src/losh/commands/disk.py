@@ -88,12 +88,13 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         return
     from losh.commands.sizes import dataset_sizes, training_sizes  # imports PyAV and HDF5
 
-    def output(what: str, size: float, stage: str, finished: float) -> Iterator[_Need]:
+    def output(what: str, size: float, stage: str, finished: float, out: Path) -> Iterator[_Need]:
         """Count an output in scratch/, and again if DVC's cache cannot link to it there."""
         items = resolve_in_repo(scratch / stage)
         yield _Need(what, size - finished, items)
         if disk_of(_dvc_cache()) != disk_of(items):
-            yield _Need(f"{what} in DVC's cache", size, _dvc_cache())
+            # Of a stopped stage, which has no output, the cache has nothing yet.
+            yield _Need(f"{what} in DVC's cache", size - finished * out.exists(), _dvc_cache())
 
     videos = {}
     for name in unprepared:
@@ -107,12 +108,13 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         ):
             if due(f"{stage}@{name}") and count:
                 done = _finished_videos(resolve_in_repo(scratch / stage / name), stage, section)
-                yield from output(what, size, stage, size * done / count)
+                yield from output(what, size, stage, size * done / count, data / what / name)
         if due(f"compute_features@{name}") and sizes.features:
             # Which folder serves this run only the stage can tell; it checks the room again.
             folders = resolve_in_repo(scratch / "compute_features" / "frames").glob("[!.]*")
             finished = max(map(_size_of, folders), default=0)
-            yield from output("features", sizes.features, "compute_features", finished)
+            out = data / "features" / name
+            yield from output("features", sizes.features, "compute_features", finished, out)
     if trains:
         tables = {name: data / "raw" / name / "expressions.csv" for name in params.train.datasets}
         expressions = sum(
@@ -122,10 +124,12 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         model, state = training_sizes(params, expressions)
         work = resolve_in_repo(scratch / "train")
         stopped = [folder for folder in work.glob("[!.]*") if not (folder / LAST).exists()]
-        yield from output("model", model, "train", 0)
+        yield _Need("model", model, work)
         yield _Need("training state", state - max(map(_size_of, stopped), default=0), work)
         if disk_of(data) != disk_of(work):  # until DVC has taken it
             yield _Need("model in data/", model, data)
+        if disk_of(data) != disk_of(_dvc_cache()):
+            yield _Need("model in DVC's cache", model, _dvc_cache())
 
 
 def _finished_videos(items: Path, stage: str, section: Section) -> int:
