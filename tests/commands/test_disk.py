@@ -171,19 +171,20 @@ def test_with_scratch_and_cache_on_another_disk_frames_are_there_once(other_disk
 def test_check_frees_the_items_of_an_experiment_that_gc_has_removed():
     make_a2d(SOURCE)
     prepare(params_of())
-    own = stored("scratch")
+    own, cache = stored("scratch"), Path(".dvc/cache").absolute()
     (copy := Path(".dvc/tmp/exps/tmp1").absolute()).mkdir(parents=True)
     with chdir(copy):
-        prepare(params_of(frames__window=6))
-        shutil.copytree(FRAMES, copy.parents[3] / "cache", copy_function=os.link)
-    shutil.rmtree(copy)
-    shutil.rmtree(FRAMES)
+        prepare(params_of(frames__jpeg_quality="lossless"))
     both = stored("scratch")
-    for path in Path("scratch").glob("extract_frames/mine/*.zip"):
-        path.chmod(0o444)  # as DVC does
+    check_disk(params_of())
+    assert stored("scratch") == both > own, "DVC may not have taken them yet"
+    with chdir(copy), Repo.init(no_scm=True) as repo:
+        repo.add(str(FRAMES))  # it copies
+    shutil.move(copy / ".dvc/cache", cache)
+    shutil.rmtree(copy)
     (stopped := Path("scratch/extract_frames/mine/stopped.zip")).touch()
     check_disk(params_of())
-    assert stored("scratch") == both > own
-    shutil.rmtree("cache")
+    assert stored("scratch") == stored("scratch", cache) == both
+    shutil.rmtree(cache)
     check_disk(params_of())
     assert stored("scratch") == own > 0 and stopped.exists()

@@ -45,7 +45,7 @@ def check_disk(params: Params, data: Path = Path("data"), scratch: Path = SCRATC
     """
     for stage in SHARED:
         for folder in resolve_in_repo(scratch / stage).glob("[!.]*"):
-            release_items(folder)
+            release_items(folder, _dvc_cache)
     refuses = whole_number("LOSH_DISK_CHECK", least=0) != 0
     by_disk: dict[Path, Counter[str]] = {}
     for need in _needs(params, data, scratch):

@@ -1,8 +1,10 @@
 """A stage's finished videos in scratch/, which a project shares with its experiments' copies."""
 
+import hashlib
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from os.path import isdir
 from pathlib import Path
 
 from losh.core.params import Section
@@ -30,33 +32,63 @@ def shared_items(folder: Path) -> Iterator[Path]:
 
 
 def prune_items(folder: Path, keep: set[str]) -> None:
-    """As `prune`, but an experiment's copy removes nothing: the project may need the others."""
+    """As `prune`, but an experiment's copy removes nothing: the project may need the others.
+
+    It notes its items for `release_items`.
+    """
     if project_folder() == Path.cwd():
         prune(folder, keep)
-        write_json(_own_list(folder), sorted(keep))
+        write_json(_record_of(folder), dict.fromkeys(keep))
+    else:
+        _note_items(folder, keep)
 
 
-def _own_list(folder: Path) -> Path:
-    """Return the file that names the items of the project's own last run."""
-    return folder.with_name(f".{folder.name}.own")
+def _record_of(folder: Path) -> Path:
+    """Return the file of item -> its MD5 and the copy that used it; null for the project's own."""
+    return folder.with_name(f".{folder.name}.users")
 
 
-def release_items(folder: Path) -> None:
-    """Remove the items of experiments whose outputs `dvc gc` has removed, unless a run is there.
+def _read_record(folder: Path) -> dict[str, list[str] | None]:
+    with suppress(OSError, ValueError):
+        return json.loads(_record_of(folder).read_bytes())
+    return {}
 
-    DVC makes a file read-only when it links it into its cache. So a read-only item without another
-    link was there, and one of a stopped run is still writable.
+
+def _note_items(folder: Path, names: set[str]) -> None:
+    record = _read_record(folder)
+    for name in names:
+        if user := record.get(name):
+            record[name] = [user[0], str(Path.cwd())]
+        elif name not in record and not name.endswith(".json"):  # an item's row goes with it
+            with (folder / name).open("rb") as file:
+                record[name] = [hashlib.file_digest(file, "md5").hexdigest(), str(Path.cwd())]
+    write_json(_record_of(folder), record)
+
+
+def release_items(folder: Path, cache: Callable[[], Path]) -> None:
+    """Let the items of ended experiments take no room besides DVC's cache, unless a run is there.
+
+    One that `dvc gc` has taken from the cache is removed. One that DVC has copied becomes a link.
+
+    Args:
+        cache: returns the cache's folder.
     """
-    with suppress(OSError, ValueError), locked(folder) as is_free:
-        # The project's own stay: a copy of its folder may have lost the links.
-        listed = _own_list(folder)
-        own = set(json.loads(listed.read_bytes()) if listed.exists() else ())
-        for path in [*folder.iterdir()] if is_free else ():
-            if path.name not in own and path.suffix != ".json":
-                status = path.stat()
-                if status.st_nlink == 1 and not status.st_mode & 0o222:
-                    path.unlink()
-                    path.with_suffix(".json").unlink(missing_ok=True)
+    with suppress(OSError), locked(folder) as is_free:
+        record = _read_record(folder) if is_free else {}
+        ended = {name: user[0] for name, user in record.items() if user and not isdir(user[1])}
+        for name, md5 in ended.items():
+            item, cached = folder / name, cache() / "files" / "md5" / md5[:2] / md5[2:]
+            if not (cached.exists() and item.exists()):
+                item.unlink(missing_ok=True)
+                item.with_suffix(".json").unlink(missing_ok=True)
+                del record[name]
+            elif cached.stat().st_dev == item.stat().st_dev and not cached.samefile(item):
+                with suppress(OSError):  # no hard links there
+                    (part := folder / ".part-link").unlink(missing_ok=True)
+                    part.hardlink_to(cached)
+                    part.replace(item)
+        if not ended.keys() <= record.keys():
+            write_json(_record_of(folder), record)
 
 
 def link_item(item: Path, target: Path) -> None:
@@ -81,6 +113,8 @@ def gather_output(out: Path, items: Path) -> None:
         for path in [path for path in out.iterdir() if path.is_file() and not path.is_symlink()]:
             copy_file(path, moved := items / f"{sha256_of(path)[:16]}.output")
             link_item(moved, path)
+            if project_folder() != Path.cwd():
+                _note_items(items, {moved.name})
 
 
 def settings_mark(stage: str, section: Section) -> str:
