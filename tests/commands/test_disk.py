@@ -97,6 +97,14 @@ def test_the_estimate_is_near_the_model_s_size():
     )
 
 
+def test_a_trial_counts_its_few_videos():
+    make_a2d(SOURCE, train=6, test=1, num_frames=8)
+    whole, few = (
+        dataset_sizes("mine", params_of().model_copy(update={"trial": n})) for n in (None, 3)
+    )
+    assert (whole.videos, few.videos) == (7, 4) and few.flow == pytest.approx(whole.flow / 2)
+
+
 def test_archives_count_until_they_are_unpacked(tmp_path):
     source = make_refer_youtube_vos(tmp_path / "unpacked")
     shutil.make_archive(str(SOURCE / "train"), "zip", source)

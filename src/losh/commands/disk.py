@@ -118,7 +118,9 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
     if trains:
         tables = {name: data / "raw" / name / "expressions.csv" for name in params.train.datasets}
         expressions = sum(
-            table.read_bytes().count(b"\n") if table.is_file() else 3 * videos.get(name, 0)
+            table.read_bytes().count(b"\n")
+            if table.is_file() and not getattr(params, "trial", None)
+            else 3 * videos.get(name, 0)
             for name, table in tables.items()
         )
         model, state = training_sizes(params, expressions)

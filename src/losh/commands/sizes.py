@@ -89,6 +89,8 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
     survey = _Survey()
     with suppress(*UNREADABLE):  # download says what is wrong
         survey = _survey(name, params)
+    if trial := getattr(params, "trial", None):
+        survey.videos = _at_most(trial, survey.videos)
     window, frames, flow, features = params.frames.window, 0.0, 0.0, 0.0
     index = {"protocol": survey.protocol, "kind": params.datasets[name].kind, "window": window}
     for video in survey.videos:
@@ -111,6 +113,12 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
     videos = round(sum(video.count for video in survey.videos))
     in_train = round(sum(video.count for video in survey.videos if video.is_train))
     return DatasetSizes(survey.unpacked, frames, flow, features, videos, in_train)
+
+
+def _at_most(count: int, videos: list[_Typical]) -> list[_Typical]:
+    """Let the videos stand for at most so many of training, and so many others."""
+    of = {kind: sum(v.count for v in videos if v.is_train == kind) for kind in (True, False)}
+    return [replace(v, count=v.count * count / max(count, of[v.is_train])) for v in videos]
 
 
 def _survey(name: str, params: Params) -> _Survey:
