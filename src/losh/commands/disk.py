@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cache, reduce
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -169,9 +169,10 @@ class _DueStages:
 
     def _has_changed(self, stage: dict[str, Any]) -> bool:
         for key, value in stage.get("params", {}).get(PARAMS.name, {}).items():
-            if value != reduce(
-                lambda part, name: (part or {}).get(name), key.split("."), self.values
-            ):
+            now: Any = self.values
+            for part in key.split("."):
+                now = now.get(part) if isinstance(now, dict) else None
+            if now != value:
                 return True
         for dep in stage.get("deps", ()):
             path, maker = Path(dep["path"]), self.makers.get(dep["path"], "check")
