@@ -278,3 +278,26 @@ def test_loss_is_float32_under_autocast() -> None:
         losses = criterion()(output, random_targets((2, 1)), random_flow(small_clips()))
     assert {value.dtype for value in losses.values()} == {torch.float32}
     assert output.long[-1].masks.dtype == torch.float32
+
+
+@pytest.mark.parametrize("base", ["mttr", "sgmg"])
+def test_large_masks_give_the_same_losses_and_gradients_and_keep_less(base, monkeypatch) -> None:
+    """They are matched frame by frame, and their losses are computed again in the backward pass."""
+    model, clips = small_model(base=base), small_clips(size=(96, 128))
+    targets = random_targets((2, 3), size=(96, 128))
+
+    def step() -> tuple[list, dict, list, int]:
+        output, losses_of, kept = run(model, clips), criterion(model), []
+        costs = losses_of.joint_costs(output, losses_of.prepare(targets, output.video.size), -1)
+        with torch.autograd.graph.saved_tensors_hooks(lambda x: kept.append(x) or x, lambda x: x):
+            losses = losses_of(output, targets)
+        masks = [layer.masks for layer in (*output.long, *output.short)]
+        full_size = sum(x.shape[-1] == 128 for x in kept if x.ndim)
+        return costs, losses, torch.autograd.grad(losses["total"], masks), full_size
+
+    *whole, kept = step()
+    monkeypatch.setattr("losh.networks.losh.losses._CHUNK", 1)
+    monkeypatch.setattr("losh.train.criterion._LARGE", 1)
+    *lean, kept_lean = step()
+    torch.testing.assert_close(lean, whole)
+    assert kept > 20 and kept_lean == 0

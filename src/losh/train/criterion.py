@@ -1,16 +1,20 @@
 """All losses of a step: one matching for both streams, their losses, LoSh's own losses."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TypeVar
 
 import torch
 from scipy.optimize import linear_sum_assignment
 from torch import Tensor, nn
+from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import ConsistencyParams, LossParams
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.losh import Text
 from losh.networks.losh.losses import (
     Loss,
+    frame_chunks,
     intersection_coefficient,
     intersection_loss,
     matched_pairs,
@@ -23,6 +27,9 @@ Counts = dict[str, float]
 """Divisors of the losses. Add those of all devices and micro-batches of a step: its losses
 then add up to the same numbers however it is divided (as long as the parts are padded to one
 size)."""
+_LARGE = 2**21
+"""Pixels of a layer's matched masks above which their losses keep no intermediate results."""
+_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True)
@@ -150,10 +157,12 @@ class Criterion:
                 continue
             costs[b] = costs[b] + of_short[b]
             if weight and costs[b].numel() > 1:  # one query and one instance leave no choice
-                long, short = (
-                    resized(stream[layer].masks[b], grid) for stream in (output.long, output.short)
-                )
-                inside = intersection_coefficient(long, short, form)  # [K, N]
+                long, short = output.long[layer].masks[b], output.short[layer].masks[b]
+                chunks = [
+                    intersection_coefficient(resized(long[k], grid), resized(short[k], grid), form)
+                    for k in frame_chunks(long, grid)
+                ]
+                inside = torch.cat(chunks)  # [K, N]
                 frames = self.objective.intersects(asked.long[b])[:, None]
                 frames = frames.to(inside.device, non_blocking=True)
                 inside = (inside * frames).sum(0) / frames.sum().clamp(min=1)
@@ -166,7 +175,10 @@ class Criterion:
         size, long = output.video.size, output.long[layer]
         rows, queries = matched_pairs(indices, long.masks.device)
         long_masks = self.pipeline.refine(long, rows, queries, output.selected)
-        of_long = self.objective.losses(long, long_masks, asked.long, indices, size)
+        grid = self.objective.comparison_size(size)
+        pixels = max(long_masks.numel(), long_masks.shape[:2].numel() * grid[0] * grid[1])
+        run = _recomputed if pixels > _LARGE else _kept
+        of_long = run(lambda: self.objective.losses(long, long_masks, asked.long, indices, size))
         losses = {("long", name): loss for name, loss in of_long.items()}
         if output.short is None:
             return losses
@@ -176,20 +188,33 @@ class Criterion:
             skipped = ~torch.tensor(asked.counted).to(rows.device, non_blocking=True)
             short = short.each(lambda x: _without_gradient(x, skipped))
             short_masks = _without_gradient(short_masks, skipped[rows])
-        of_short = self.objective.losses(short, short_masks, asked.short, indices, size)
+        of_short = run(
+            lambda: self.objective.losses(short, short_masks, asked.short, indices, size)
+        )
         losses |= {("short", name): loss for name, loss in of_short.items()}
         if self.weights.intersection:
-            grid = self.objective.comparison_size(size)
-            inner, outer = (
-                resized(x.flatten(0, 1)[:, None], grid)[:, 0] for x in (long_masks, short_masks)
-            )
             of_each = zip(asked.long, asked.counted, strict=True)
             frames = torch.stack([self.objective.intersects(t) & counted for t, counted in of_each])
             frames = frames.to(rows.device, non_blocking=True)[rows].flatten()  # [E, K] -> [P * K]
-            outside = intersection_loss(inner, outer, self.weights.intersection_form, frames)
+
+            def outside() -> Tensor:
+                inner, outer = (
+                    resized(x.flatten(0, 1)[:, None], grid)[:, 0] for x in (long_masks, short_masks)
+                )
+                return intersection_loss(inner, outer, self.weights.intersection_form, frames)
+
             weight = self.weights.intersection
-            losses["intersection", "intersection"] = Loss(outside, "pairs", weight)
+            losses["intersection", "intersection"] = Loss(run(outside), "pairs", weight)
         return losses
+
+
+def _kept(losses: Callable[[], _Result]) -> _Result:
+    return losses()
+
+
+def _recomputed(losses: Callable[[], _Result]) -> _Result:
+    """Compute losses, and again in the backward pass: they would keep ten copies of the masks."""
+    return checkpoint(losses, use_reentrant=False, preserve_rng_state=False)
 
 
 def _without_gradient(x: Tensor, rows: Tensor) -> Tensor:

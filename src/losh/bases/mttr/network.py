@@ -30,6 +30,7 @@ from losh.networks.losh.losses import (
     dice_loss,
     encoder_loss,
     focal_loss,
+    frame_chunks,
     matched_masks,
     resized,
     target_masks,
@@ -256,10 +257,9 @@ class MTTRObjective(Objective):
                 visible = target.visible.to(referred.device, non_blocking=True)[:, None]
                 right = torch.where(visible, referred, no_object)
                 cost[:, target.referred] = -REFERENCE * right.mean(0)
-            sigma = resized(pred.masks[b], grid).sigmoid()  # [K, N, H, W]
-            overlap = torch.einsum("kqhw,jkhw->kqj", sigma, masks)
-            area = sigma.sum((2, 3))[:, :, None] + masks.sum((2, 3)).T[:, None]  # [K, N, n]
-            costs.append(cost - DICE * ((2 * overlap + 1) / (area + 1)).mean(0))
+            chunks = frame_chunks(pred.masks[b], grid)
+            dice = [_dice_coefficients(pred.masks[b, k], masks[:, k], grid) for k in chunks]
+            costs.append(cost - DICE * torch.cat(dice).mean(0))
         return costs
 
     def losses(
@@ -287,6 +287,14 @@ class MTTRObjective(Objective):
         """See Objective: the reference loss of the encoder's visual cells (ours)."""
         streams = [[x.log_softmax(-1) for x in levels] for levels in outputs]
         return encoder_loss(streams, targets, strides[-1:], self.params)
+
+
+def _dice_coefficients(logits: Tensor, masks: Tensor, grid: tuple[int, int]) -> Tensor:
+    """Compare logits [K, N, h, w] with masks [n, K, *grid], frame by frame -> [K, N, n]."""
+    sigma = resized(logits, grid).sigmoid_()
+    overlap = torch.einsum("kqhw,jkhw->kqj", sigma, masks)
+    area = sigma.sum((2, 3))[:, :, None] + masks.sum((2, 3)).T[:, None]
+    return (2 * overlap + 1) / (area + 1)
 
 
 def reference_loss(

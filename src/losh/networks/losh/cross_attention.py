@@ -20,7 +20,7 @@ class ShortAttention(nn.Module):
     """F <- F + LN(softmax(Q K^T) V), Q from one stream F, K and V from the short stream.
 
     The attention is fused: it stores no matrix of scores, which for two streams of 4,820 tokens
-    (ReferFormer at 360x640) would take 0.7 GB per frame. Training with dropout on a CPU stores one.
+    (ReferFormer at 360x640) would take 0.7 GB per frame. Dropout on a CPU stores a quarter of that.
 
     Args:
         params: sizes of the base pipeline.

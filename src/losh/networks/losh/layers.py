@@ -83,7 +83,8 @@ def feed_forward(x: Tensor, first: nn.Linear, second: nn.Linear, dropout: nn.Dro
 
     A transformer layer's second half (arXiv 1706.03762, section 3.3).
     """
-    return dropout(second(dropout(first(x).relu())))
+    # ReLU and dropout commute. In this order ReLU and W2 keep the same tensor for their gradients.
+    return dropout(second(dropout(first(x)).relu()))
 
 
 def xavier_matrices(module: nn.Module) -> None:
@@ -129,13 +130,44 @@ class Attention(nn.Module):
             usable = ~pad | pad.all(1, keepdim=True)
             mask = usable[:, None, None, :]  # [M, S] -> [M, 1, 1, S]
         p = self.dropout if self.training else 0.0
-        out = F.scaled_dot_product_attention(q, k, v, attn_mask=mask, dropout_p=p)
+        if 0 < p < 1 and q.is_cpu and q.shape[:3].numel() * k.shape[2] > _MANY_SCORES:
+            out = _attention_with_dropout(q, k, v, mask, p)
+        else:
+            out = F.scaled_dot_product_attention(q, k, v, attn_mask=mask, dropout_p=p)
         # [M, heads, N, C / heads] -> [M, N, C]
         return self.out_proj(out.transpose(1, 2).flatten(2))
 
     def _heads(self, x: Tensor) -> Tensor:
         """[M, S, C] -> [M, heads, S, C / heads]."""
         return x.unflatten(2, (self.heads, -1)).transpose(1, 2)
+
+
+_MANY_SCORES, _SCORES_AT_ONCE = 2**24, 2**22
+
+
+def _attention_with_dropout(
+    q: Tensor, k: Tensor, v: Tensor, mask: Tensor | None, p: float
+) -> Tensor:
+    """Compute `scaled_dot_product_attention` with its random draws, keeping one byte per score.
+
+    A CPU has no fused attention with dropout, and would keep twelve. Here a few heads at a time are
+    computed again in the backward pass. q is [M, heads, N, d], mask [M, 1, 1, S] or None.
+    """
+
+    def attend(q: Tensor, k: Tensor, v: Tensor, bias: Tensor, kept: Tensor) -> Tensor:
+        scores = torch.baddbmm(bias, q, k.mT, alpha=q.shape[-1] ** -0.5)
+        return scores.softmax(-1).mul(kept) @ v / (1 - p)
+
+    rows, keys = q.shape[:2], k.shape[2]
+    kept = torch.empty(*q.shape[:3], keys, dtype=torch.bool).bernoulli_(1 - p)
+    bias = q.new_zeros(*rows, 1, keys)
+    bias = bias if mask is None else bias.masked_fill(~mask, -math.inf)
+    heads = max(1, _SCORES_AT_ONCE // (q.shape[2] * keys))
+    parts = zip(*(x.flatten(0, 1).split(heads) for x in (q, k, v, bias, kept)), strict=True)
+    attended = [
+        checkpoint(attend, *x, use_reentrant=False, preserve_rng_state=False) for x in parts
+    ]
+    return torch.cat(attended).unflatten(0, rows)
 
 
 EPSILON = 1e-6  # avoids a division by zero in a frame that is all padding (released behaviour)

@@ -23,6 +23,8 @@ EMPTY_CELL = 0.2
 """Weight of an encoder cell without the referred object (ours)."""
 GATE = 0.5
 """Mask probabilities up to here are zero in the hard form of the intersection."""
+_CHUNK = 2**23
+"""Mask logits that the matching enlarges at once, unless one frame has more."""
 Form = Literal["hard", "soft"]
 
 
@@ -45,6 +47,16 @@ class Loss:
 def resized(logits: Tensor, size: tuple[int, int]) -> Tensor:
     """Resize mask logits [P, N, h, w] -> [P, N, H, W], bilinear (released behaviour)."""
     return F.interpolate(logits, size=size, mode="bilinear", align_corners=False)
+
+
+def frame_chunks(logits: Tensor, size: tuple[int, int]) -> list[slice]:
+    """Divide the frames of logits [K, N, h, w] into runs that are small when resized to `size`.
+
+    All 12 frames of 50 queries at 640 x 360 would take 553 MB in every intermediate result.
+    """
+    frames, queries = logits.shape[:2]
+    step = max(1, _CHUNK // (queries * size[0] * size[1]))
+    return [slice(first, first + step) for first in range(0, frames, step)]
 
 
 def target_masks(target: Targets, size: tuple[int, int]) -> Tensor:
