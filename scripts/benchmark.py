@@ -2,6 +2,7 @@
 
     python scripts/benchmark.py --sizes small --bases mttr
     python scripts/benchmark.py --other ../losh_before
+    python scripts/benchmark.py --recipes losh_refer_youtube_vos --forms checkpointing
 
 Prints a Markdown table. Weights and inputs are random. Every case is a process of its own, so that
 its peak memory is its own. `--other PATH` measures another checkout of this repository as well: its
@@ -10,7 +11,8 @@ machine slows them alike; ratios are medians over the turns.
 
 Small is the model of params.yaml. Published is Video-Swin-T, RoBERTa-base and the published widths:
 at 160 x 288 a process holds up to 6 GB. Full is the same at 360 x 640; on a CUDA device it runs,
-unless options say otherwise, in fp32, in bf16, and in bf16 with checkpointing.
+unless options say otherwise, in fp32, in bf16, and in bf16 with checkpointing. A recipe is measured
+on one clip of 16:9 with three objects, at its largest size and annotated as its dataset is.
 """
 
 import argparse
@@ -48,6 +50,7 @@ class Case:
     base: str
     losh: bool
     size: str
+    """A key of SHAPES, or a recipe, which then decides on the base and on LoSh."""
     threads: int
     forms: list[str]
     checkout: str
@@ -56,14 +59,21 @@ class Case:
     def name(self) -> str:
         """Name of the row."""
         name = ", ".join([self.base + (" with LoSh" if self.losh else ""), *self.forms])
+        name = name if self.size in SHAPES else ", ".join(self.forms) or "fp32"
         return f"{self.size}: {name}{'' if self.checkout == str(ROOT) else ', other'}"
 
 
 def read_params(case: Case) -> Any:
     """Return params.yaml with the case's base, without pretrained weights of the backbone."""
+    from losh.commands.recipe import merge, read_recipe
     from losh.core.params import check_params, parse_yaml
 
-    raw = parse_yaml(Path("recipes/moving_shapes.yaml").read_text(encoding="utf-8"))
+    recipes = Path(case.checkout) / "recipes"
+    raw = parse_yaml((recipes / "moving_shapes.yaml").read_text(encoding="utf-8"))
+    if case.size not in SHAPES:
+        merge(raw, read_recipe(case.size, recipes, parse_yaml))
+        raw["model"]["backbone"]["checkpoint"] = None
+        return check_params(raw)
     model, base = raw["model"], raw[case.base]
     model["base"], model["backbone"]["checkpoint"] = case.base, None
     if not case.losh:
@@ -83,7 +93,20 @@ def read_params(case: Case) -> Any:
     return check_params(raw)
 
 
-def build(case: Case, device: Any) -> dict[str, Callable[[], Any]]:
+def shape_of(case: Case, params: Any) -> tuple[int, ...]:
+    """Return the case's row of SHAPES, and the number of annotated frames."""
+    if case.size in SHAPES:
+        return (*SHAPES[case.size], 1)
+    train, frames = params.train, params.frames.window
+    short = max(train.augmentation.short_sides or [train.short_side])
+    height = min(short, (train.augmentation.long_side or train.long_side) * 9 // 16)
+    single = all(params.datasets[name].kind == "a2d_sentences" for name in train.datasets)
+    return 1, frames, height, height * 16 // 9, 1, 1 if single else frames
+
+
+def build(
+    case: Case, device: Any, as_frames: Callable[[Any], Any] = lambda x: x
+) -> dict[str, Callable[[], Any]]:
     """Return a training step and a prediction as `evaluate` asks for it, of random inputs."""
     import torch
     from fixtures.small_models import random_flow, random_targets, roberta_config
@@ -97,21 +120,25 @@ def build(case: Case, device: Any) -> dict[str, Callable[[], Any]]:
     torch.manual_seed(0)
     params = read_params(case)
     encoder = None  # of the small model: it comes with the model
-    if case.size in ("published", "full"):
+    if case.size not in ("tiny", "small"):
         roberta = roberta_config(50265, 768, 12, 12, 3072, 514)
-        encoder = pipeline_class(case.base).make_text_encoder(params.model, roberta)
+        encoder = pipeline_class(params.model.base).make_text_encoder(params.model, roberta)
     model = build_model(params.model, params.pipeline, encoder)
     if "checkpointing" in case.forms:
         model.checkpoint_blocks()
     if encoder is None:
         model.base.backbone.freeze_stages(params.train.backbone_frozen_stages)
     optimizer = make_optimizer(model.to(device), params.train)
-    windows, frames, height, width, each = SHAPES[case.size]
+    windows, frames, height, width, each, annotated = shape_of(case, params)
+    if case.size not in SHAPES:
+        multiple = model.base.input_format(training=True).multiple
+        height, width = (-(-side // multiple) * multiple for side in (height, width))
+        case = replace(case, losh=params.train.losses.consistency > 0)
     count, words = windows * each, 12
     clips = Clips(
-        torch.randn(windows, frames, 3, height, width),
+        as_frames(torch.randn(windows, frames, 3, height, width)),
         torch.zeros(windows, frames, height, width, dtype=torch.bool),
-        torch.full((windows, 1), frames // 2),
+        torch.arange(annotated).repeat(windows, 1) + (frames - annotated + 1) // 2,
         torch.arange(count) // each,
     )
     flow = random_flow(clips) if case.losh else None
@@ -124,7 +151,7 @@ def build(case: Case, device: Any) -> dict[str, Callable[[], Any]]:
     else:
         text = TextIds(torch.randint(3, 40, (count, words)), torch.ones(count, words).long())
     text = text.to(device)
-    masked = random_targets((3,) * count, 1, (height, width))
+    masked = random_targets((3,) * count, annotated, (height, width))
     targets = [replace(t, masks=t.masks.to(device)) for t in masked]
     losses = params.train.losses.model_copy(update={} if case.losh else {"consistency": 0.0})
     criterion = Criterion(model.base, losses, params.train.consistency)
@@ -248,6 +275,7 @@ def main() -> None:
         "--sizes", nargs="+", choices=SHAPES, default=["full"] if gpu else ["small", "published"]
     )
     parser.add_argument("--bases", nargs="+", choices=BASES, default=list(BASES))
+    parser.add_argument("--recipes", nargs="+", help="in place of sizes and bases")
     parser.add_argument("--threads", nargs="+", type=int, default=[1] if gpu else [1, 2])
     parser.add_argument("--repeats", type=int, default=5)
     parser.add_argument("--losh-only", action="store_true", help="leave out the bases alone")
@@ -265,6 +293,8 @@ def main() -> None:
     variants = [options.forms or []] if options.forms or not gpu else ON_GPU
     print("| case | threads | training step, s | prediction, s | peak memory, GB |")
     print("|---|---|---|---|---|", flush=True)
+    if options.recipes:
+        options.sizes, options.bases, options.losh_only = options.recipes, [""], True
     for threads, size, base, forms in product(
         options.threads, options.sizes, options.bases, variants
     ):
