@@ -17,6 +17,8 @@ plots:
       x_label: epoch
       y_label: validation.mean_iou
       title: Validation (validation.mean_iou)
+  - metrics/live/plots: # by step, while a training runs; no output, since it holds times
+      x: step
 
 stages:
   check:
@@ -332,6 +334,8 @@ stages:
       - src/losh/train/criterion.py
       - src/losh/train/curves.py
       - src/losh/train/inputs.py
+      - src/losh/train/micro_batch.py
+      - src/losh/train/monitor.py
       - src/losh/train/optimizers.py
       - src/losh/train/stopped.py
       - src/losh/train/trainer.py

@@ -15,7 +15,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 OUT_OF_MEMORY = re.compile(
     "can(no|')t allocate memory|out of memory|insufficient memory|bad_alloc|can't start new thread"
-    "|failed to map segment",
+    "|failed to map segment|_STATUS_ALLOC_FAILED",
     re.IGNORECASE,
 )
 """How PyTorch, OpenCV and the system say it: they raise no MemoryError."""
@@ -61,6 +61,12 @@ def memory_advice(of_gpu: str, of_host: str) -> Iterator[None]:
         if is_out_of_memory(error):
             error.add_note(of_gpu if re.match("CUDA|HIP|MPS", str(error)) else of_host)
         raise
+
+
+def memory_message(error: BaseException) -> str:
+    """Describe a lack of memory in one line, with the advice of `memory_advice`."""
+    advice = getattr(error, "__notes__", [LESS_MEMORY])[-1]
+    return f"memory ran out ({first_line(error)[:200]}). {advice}; see docs/limits.md"
 
 
 def full_disk_error(error: BaseException | None) -> OSError | None:
@@ -118,11 +124,7 @@ def friendly(main: Callable[P, R]) -> Callable[P, R]:
         except Exception as error:
             if not is_out_of_memory(error):
                 raise
-            advice = getattr(error, "__notes__", [LESS_MEMORY])[-1]
-            print(
-                f"error: memory ran out ({first_line(error)[:200]}). {advice}; see docs/limits.md",
-                file=sys.stderr,
-            )
+            print(f"error: {memory_message(error)}", file=sys.stderr)
             raise SystemExit(1) from None
 
     return run

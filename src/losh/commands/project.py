@@ -23,7 +23,7 @@ from losh.errors import UserError, friendly
 
 COPIED = (
     *(".dvc/.gitignore", ".dvc/config", ".dvc/plots_page.html", ".dvcignore", ".gitignore"),
-    *("examples", "recipes", "scripts/slurm", "stages"),
+    *("examples", "recipes", "scripts/slurm", "stages", "metrics/live/plots/.dvcignore"),
 )
 RECORD = ".losh.json"
 """Digests of the files as `losh init` wrote them: they tell an upgrade from the user's edits."""

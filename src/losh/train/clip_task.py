@@ -16,13 +16,18 @@ from losh.train.criterion import Counts, Criterion, TrainingStep
 class ClipTask(Task):
     """See Task."""
 
+    micro_batch: int | None = None
+    """The most clips of a part; None: see `micro_batches`."""
+
     def __init__(self, model: LoSh, texts: TextCache, params: TrainParams) -> None:
-        self.texts, self.input_format = texts, model.base.input_format(training=True)
+        self.model, self.texts = model, texts
+        self.input_format = model.base.input_format(training=True)
         self.criterion = Criterion(model.base, params.losses, params.consistency)
         self.step = TrainingStep(model, self.criterion)
 
     def parts(self, loaded: list[LoadedClip], device: torch.device) -> list[Batch]:
-        return [make_batch(part, device, self.input_format) for part in micro_batches(loaded)]
+        parts = micro_batches(loaded, self.micro_batch)
+        return [make_batch(part, device, self.input_format) for part in parts]
 
     def count(self, part: Batch) -> Counts:
         return self.criterion.count(part.targets, part.flow)

@@ -3,18 +3,19 @@
 from contextlib import chdir
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING
 
 from losh.core.runtime.files import atomic_write
+
+if TYPE_CHECKING:
+    from dvclive import Live
 
 PLOTTED = ("loss/total", "validation/mean_iou")
 """The curves that dvc.yaml names."""
 
 
-def write_curves(history: list[dict[str, float]], out: Path) -> None:
-    """Write the whole history through DVCLive to `out`, one row per epoch counted from 1.
-
-    Written at the end only, so that a resumed training has neither gaps nor repeated epochs.
-    """
+def open_live(out: Path) -> "Live":
+    """Return a DVCLive logger that writes to `out` alone; earlier curves there are removed."""
     import logging
 
     logging.getLogger("dvclive").setLevel(logging.ERROR)
@@ -23,8 +24,17 @@ def write_curves(history: list[dict[str, float]], out: Path) -> None:
     folder = str(out.absolute())
     # DVCLive opens the repository of the working folder, and fails if that has no commit.
     with TemporaryDirectory() as elsewhere, chdir(elsewhere):
-        live = Live(folder, dvcyaml=None, save_dvc_exp=False, report=None, monitor_system=False)
-    with live:
+        return Live(folder, dvcyaml=None, save_dvc_exp=False, report=None, monitor_system=False)
+
+
+def is_of_last_layer(loss: str) -> bool:
+    """Whether a loss's name lacks the suffix of an earlier decoder layer, as in `dice_0`."""
+    return not loss.rsplit("_", 1)[-1].isdigit()
+
+
+def write_curves(history: list[dict[str, float]], out: Path) -> None:
+    """Write the whole history through DVCLive to `out`, one row per epoch counted from 1."""
+    with open_live(out) as live:
         live.step = 1
         for row in history:
             for name, value in row.items():
@@ -81,7 +91,7 @@ def draw_curves(history: list[dict[str, float]], out: Path) -> None:
 def curve_panels(history: list[dict[str, float]]) -> dict[str, list[str]]:
     """Map a title to the curves that share axes: each loss term, scores, rates."""
     names = sorted({name for row in history for name in row})
-    terms = [n for n in names if n.startswith("loss/") and not n.rsplit("_", 1)[-1].isdigit()]
+    terms = [n for n in names if n.startswith("loss/") and is_of_last_layer(n)]
     terms.sort(key=lambda name: name != "loss/total")
     panels = {name.replace("/", "."): [name] for name in terms}
     for title in ("validation", "rate"):

@@ -22,14 +22,17 @@ from losh.core.params import TrainParams
 from losh.core.runtime.distributed import Processes, read_later
 from losh.core.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
 from losh.core.runtime.machine import pick_precision, seconds
+from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
-from losh.errors import UserError
+from losh.errors import UserError, is_out_of_memory
 from losh.masking.inference.predictor import TextCache
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.streams import TwoStreams
 from losh.train.clip_task import ClipTask
 from losh.train.criterion import Counts
+from losh.train.micro_batch import MicroBatching
+from losh.train.monitor import Monitor
 from losh.train.optimizers import make_optimizer
 
 SAVE_EVERY = 180.0
@@ -74,6 +77,8 @@ class Progress:
     """One row per epoch: loss terms, rates, validation scores."""
     best_epoch: int = -1
     best_score: float = -1.0
+    points: list[dict[str, float]] = field(default_factory=list)
+    """The rows that `Monitor` has logged."""
 
 
 class Trainer:
@@ -83,6 +88,7 @@ class Trainer:
         texts: the sentences of clips; None with a `task`.
         state_path: where the state is saved; if the file exists, the training resumes from it.
         task: how the dataset's items become losses; None: they are clips.
+        live: the folder of the curves by step, see `Monitor`; None: no files.
     """
 
     def __init__(
@@ -95,6 +101,7 @@ class Trainer:
         processes: Processes,
         state_path: Path,
         task: Task | None = None,
+        live: Path | None = None,
     ) -> None:
         self.params, self.processes, self.state_path = params, processes, state_path
         self.dataset, self.batches, self.texts = dataset, batches, texts
@@ -110,41 +117,58 @@ class Trainer:
         self.scaled = self.dtype == torch.float16
         self.scaler = torch.amp.GradScaler(self.device.type, 2.0**16 if self.scaled else 1.0)
         self.wrapped: nn.Module = task.step
-        unused = self._find_unreached()
-        self.progress = Progress()
-        if processes.main_sees(state_path):
-            state = load_state(state_path)
+        self.micro_batching = None
+        if isinstance(task, ClipTask) and isinstance(dataset, AugmentedClips):
+            share = math.ceil(batches.batch_size / processes.world)
+            record = state_path.with_name("micro_batch.json")
+            self.micro_batching = MicroBatching(task, dataset, share, params, processes, record)
+        state = load_state(state_path) if processes.main_sees(state_path) else None
+        self.progress = Progress(**state["progress"]) if state else Progress()
+        self._unreached: list[str] = []
+        if self.progress.epoch < params.epochs:
+            self._try_a_step()
+        total = params.epochs * batches.steps
+        if state:
             self.model.load_state_dict(state["model"], strict=False)
             self.optimizer.load_state_dict(state["optimizer"])
             self.scaler.load_state_dict(state["scaler"])
-            self.progress = Progress(**state["progress"])
             if processes.is_main and self.progress.epoch < params.epochs:
-                total = params.epochs * batches.steps
                 print(f"train: resuming at step {self._global_step} of {total}", flush=True)
         if processes.world > 1:
             self.wrapped = DistributedDataParallel(
                 self.wrapped,
                 device_ids=[self.device.index] if self.device.type == "cuda" else None,
                 gradient_as_bucket_view=True,
-                find_unused_parameters=unused,
+                find_unused_parameters=bool(self._unreached),
             )
+        self.monitor = Monitor(total, self.progress.points, live if processes.is_main else None)
         self.stop = StopRequest()
         self._save_every = seconds("LOSH_SAVE_EVERY", SAVE_EVERY)
         self._saved = time.monotonic()
         self._unread: tuple[list[str], Callable[[], list[float]], str] | None = None
 
-    def _find_unreached(self) -> bool:
-        """Print which parameters no loss reaches on the first clip; return True if any.
-
-        DistributedDataParallel must know: it would wait for their gradients.
+    def _try_a_step(self) -> None:
+        """Choose the micro-batch, and print which parameters no loss reaches.
 
         Raises:
-            UserError: no parameter is reached.
+            UserError: no micro-batch fits, or no parameter is reached.
         """
         self.model.train()
-        first = self.dataset[ClipRequest(0, (self.params.seed, 0, 0))]
-        (batch,) = self.task.parts(readable([first]), self.device)
-        loss = self._forward(batch, self._global_counts([batch]))["total"]
+        if self.micro_batching:
+            self.micro_batching.choose(self._attempt)
+        else:
+            self._attempt(readable([self.dataset[ClipRequest(0, (self.params.seed, 0, 0))]]))
+        if self._unreached and self.processes.is_main:
+            shown = ", ".join(self._unreached[:8]) + (", ..." if len(self._unreached) > 8 else "")
+            print(f"train: no loss trains {shown}")
+
+    def _attempt(self, loaded: list[Any]) -> None:
+        """Do the first micro-batch's passes in this process alone; note what gets no gradient.
+
+        DistributedDataParallel must know that: it would wait for those gradients.
+        """
+        parts = self.task.parts(loaded, self.device)
+        loss = self._forward(parts[0], self.task.count(parts[0]))["total"]
         if not loss.requires_grad:
             raise UserError(
                 "no loss reaches a parameter whose learning rate is above 0",
@@ -152,12 +176,8 @@ class Trainer:
             )
         loss.backward()
         trained = [(name, p) for name, p in self.model.named_parameters() if p.requires_grad]
-        parts = sorted({name.rpartition(".")[0] for name, p in trained if p.grad is None})
+        self._unreached = sorted({name.rpartition(".")[0] for name, p in trained if p.grad is None})
         self.optimizer.zero_grad(set_to_none=True)
-        if parts and self.processes.is_main:
-            shown = ", ".join(parts[:8]) + (", ..." if len(parts) > 8 else "")
-            print(f"train: no loss trains {shown}")
-        return bool(parts)
 
     def run_epoch(self, bar: tqdm) -> dict[str, float]:
         """Run the rest of the current epoch; return the mean of each loss term over its steps.
@@ -166,6 +186,7 @@ class Trainer:
             SystemExit: 128 + the signal's number, where one asked for it; the state is saved.
             UserError: the loss is not finite and train.on_error is `stop`; or it is `skip`, and
                 all steps of this epoch or most of the training were skipped.
+            Restart: memory ran out, and a smaller micro-batch is recorded.
         """
         self.model.train()
         progress = self.progress
@@ -176,10 +197,19 @@ class Trainer:
                 factor = rate_factor(self._global_step, progress.epoch, steps, self.params)
                 for group in self.optimizer.param_groups:
                     group["lr"] = group["base"] * factor
-                losses = self._step(readable(batch))
-                bar.set_postfix_str(self._read_losses(), refresh=False)
-                self._unread = losses
+                try:
+                    losses = self._step(readable(batch))
+                except (RuntimeError, MemoryError) as error:
+                    if self.micro_batching and is_out_of_memory(error):
+                        self.micro_batching.resume_smaller(f"at step {self._global_step + 1}")
+                    raise
+                shown, self._unread = self._read_losses(), losses
                 progress.step += 1
+                if self.monitor.is_due(self._global_step):
+                    shown = self._read_losses()
+                    self.monitor.log_step(self._global_step, self.rates())
+                if shown:
+                    bar.set_postfix_str(shown, refresh=False)
                 bar.update()
                 self._save_if_due()
         self._read_losses()
@@ -196,6 +226,10 @@ class Trainer:
         means = {name: value / done for name, value in progress.sums.items()}
         progress.epoch, progress.step, progress.sums = progress.epoch + 1, 0, {}
         return means
+
+    def rates(self) -> dict[str, float]:
+        """Return the last step's learning rates as `rate/GROUP`."""
+        return {f"rate/{group['name']}": group["lr"] for group in self.optimizer.param_groups}
 
     @property
     def _global_step(self) -> int:
@@ -289,6 +323,8 @@ class Trainer:
                 tqdm.write(f"skipped a step: {what}")
             self.progress.skipped += 1
             terms = {"skipped_steps": 1.0}
+        else:
+            self.monitor.add_losses(terms)
         for name, value in terms.items():
             self.progress.sums[name] = self.progress.sums.get(name, 0.0) + value
         return f"loss={terms['total']:.3f}" if "total" in terms else "skipped"

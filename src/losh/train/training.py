@@ -1,6 +1,8 @@
 """Stage train: from data/train_data.json and params.yaml to data/model and metrics/train."""
 
+import gc
 import os
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import asdict
@@ -14,7 +16,7 @@ from losh.bases import training_class
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params, TrainParams
-from losh.core.runtime.distributed import Processes, require_shared_folder, start, stop
+from losh.core.runtime.distributed import Processes, Restart, require_shared_folder, start, stop
 from losh.core.runtime.files import link, resolve_in_repo, write_json
 from losh.core.runtime.machine import whole_number
 from losh.core.runtime.precision import tf32_products
@@ -30,7 +32,7 @@ from losh.data.clips.samples import (
 )
 from losh.data.identity import name_training_data
 from losh.data.validation import VALID, valid_videos
-from losh.errors import UserError
+from losh.errors import UserError, memory_advice
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.overlap import Overlap
 from losh.masking.inference.predictor import Predictor
@@ -57,6 +59,13 @@ KEPT = 4
 """Folders of finished trainings that stay in scratch/train: those that changed last."""
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
+_LESS_MEMORY = (
+    "End other programs on the GPU, or set LOSH_CLIPS_PER_DEVICE=1 and train.checkpoint_blocks: "
+    "true, which keep the training as it is. The same command resumes",
+    "Lower LOSH_WORKERS or LOSH_PROCESSES, or set LOSH_CLIPS_PER_DEVICE=1 and "
+    "train.checkpoint_blocks: true, which keep the training as it is. The same command resumes",
+)
+"""Advice for a GPU and for the host, where memory runs out outside of a step."""
 HeldOut = dict[str, dict[str, list[str]]]
 """Dataset -> split -> the videos that validation uses."""
 
@@ -75,7 +84,7 @@ def train(
     Args:
         params: all parameters.
         out: folder of the best and the last checkpoint.
-        metrics: folder of train.json and the curves.
+        metrics: folder of train.json, the curves by epoch in train/, and by step in live/.
         root: the folder data/.
         scratch: folder of the states of trainings that are not finished.
 
@@ -103,9 +112,10 @@ def train(
             if processes.is_main:
                 note_start(work, training_inputs(params, root, code))
             processes.wait()
-            run = _train if params.pipeline.reads_frames else _train_own
-            with tf32_products(params.train.tf32):
-                trainer, held_out = run(params, root, work, processes)
+            with tf32_products(params.train.tf32), memory_advice(*_LESS_MEMORY):
+                trainer, held_out = _train_to_the_end(
+                    params, root, work, metrics / "live", processes
+                )
             if not processes.is_main:
                 return {}
             summary = _write_outputs(trainer, held_out, root, work, out, metrics)
@@ -117,8 +127,23 @@ def train(
     return summary
 
 
-def _train(params: Params, root: Path, work: Path, processes: Processes) -> tuple[Trainer, HeldOut]:
-    """Train to the end; the best and the last weights are then in `work`."""
+def _train_to_the_end(
+    params: Params, root: Path, work: Path, live: Path, processes: Processes
+) -> tuple[Trainer, HeldOut]:
+    """Train, and resume if memory runs out; the best and the last weights are then in `work`."""
+    run = _train if params.pipeline.reads_frames else _train_own
+    while True:
+        try:
+            return run(params, root, work, live, processes)
+        except Restart:
+            if processes.world > 1:
+                raise
+        gc.collect()  # the first model must leave the device, and checkpointed blocks are cycles
+
+
+def _train(
+    params: Params, root: Path, work: Path, live: Path, processes: Processes
+) -> tuple[Trainer, HeldOut]:
     options = params.train
     samples, left_out = load_train_samples(options.datasets, root, dense=params.pipeline.is_dense)
     validation = [without_copies(s) for s in load_validation(params, samples, root)]
@@ -164,7 +189,7 @@ def _train(params: Params, root: Path, work: Path, processes: Processes) -> tupl
         root, groups, size, options.flip, options.augmentation, has_flow, cached
     )
     batches = _batches([group[0].dataset for group in groups], options, processes)
-    trainer = Trainer(model, texts, dataset, batches, options, processes, work / STATE)
+    trainer = Trainer(model, texts, dataset, batches, options, processes, work / STATE, live=live)
     config = {
         "model": params.model.model_dump(),
         "pipeline": params.pipeline.model_dump(),
@@ -223,7 +248,7 @@ def _validation_notes(held_out: HeldOut, params: Params, root: Path) -> Iterator
 
 
 def _train_own(
-    params: Params, root: Path, work: Path, processes: Processes
+    params: Params, root: Path, work: Path, live: Path, processes: Processes
 ) -> tuple[Trainer, HeldOut]:
     """As `_train`, for a base that brings its own items."""
     options = params.train
@@ -232,7 +257,7 @@ def _train_own(
     if processes.is_main:
         print(f"train: {own.summary}, {processes.world} process(es) on {processes.device.type}")
     batches = _batches(own.sources, options, processes)
-    trainer = Trainer(own.model, None, own, batches, options, processes, work / STATE, own)
+    trainer = Trainer(own.model, None, own, batches, options, processes, work / STATE, own, live)
     scored = partial(own.validate, processes) if own.held_out else None
     with trainer.stop.noted():
         _run_epochs(trainer, work, scored, own.save)
@@ -281,19 +306,14 @@ def _run_epochs(
             bar.set_description(f"train epoch {progress.epoch + 1}/{options.epochs}")
             means = trainer.run_epoch(bar)
             row = {f"loss/{name}": value for name, value in sorted(means.items())}
-            row |= {
-                f"rate/{group['name']}": group["lr"] for group in trainer.optimizer.param_groups
-            }
+            row |= trainer.rates()
             last = progress.epoch == options.epochs
             if validation and (last or progress.epoch % options.validation_every == 0):
-                scores = validation()
-                row |= {f"validation/{name}": value for name, value in scores.items()}
-                if is_main:
-                    loss = means.get("total", float("nan"))
-                    bar.write(
-                        f"epoch {progress.epoch}: loss.total {loss:.3f}, "
-                        f"validation.mean_iou {scores['mean_iou']:.3f}"
-                    )
+                row |= {f"validation/{name}": value for name, value in validation().items()}
+            line = trainer.monitor.log_epoch(progress.epoch * steps, row)
+            if is_main:
+                bar.write(f"epoch {progress.epoch}: {line}")
+                sys.stdout.flush()  # a log file would show it hours later
             progress.history.append(row)
             score = row.get("validation/mean_iou", -1.0)
             if not validation or score > progress.best_score:
@@ -352,6 +372,7 @@ def _write_outputs(
         "epochs": progress.epoch,
         "steps": progress.epoch * trainer.batches.steps,
         "skipped_steps": progress.skipped,
+        **(trainer.micro_batching.chosen if trainer.micro_batching else {}),
         "loss": section(history[-1], "loss"),
         "validation": section(history[progress.best_epoch - 1], "validation"),
         "training_data": {

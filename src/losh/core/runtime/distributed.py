@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import torch
 import torch.distributed as dist
@@ -23,13 +23,17 @@ import torch.multiprocessing as mp
 from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
 from losh.core.runtime.stage import recorded
 from losh.core.runtime.stopping import Stopped, say_stopped
-from losh.errors import UserError, first_line
+from losh.errors import UserError, first_line, is_out_of_memory, memory_message
 
 RENDEZVOUS = "LOSH_RENDEZVOUS"
 """Environment variable: the address where the processes of `launch` meet; torchrun has its own."""
 
 PATIENCE = timedelta(days=1)
 """Processes wait so long for each other: one may have the longest videos of a dataset."""
+
+
+class Restart(UserError):
+    """The work can go on if all processes start again; see `restart`."""
 
 
 @dataclass(frozen=True)
@@ -118,6 +122,25 @@ def stop() -> None:
         dist.destroy_process_group()
 
 
+def restart(processes: Processes, why: str) -> NoReturn:
+    """End this process's work, and ask that all processes start it again.
+
+    The others may be waiting for it in the middle of a step, so they cannot be told. `launch`
+    starts them again, and so does torchrun with --max-restarts. A single process catches the error.
+
+    Raises:
+        Restart: always.
+    """
+    print(f"note: {why}", flush=True)
+    if processes.world > 1 and RENDEZVOUS in os.environ:
+        _restart_mark().touch()  # now: another process may fail first, when this one leaves
+    raise Restart("this process ends so that all start again", "Else run the same command again")
+
+
+def _restart_mark() -> Path:
+    return Path(os.environ[RENDEZVOUS].removeprefix("file://")).with_name("restart")
+
+
 def read_later(values: torch.Tensor) -> Callable[[], list[float]]:
     """Begin to copy a tensor to the CPU; return what waits for that alone, and gives its values."""
     copy = values.to("cpu", non_blocking=values.is_cuda)  # nothing below waits for MPS
@@ -189,7 +212,8 @@ def processes_wanted(on_cpu: int = 1, batch_size: int | None = None) -> int:
 def launch(work: Callable[[], object], count: int) -> None:
     """Run `work` in `count` processes, or here if one is enough or torchrun is in charge.
 
-    If one process fails, the others end too. SIGTERM and Ctrl-C are passed on.
+    If one process fails, the others end too; after a `restart` all start again. SIGTERM and Ctrl-C
+    are passed on.
 
     Args:
         work: a `functools.partial` of a module's function; each process calls `start` in it.
@@ -208,6 +232,12 @@ def launch(work: Callable[[], object], count: int) -> None:
     os.environ.setdefault("NCCL_SOCKET_IFNAME", loopback)
     os.environ["WORLD_SIZE"] = os.environ["LOCAL_WORLD_SIZE"] = str(count)
     logging.getLogger("torch.multiprocessing.spawn").setLevel(logging.ERROR)
+    while not _launch_once(work, count):
+        pass
+
+
+def _launch_once(work: Callable[[], object], count: int) -> bool:
+    """Run the processes to their end; return False if one has asked for a `restart`."""
     signals: list[int] = []
 
     def pass_on(number: int, _: object) -> None:
@@ -226,6 +256,8 @@ def launch(work: Callable[[], object], count: int) -> None:
             while not group.join():
                 pass
         except (mp.ProcessRaisedException, mp.ProcessExitedException) as error:
+            if _restart_mark().exists() and not signals:
+                return False
             if not errors.empty():
                 raise UserError(errors.get()) from None
             if signals:
@@ -239,6 +271,7 @@ def launch(work: Callable[[], object], count: int) -> None:
         finally:
             for number, handler in before.items():
                 signal.signal(number, handler)
+    return True
 
 
 def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any) -> None:
@@ -251,6 +284,8 @@ def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any)
     except BaseException as error:
         if isinstance(error, UserError):
             errors.put(str(error))
+        elif is_out_of_memory(error):
+            errors.put(memory_message(error))
         if isinstance(error, SystemExit) and not isinstance(error, Stopped):
             has_explained.value = True  # a training has said where its state is
         code = error.code if isinstance(error, SystemExit) else 1

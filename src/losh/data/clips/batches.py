@@ -185,13 +185,13 @@ def _ignore_foreign_sigterm(_: int) -> None:
     threading.Thread(target=wait, daemon=True).start()
 
 
-def micro_batches(loaded: list[LoadedClip]) -> list[list[LoadedClip]]:
+def micro_batches(loaded: list[LoadedClip], limit: int | None = None) -> list[list[LoadedClip]]:
     """Divide a step into parts of equal numbers of frames and of annotated frames.
 
-    A part has at most LOSH_CLIPS_PER_DEVICE clips. Gradients add up over the parts. The sum is that
-    of the whole step, but for padding where clips differ in size.
+    A part has at most `limit` clips, else LOSH_CLIPS_PER_DEVICE. Gradients add up over the parts.
+    The sum is that of the whole step, but for padding where clips differ in size.
     """
-    limit = whole_number("LOSH_CLIPS_PER_DEVICE") or len(loaded)
+    limit = limit or whole_number("LOSH_CLIPS_PER_DEVICE") or len(loaded)
     groups: dict[tuple[int, ...], list[LoadedClip]] = {}
     for clip in loaded:
         # Cached clips have few sizes, and padding would be much of a light head's work.

@@ -1,0 +1,170 @@
+"""Training finds the micro-batch that fits, keeps it, and lowers it when memory runs out."""
+
+import json
+import math
+import sys
+from functools import partial
+
+import numpy as np
+import pytest
+from fixtures.dataset_fixtures import one_line_error
+from fixtures.launched_training import finished, start_training, stopped_at
+from fixtures.pretend_gpu import pretend_gpu
+from fixtures.tiny_training import tiny_params
+
+from losh.core.media.resizing import InputSize
+from losh.core.runtime.distributed import launch
+from losh.data.clips.augmentation import AugmentedClips, draw_transform
+from losh.data.clips.samples import group_samples
+from losh.train import micro_batch, training
+from losh.train.inputs import load_train_samples
+from losh.train.trainer import Trainer
+
+BRIEF = {"train__epochs": 1, "train__steps_per_epoch": 2, "train__validation_fraction": 0.0}
+
+
+@pytest.fixture(autouse=True)
+def plain(monkeypatch):
+    monkeypatch.setenv("LOSH_WORKERS", "0")
+    monkeypatch.setattr(training, "draw_curves", lambda *_: None)
+
+
+def run(out, data, **changes):
+    params = tiny_params(**BRIEF | changes)
+    return training.train(params, out / "model", out / "metrics", data, out / "scratch")
+
+
+def setting(summary):
+    return summary["micro_batch"], summary["checkpointing"]
+
+
+@pytest.fixture(scope="module")
+def needs(tiny_data, tmp_path_factory):
+    """By setting, as the variable and the parameter force it: the GPU's peak, and the summary."""
+    found = {}
+    for clips, checkpointing in ((2, False), (1, False), (1, True)):
+        with pytest.MonkeyPatch.context() as patch, pretend_gpu("cuda") as gpu:
+            patch.setenv("LOSH_CLIPS_PER_DEVICE", str(clips))
+            out = tmp_path_factory.mktemp("needs")
+            summary = run(out, tiny_data, train__checkpoint_blocks=checkpointing)
+        assert setting(summary) == (clips, checkpointing)
+        found[clips, checkpointing] = gpu.peak, summary
+    return found
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("wanted", [(2, False), (1, True)])
+def test_the_fastest_setting_that_fits_is_taken(wanted, needs, tiny_data, tmp_path, capsys):
+    peak, forced = needs[wanted]
+    with pretend_gpu("cuda", 1.02 * peak):
+        summary = run(tmp_path, tiny_data)
+    assert summary == forced == json.loads((tmp_path / "metrics/train.json").read_text())
+    assert summary["loss"] == pytest.approx(needs[1, False][1]["loss"], rel=1e-2)
+    said = capsys.readouterr().out
+    assert f"4 clip(s) per process and step, in micro-batches of {wanted[0]} clip(s)" in said
+    assert "memory ran out" not in said, "the trial must find it, not a step"
+
+
+@pytest.mark.integration
+def test_a_resumed_training_keeps_its_setting_on_a_larger_gpu(needs, tiny_data, tmp_path):
+    peak, forced = needs[1, False]
+    with pretend_gpu("cuda", 1.02 * peak), stopped_at(1):
+        run(tmp_path, tiny_data)
+    with pretend_gpu("cuda"):
+        assert run(tmp_path, tiny_data) == forced
+
+
+@pytest.mark.integration
+def test_it_resumes_smaller_when_memory_runs_out(needs, tiny_data, tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("LOSH_SAVE_EVERY", "0")
+    save = Trainer.save
+    with pretend_gpu("cuda") as gpu:
+
+        def another_program_starts(trainer):
+            save(trainer)
+            gpu.memory = 1.02 * needs[2, False][0]
+
+        monkeypatch.setattr(Trainer, "save", another_program_starts)
+        summary = run(tmp_path, tiny_data)
+    said = capsys.readouterr().out
+    assert said.count("memory ran out at step 2") == 1 and "resuming at step 1 of 2" in said
+    assert setting(summary) == (2, False) and summary["steps"] == 2
+    assert summary["loss"] == pytest.approx(needs[2, False][1]["loss"], rel=1e-2)
+
+
+@pytest.mark.integration
+def test_the_variable_is_not_lowered_and_too_little_memory_fails_first(
+    needs, tiny_data, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("LOSH_CLIPS_PER_DEVICE", "4")
+    words = "largest clip (4 frames of ", "micro-batches of 4", "unset LOSH_CLIPS_PER_DEVICE"
+    with pretend_gpu("cuda", 1.02 * needs[1, True][0]), one_line_error(*words):
+        run(tmp_path, tiny_data)
+    assert not (tmp_path / "model").exists() and not list(tmp_path.rglob("micro_batch.json"))
+
+
+@pytest.mark.integration
+def test_a_cpu_counts_what_a_clip_keeps(tiny_data, tmp_path, monkeypatch):
+    count, kept = micro_batch._kept_bytes, []
+    monkeypatch.setattr(micro_batch, "_kept_bytes", lambda *x: kept.append(count(*x)) or kept[-1])
+    assert setting(run(tmp_path / "ample", tiny_data)) == (4, False)
+    assert len(kept) == 1, "one clip tells"
+    for clips, wanted in ((3.9, (2, False)), (0.5, (1, True))):
+        limit = micro_batch.LIBRARIES + micro_batch._PEAK * clips * kept[0]
+        monkeypatch.setattr(micro_batch, "memory_limit", lambda limit=limit: limit)
+        assert setting(run(tmp_path / str(clips), tiny_data)) == wanted
+
+
+@pytest.mark.integration
+def test_all_processes_follow_the_one_whose_memory_runs_out(tiny_data, tmp_path):
+    """The second one fails at step 2, while the first waits for its gradients."""
+    variables = {"LOSH_PROCESSES": "2", "LOSH_SAVE_EVERY": "0", "CLIPS_THAT_FIT": "[2, 2, 1]"}
+    said = finished(start_training(tmp_path, tiny_data, BRIEF, **variables))
+    assert "memory ran out at step 2" in said and "resuming at step 1 of 2" in said
+    assert "Traceback" not in said and "error:" not in said
+    assert setting(json.loads((tmp_path / "metrics/train.json").read_text())) == (1, False)
+
+
+def test_a_process_takes_the_smaller_setting_of_another(tiny_data, tmp_path, monkeypatch):
+    def with_another(_, value):
+        return [value, 2] if type(value) is int else [value]
+
+    monkeypatch.setattr("losh.core.runtime.distributed.Processes.gather", with_another)
+    monkeypatch.setattr(Trainer, "run_epoch", lambda x, _: sys.exit(x.task.micro_batch))
+    with pytest.raises(SystemExit) as stop:
+        run(tmp_path, tiny_data)
+    assert stop.value.code == 1, "the third of 4, 2 and 1"
+
+
+RUN_OUT = """
+from losh.errors import memory_advice
+with memory_advice("Advice for the GPU", "Advice for the host"):
+    raise RuntimeError("CUDA out of memory. Tried to allocate more")
+"""
+
+
+@pytest.mark.integration
+def test_a_lack_of_memory_in_a_launched_process_keeps_its_cause_and_advice():
+    with one_line_error("memory ran out (CUDA out of memory", "Advice for the GPU"):
+        launch(partial(exec, RUN_OUT, {}), 2)
+
+
+@pytest.mark.parametrize("crop", [0.0, 0.5])
+def test_no_draw_is_larger_than_the_clip_that_is_tried(crop, tiny_data):
+    """With ReferFormer's published sizes, and a portrait video among the others."""
+    changes = {"short_sides": [288, 512], "long_side": 640, "crop__probability": crop}
+    params = tiny_params(**{f"train__augmentation__{k}": v for k, v in changes.items()}).train
+    groups = group_samples(load_train_samples(["tiny"], tiny_data)[0], 1)
+    size = InputSize(360, 640)
+    dataset = AugmentedClips(tiny_data, groups, size, 0.5, params.augmentation)
+    frames = [(720, 1280), (1280, 720)]
+    for group in groups:
+        row = dataset.frames["tiny"].videos[group[0].video]
+        row["height"], row["width"] = frames[group[0].video == groups[0][0].video]
+    rng = np.random.default_rng(0)
+    drawn = [
+        draw_transform(frame, size, params.augmentation, rng, False).size for frame in frames * 999
+    ]
+    alone, padded = micro_batch._largest_sizes(dataset)
+    assert padded == tuple(np.max(drawn, 0)) == (640, 640)
+    assert 0.99 * math.prod(alone) <= max(map(math.prod, drawn)) <= 1.002 * math.prod(alone)
