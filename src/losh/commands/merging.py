@@ -5,7 +5,7 @@ from typing import Any
 
 from ruamel.yaml import YAML, YAMLError
 
-RETIRED = {"/checkpoints/", "/data/*", "scratch/", "*.egg-info/"}
+RETIRED = {"/checkpoints/", "/data/*", "scratch/", "/scratch/", "*.egg-info/"}
 """Lines of earlier versions' .gitignore and .dvcignore, which hide files from `dvc add`."""
 
 

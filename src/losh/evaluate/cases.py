@@ -228,8 +228,10 @@ def _masks_of(
 
 
 def _write_picture(path: Path, picture: np.ndarray, quality: int) -> None:
+    # Not cv2.imwrite, which raises nothing on a full disk.
+    _, data = cv2.imencode(path.suffix, picture[:, :, ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])
     with atomic_write(path) as part:
-        cv2.imwrite(str(part), picture[:, :, ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])
+        part.write_bytes(data.tobytes())
 
 
 def _small(picture: np.ndarray) -> np.ndarray:

@@ -215,7 +215,7 @@ def unpack_all(archives: list[Path], loose: list[Path], target: Path) -> None:
         with _unpacked(archive, target / f".part-{archive.name}") as part:
             _remove_earlier(part, target, marks / f"{archive.name}.files")
             _move_in(part, target)
-        mark.write_text(json.dumps(identity))
+        write_json(mark, identity)
     for path in loose:
         _link_in(path, target / path.name)
 

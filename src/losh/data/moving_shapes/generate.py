@@ -1,5 +1,6 @@
 """Write the MovingShapes dataset, in A2D-Sentences' layout."""
 
+import io
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
@@ -144,7 +145,8 @@ def write_masks(path: Path, masks: dict[str, np.ndarray]) -> None:
     instances = sorted(masks)
     stacked = np.stack([masks[name].T for name in instances]).astype(np.uint8)
     boxes = np.stack([_box(masks[name]) for name in instances], axis=1)
-    with atomic_write(path) as part, h5py.File(part, "w", libver="earliest") as file:
+    data = io.BytesIO()  # on a full disk, HDF5's own writing crashes the process
+    with h5py.File(data, "w", libver="earliest") as file:
 
         def write(name: str, values: np.ndarray, **options: str) -> None:
             # Without times and closed at once: the bytes must not depend on the clock, nor on when
@@ -154,6 +156,8 @@ def write_masks(path: Path, masks: dict[str, np.ndarray]) -> None:
         write("instance", np.array([float(name) for name in instances]))
         write("reMask", stacked[0] if len(instances) == 1 else stacked, compression="gzip")
         write("reBBox", boxes.astype(float))
+    with atomic_write(path) as part:
+        part.write_bytes(data.getbuffer())
 
 
 def _box(mask: np.ndarray) -> tuple[int, int, int, int]:
