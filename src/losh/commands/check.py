@@ -328,6 +328,7 @@ def require(named: NamedFile, replaced: Path) -> None:
     folder &= named.key != "zero_shot.chooser"
     if not (named.path.is_dir() if folder else named.path.is_file()):
         kind = "folder" if folder else "file"
-        raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", named.advice)
+        advice = "`dvc pull` fetches it" if Path(f"{named.path}.dvc").is_file() else named.advice
+        raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", advice)
     if folder and not (named.path / "config.json").is_file():
         raise UserError(f"params.yaml: {named.key}: {named.path} has no config.json", named.advice)
