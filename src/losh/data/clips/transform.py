@@ -184,7 +184,8 @@ def _saturation_and_hue(
         factor = rng.uniform(1 - params.saturation, 1 + params.saturation)
     if rng.random() < params.probability:
         turn = rng.uniform(-params.hue, params.hue)
-    if (factor, turn) == (1.0, 0.0):
+    # The way through HSV alone changes a pixel below 0, which shows where values wrap round.
+    if (factor, turn) == (1.0, 0.0) and (params.clip != "never" or image.min() >= 0):
         return image
     hsv = np.asarray(cv2.cvtColor(image, cv2.COLOR_RGB2HSV))  # degrees, 0 to 1, 0 to 255
     hsv[..., 0] = (hsv[..., 0] + turn) % 360
