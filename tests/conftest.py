@@ -28,6 +28,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_readme",
         "test_wheel",
         "test_default",
+        "test_parity_whole_runs",
         "test_whole_pipeline",
         "test_real_recipe",
         "test_resume",
