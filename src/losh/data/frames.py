@@ -34,7 +34,7 @@ from losh.core.runtime.items import (
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, fingerprint
-from losh.data.datasets.reader import DatasetReader, Video
+from losh.data.datasets.reader import UNNAMED, DatasetReader, Video
 from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
 from losh.errors import UserError
 
@@ -96,6 +96,8 @@ def _extract(
         footage = [replace(video, mask_files=()) for video in videos if video.video in rows]
         for name, digest in video_versions(reader.root, footage, scratch).items():
             rows[name]["source_digest"] = digest
+    if reader.kind != "folder":  # whose instances a user names
+        _note_unnamed(reader.name, rows)
     out.mkdir(parents=True, exist_ok=True)
     packed = {video: items / row.pop("scratch") for video, row in rows.items()}
     for name, path in packed.items():
@@ -118,6 +120,22 @@ def _extract(
     write_json(out / "index.json", index)
     gather_output(out, items)
     return index
+
+
+def _note_unnamed(name: str, rows: dict[str, dict[str, Any]]) -> None:
+    """Name the frames whose file has more masks than ids; A2D-Sentences has four."""
+    odd = [
+        f"{video} frame {int(t) + 1}"
+        for video, row in rows.items()
+        for t, instances in row["instances"].items()
+        if any(instance.startswith(UNNAMED) for instance in instances)
+    ]
+    if odd:
+        print(
+            f"note: {name} has more masks than ids in {len(odd)} file(s): "
+            f"{', '.join(odd[:SHOWN])}. As in the released code, an id takes its first mask, and "
+            "the other masks have no sentence"
+        )
 
 
 def _notes(reader: DatasetReader, what: str, faults: list[tuple[str, str]]) -> list[dict[str, str]]:

@@ -99,8 +99,6 @@ def test_an_id_takes_its_first_mask_and_other_masks_stay_without_a_sentence(root
     masks = reader.masks(video_named(reader, COPIED_VIDEO), 2)
     assert list(masks) == ["2", "1", "unnamed_2"]
     np.testing.assert_array_equal(list(masks.values()), stored[:3].transpose(0, 2, 1))
-    (note,) = reader.notes(reader.videos())
-    assert f"in {COPIED_VIDEO}/00003.h5;" in note
 
 
 def test_a_broken_mask_file_names_itself(root):

@@ -152,6 +152,16 @@ def test_an_a2d_annotation_beyond_the_clips_end_goes_with_its_last_frame(release
     assert made.store.frame(folder.name, 11).shape == (48, 64, 3)
 
 
+def test_a2ds_surplus_masks_are_stored_with_one_note(release, capsys):
+    made = release("a2d_sentences", missing=0)
+    path = made.root / "text_annotations/a2d_annotation_with_instances/a-0002=_x/00003.h5"
+    with h5py.File(path, "r+") as file:
+        file["instance"][1] = 1
+    assert made.extract()["videos"]["a-0002=_x"]["instances"]["2"] == ["1", "unnamed_1"]
+    (note,) = (line for line in capsys.readouterr().out.splitlines() if line.startswith("note"))
+    assert "1 file(s): a-0002=_x frame 3." in note
+
+
 def test_a_mask_without_a_pixel_names_its_file_and_skip_leaves_out_that_instance_alone(release):
     made = release("a2d_sentences", missing=0)
     path = sorted(made.root.rglob("*.h5"))[0]

@@ -16,6 +16,9 @@ import numpy as np
 
 from losh.core.media.decoding import FETCH_AGAIN, read_bytes
 
+UNNAMED = "unnamed_"
+"""Begins the instance id of a mask to which its file gives no id of its own."""
+
 
 @dataclass(frozen=True)
 class Video:

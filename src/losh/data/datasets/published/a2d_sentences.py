@@ -6,8 +6,7 @@ README; see docs/reference/datasets.md.
 
 import csv
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator
 from functools import cached_property
 from pathlib import Path
 
@@ -15,9 +14,15 @@ import h5py
 import numpy as np
 
 from losh.core.media.decoding import as_rows_first, damaged, decode_video, video_size
-from losh.core.runtime.progress import Progress
-from losh.data.datasets.formats import names_in, read_csv, read_text, some_of
-from losh.data.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
+from losh.data.datasets.formats import names_in, read_csv, read_text
+from losh.data.datasets.reader import (
+    UNNAMED,
+    DatasetReader,
+    Expression,
+    Layout,
+    PublishedFile,
+    Video,
+)
 from losh.errors import UserError, reason
 
 SUBSETS = {"0": "train", "1": "test"}
@@ -143,8 +148,7 @@ class Reader(DatasetReader):
         that no sentence describes, and stay targets of the matching.
         """
         path = video.mask_files[video.annotated.index(frame)]
-        with _opened(path) as (instances, stored):
-            stacked = np.asarray(stored)
+        instances, stacked = _read_h5(path)
         stacked = stacked[None] if stacked.ndim == 2 else stacked  # MATLAB drops an axis of one
         if stacked.ndim != 3 or len(stacked) < len(instances):
             raise damaged(
@@ -153,23 +157,10 @@ class Reader(DatasetReader):
         height, width = video_size(video.media)
         names = {instances.index(instance): instance for instance in instances}
         return {
-            names.get(i, f"unnamed_{i}"): as_rows_first(mask != 0, height, width, path)
+            names.get(i, f"{UNNAMED}{i}"): as_rows_first(mask != 0, height, width, path)
             for i, mask in enumerate(stacked)
             if i in names or mask.any()
         }
-
-    def notes(self, videos: Sequence[Video]) -> list[str]:
-        """Name the files with more masks than ids; the publication has four."""
-        if self.kind == "moving_shapes":
-            return []
-        odd, paths = [], [path for video in videos for path in video.mask_files]
-        for path in Progress(paths, f"masks {self.name}", unit="file", leave=False, delay=2):
-            # extract_frames names a damaged file.
-            with suppress(UserError), _opened(path) as (instances, stored):
-                if stored.ndim == 3 and len(stored) > len(set(instances)):
-                    odd.append(f"{path.parent.name}/{path.name}")
-        how = "as in the released code, an id takes its first mask, and no sentence the others"
-        return [f"more masks than ids in {some_of(odd)}; {how}"] if odd else []
 
     def _video(self, video: str, is_described: bool) -> Video:
         folder = self.parts["masks"] / video
@@ -196,13 +187,12 @@ class Reader(DatasetReader):
         )
 
 
-@contextmanager
-def _opened(path: Path) -> Iterator[tuple[list[str], h5py.Dataset]]:
-    """Open a mask file; yield the instance ids, and `reMask` as stored."""
+def _read_h5(path: Path) -> tuple[list[str], np.ndarray]:
+    """Return the instance ids, and `reMask` as stored."""
     try:
         with h5py.File(path, "r") as file:
             ids = np.asarray(file["instance"]).reshape(-1)
-            yield [str(int(number)) for number in ids], file["reMask"]
+            return [str(int(number)) for number in ids], np.asarray(file["reMask"])
     except KeyError as error:
         raise UserError(
             f"{path} lacks `instance` or `reMask` ({error.args[0]})",
