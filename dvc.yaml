@@ -391,6 +391,7 @@ stages:
         - src/losh/evaluate/oracles.py
         - src/losh/evaluate/protocols.py
         - src/losh/evaluate/setup.py
+        - src/losh/evaluate/subset.py
         - src/losh/evaluate/untrained.py
         - src/losh/evaluate/videos.py
         - src/losh/legacy/model_files.py
@@ -444,7 +445,9 @@ stages:
       - evaluate
     deps:
       - stages/report.py
+      - src/losh/evaluate/main_scores.py
       - src/losh/evaluate/report
+      - src/losh/evaluate/subset.py
       - src/losh/legacy/parameters.py
       - src/losh/train/curves.py
       - metrics/eval

@@ -14,8 +14,7 @@ from losh.core.runtime.stopping import stop_quietly
 stop_quietly()  # before the imports that take seconds
 
 from losh.commands.check import check_inputs
-from losh.core.configuration import print_notes
 from losh.core.runtime.stage import run_stage
 
 if __name__ == "__main__":
-    run_stage(lambda params: (print_notes(params), check_inputs(params)))
+    run_stage(check_inputs)

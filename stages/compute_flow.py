@@ -13,7 +13,7 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_dataset_stage
+from losh.core.runtime.stage import run_dataset_stage, scratch_of
 from losh.data.flow.compute import compute_flow
 
 if __name__ == "__main__":
@@ -22,7 +22,7 @@ if __name__ == "__main__":
             Path("data/frames") / name,
             Path("data/flow") / name,
             params.flow,
-            Path("scratch"),
+            scratch_of(params),
             name in params.flow_datasets,
         )
     )

@@ -12,6 +12,7 @@ stop_quietly()  # before the imports that take seconds
 
 from losh.core.runtime.stage import run_dataset_stage
 from losh.data.download import download
+from losh.data.download.trial import Trial
 
 if __name__ == "__main__":
     run_dataset_stage(
@@ -22,5 +23,6 @@ if __name__ == "__main__":
             # A model that is given needs no training.
             for_training=name in params.train.datasets and params.train.epochs > 0,
             watched=Path(f"data/inputs/sources/{name}.json"),
+            trial=Trial.of(params),
         )
     )

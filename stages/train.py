@@ -17,7 +17,7 @@ from losh.core.runtime.stopping import stop_quietly
 stop_quietly()  # before the imports that take seconds
 
 from losh.core.runtime.distributed import launch, processes_wanted
-from losh.core.runtime.stage import run_stage
+from losh.core.runtime.stage import run_stage, scratch_of
 from losh.train.training import train
 
 if __name__ == "__main__":
@@ -25,7 +25,7 @@ if __name__ == "__main__":
     # operations do not divide well.
     run_stage(
         lambda params: launch(
-            partial(train, params, Path("data/model"), Path("metrics")),
+            partial(train, params, Path("data/model"), Path("metrics"), scratch=scratch_of(params)),
             processes_wanted(on_cpu=2, batch_size=params.train.batch_size),
         )
     )

@@ -43,6 +43,7 @@ HARMLESS = {
     ],
     "train": ["datasets.*.kind"],  # it is in the data too
     "evaluate": ["model.*", "sgmg.*", "light.*", "objects.*"],  # of the model file
+    "report": ["trial"],  # it is in the scores too
 }
 """Keys that a stage may read without watching them."""
 NOT_OF_ITEMS = {
@@ -254,7 +255,7 @@ def test_each_key_that_a_stage_reads_is_watched(recipe, expected, networks, tmp_
             if is_among(key, HARMLESS.get(name, [])):
                 continue
             changed = replaced(params, path, another(owner, path[-1]))
-            decides = known and not is_among(key, NOT_OF_ITEMS[name])
+            decides = known and not is_among(key, [*NOT_OF_ITEMS[name], "trial"])  # its own scratch
             if decides and items_named(name, changed, known) == known:
                 faults.append(f"{name} reads {key}, and takes old items from scratch/")
             if not dvc_notices(name, key, params, changed):

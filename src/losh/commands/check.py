@@ -3,6 +3,8 @@
 It runs first, before any output is touched.
 """
 
+import shutil
+import time
 from collections.abc import Iterator
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -21,12 +23,12 @@ from losh.commands.models import (
     warned,
     zero_shot_models,
 )
-from losh.core.configuration import read_yaml
+from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.runtime.files import content_digest, resolve_in_repo, write_json
 from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
-from losh.core.runtime.stage import missing_params, prune, unnamed_code
+from losh.core.runtime.stage import TRIAL, missing_params, prune, unnamed_code
 from losh.core.runtime.tagger import tagger_digest
 from losh.errors import DISKS, UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -78,6 +80,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             repository, edits of a file under `dvc add` are not stored, or a disk is too small.
     """
     require_watched_params()
+    _prepare_trial(params)
+    print_notes(params)
     check_numbers()
     check_device()
     problem = opencv_problem()
@@ -115,10 +119,23 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         if stage == "find_candidates" and params.fallback_model:  # these decide what is held out
             keys = {"fallback", "fallback_clips", "datasets", "validation_fraction", "seed"}
             content["train"] = params.train.model_dump(include=keys)
+        if params.trial:  # each trial runs all stages, to time them here and now
+            content["trial"] = time.time_ns()
         write_json(out / f"{stage}.json", content)
     watch_sources(params, out)
     require_stored([*(file.path for file in named), *_further_files(params)])
     check_disk(params, out.parent)
+
+
+def _prepare_trial(params: Params, script: Path = Path("stages/download.py")) -> None:
+    """Remove the work of the last trial, which would make the next one look fast.
+
+    Raises:
+        UserError: this is a trial, in a project whose scripts know none.
+    """
+    if params.trial and script.is_file() and "Trial" not in script.read_text(encoding="utf-8"):
+        raise UserError("trial is set, but stages/ is of an earlier version", "Run `losh upgrade`")
+    shutil.rmtree(TRIAL, ignore_errors=True)
 
 
 def _further_files(params: Params) -> Iterator[Path]:

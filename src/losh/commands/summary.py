@@ -24,6 +24,7 @@ from losh.evaluate.report.scores import (
     splits_of,
 )
 from losh.evaluate.report.subjects import subject_table
+from losh.evaluate.subset import SUBSET
 
 SHOWN = (
     "mean_iou",
@@ -69,6 +70,8 @@ def print_summary(brief: bool = False) -> None:
             f"\n{dataset}: {scores['samples']} samples"
             + (f", {scores['skipped']} skipped" if scores["skipped"] else "")
         )
+        if SUBSET in scores:
+            print(f"These scores are a subset's: {scores[SUBSET]}.")
         if why := provenance.outdated(dataset):
             print(f"These are the scores of an earlier run: {why}. Run `dvc repro`.")
         splits, name = splits_of(scores), "earlier run" if why else model

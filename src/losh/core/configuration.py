@@ -98,14 +98,33 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
                         f"{where}: train.epochs is null, and so is {base}.epochs", "Set one of them"
                     )
                 sections["train"] = train | {"epochs": epochs}
-        return Params.model_validate(sections)
+        params = Params.model_validate(sections)
     except ValidationError as error:
         raise UserError(f"{where}: {explain(error)}") from None
+    return _shortened(params) if params.trial and params.train.epochs else params
+
+
+def _shortened(params: Params) -> Params:
+    """Return a trial's parameters: one epoch of a few steps, without a start that is missing."""
+    changes: dict[str, Any] = {"epochs": 1, "steps_per_epoch": params.trial}
+    if (start := params.train.start.source) and not start.exists():
+        changes |= {"start_from": None, "start_without": []}
+    return params.model_copy(update={"train": params.train.model_copy(update=changes)})
+
+
+def without_trial(path: Path = Path("params.yaml")) -> Params:
+    """Read the parameters of the whole run for which a params.yaml holds a trial."""
+    return check_params(read_yaml(path) | {"trial": None}, str(path))
 
 
 def print_notes(params: Params) -> None:
     """Say which allowed values may not do what their user expects."""
     train = params.train
+    if params.trial:
+        print(f"note: this is a trial on {params.trial} videos of each split, not the whole run")
+        if (start := without_trial().train.start_from) != train.start_from:
+            print(f"note: the trial trains without {start}, which the whole run needs")
+        return
     late = [epoch for epoch in train.milestones if epoch > train.epochs > 0]
     if late and train.schedule == "milestones":
         print(f"note: train.epochs is {train.epochs}, so train.milestones {late} are not reached")

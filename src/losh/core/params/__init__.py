@@ -6,7 +6,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pydantic import SerializeAsAny, field_validator, model_validator
+from pydantic import Field, SerializeAsAny, field_validator, model_validator
 
 from losh.core.params.data import (
     DATASET_NAME,
@@ -64,6 +64,9 @@ class Params(Section):
     """Stage find_candidates: zero-shot models, named by train.start_from."""
     evaluate: EvaluateParams
     """Stage evaluate."""
+    trial: int | None = Field(default=None, ge=3, le=1000)
+    """For `dvc exp run --temp -S trial=8`: run on so many videos of each split, train so many
+    steps, and estimate the whole run's time. null: the whole run."""
 
     @property
     def pipeline(self) -> PipelineParams:

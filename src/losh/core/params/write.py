@@ -68,7 +68,7 @@ def _sections(params: Params) -> Iterator[Described]:
             prefix = "" if name == "pipelines" else f"{name}."
             for key, entry in value.items():
                 yield from _nested(f"{prefix}{key}", entry)
-        else:
+        elif isinstance(value, Section):
             yield from _nested(name, value)
 
 
@@ -82,7 +82,9 @@ def _nested(key: str, section: Section) -> Iterator[Described]:
 
 def _with_comments(document: Any, sections: list[Described]) -> str:
     comments = {
-        name: field.description for name, field in Params.model_fields.items() if field.description
+        name: " ".join(field.description.split())
+        for name, field in Params.model_fields.items()
+        if field.description
     }
     for key, model, _ in sections:
         if "." not in key and key not in comments:
@@ -158,6 +160,8 @@ def _table(sections: list[Described]) -> str:
                 rows.append(f"|`{name}`|{default}|{allowed}|{meaning}|{published}|")
         head = ["|key|default|values|meaning|published|", "|-|-|-|-|-|"]
         pages.append("\n".join([f"## {title}\n\n{_summary(model)}\n", *head, *rows, ""]))
+    meaning, allowed, _ = _described(Params, "trial")
+    pages.append(f"## `trial`\n\n{meaning}. {allowed}.\n")
     return "\n".join(pages)
 
 

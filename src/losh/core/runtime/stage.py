@@ -31,6 +31,7 @@ from losh.core.runtime.code import OF_A_BASE, TOOL, stage_code
 from losh.core.runtime.files import content_digest, write_json
 from losh.core.runtime.layout import ROOT, SOURCE, code_path
 from losh.core.runtime.machine import core_count, keep_freed_memory
+from losh.core.runtime.progress import listening
 from losh.core.runtime.stopping import Stopped, say_stopped
 from losh.core.runtime.way_back import ABSENT, as_edit, edits, way_back
 from losh.core.runtime.way_back import RESTORE as RESTORE
@@ -41,6 +42,7 @@ PARAMS = Path("params.yaml")
 CODE = ("stages/", "src/")
 """Folders of code and embedded weights; other deps are a stage's inputs."""
 RECORDS = SCRATCH / "stages"
+TRIAL = SCRATCH / "trial"
 STAGES = (
     *("check", "download", "extract_frames", "compute_flow", "parse_text", "compute_features"),
     *("find_candidates", "train_data", "train", "evaluate", "report"),
@@ -56,11 +58,34 @@ def run_stage(work: Callable[[Params], object]) -> None:
         with way_back(_running_stage()):
             values = read_yaml(PARAMS)
             params = check_params(values)
+            if params.trial:
+                _begin_trial()
             with recorded(), _unedited(values):
                 work(params)
     except KeyboardInterrupt:  # of a script without `stop_quietly`
         say_stopped()
         raise Stopped from None
+
+
+def _begin_trial() -> None:
+    """Refuse a trial that an experiment has left in params.yaml; else prepare to time this stage.
+
+    Raises:
+        UserError: `dvc exp run` did not start this stage.
+    """
+    if "DVC_EXP_BASELINE_REV" not in os.environ:
+        raise UserError(
+            "trial is set, so this would run on a few videos",
+            "For the whole run set it to null; a trial is `dvc exp run --temp -S trial=8`",
+        )
+    # A pool's start would hide the time of so few items.
+    if Path(sys.argv[0]).stem.startswith(("extract", "compute", "find")):
+        os.environ.update(LOSH_WORKERS="1", LOSH_CLUSTER="")
+
+
+def scratch_of(params: Params) -> Path:
+    """Return a run's scratch folder. A trial has its own, since a stage prunes the one it uses."""
+    return TRIAL.absolute() if params.trial else SCRATCH
 
 
 def _running_stage() -> str:
@@ -126,6 +151,38 @@ class StageRecord:
     processes: int
     device: str
     """The GPU's name, or `CPU`, and the cores that the process may use."""
+    item_seconds: float = 0.0
+    """The part of `seconds` that grows with the number of videos, samples or steps."""
+
+
+class _ItemClock:
+    """Times the items of a stage's own progress bars: those whose first word is in its name.
+
+    The first item also loads models and starts workers, so a bar's speed is taken after it. Items
+    may come in batches, so it is taken up to the last but one that is shown.
+    """
+
+    def __init__(self, stage: str) -> None:
+        self.words = stage.partition("@")[0].split("_")
+        self.bars: list[list[tuple[float, float]]] = []
+        """Of each bar, (part done, time) at its start, its first item, and the last two."""
+
+    def __call__(self, done: float, title: str) -> None:
+        if title.partition(" ")[0].rstrip(",") not in self.words:
+            return
+        if not self.bars or done < self.bars[-1][-1][0]:
+            self.bars.append([(done, time.monotonic())])
+        elif done > self.bars[-1][-1][0]:
+            self.bars[-1].append((done, time.monotonic()))
+            del self.bars[-1][2:-2]
+
+    def seconds(self) -> float:
+        """Return the time that all items would have taken at their bars' speeds."""
+        total = 0.0
+        for points in (bar for bar in self.bars if len(bar) > 1):
+            first, last = {2: points, 3: points[1:]}.get(len(points), (points[1], points[-2]))
+            total += (last[1] - first[1]) / (last[0] - first[0]) * (1 - points[0][0])
+        return total
 
 
 @contextlib.contextmanager
@@ -135,8 +192,8 @@ def recorded(folder: Path = RECORDS) -> Iterator[None]:
     Raises:
         UserError: a disk is full. Each process of a stage runs in this block.
     """
-    start = time.monotonic()
-    with disk_advice(Path("data"), SCRATCH, Path(tempfile.gettempdir())):
+    start, clock = time.monotonic(), _ItemClock(_running_stage())
+    with disk_advice(Path("data"), SCRATCH, Path(tempfile.gettempdir())), listening(clock):
         yield
     # A process that has launched others has the size of their world, and no rank.
     launched = "WORLD_SIZE" in os.environ and "RANK" not in os.environ
@@ -152,6 +209,7 @@ def recorded(folder: Path = RECORDS) -> Iterator[None]:
             gpu_memory_mb=round(gpu.max_memory_allocated() / 1e6) if gpu else None,
             processes=int(os.environ.get("WORLD_SIZE", "1")),
             device=f"{gpu.get_device_name() if gpu else 'CPU'}, {core_count()} cores",
+            item_seconds=round(clock.seconds(), 3),
         )
         write_json(folder / f"{record.stage}.json", asdict(record))
 

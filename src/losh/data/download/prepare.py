@@ -32,6 +32,7 @@ from losh.data.datasets.sources import (
 from losh.data.download.check_folder import Checked, check_folder
 from losh.data.download.copies import COPIES, fetch_copies
 from losh.data.download.fetch import fetch, fetch_repository, unpack_all
+from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, validate
 from losh.data.download.versions import SEEN, Version, files_of, version_of
 from losh.errors import UserError
@@ -47,12 +48,14 @@ def download(
     sources: Path = SOURCES,
     for_training: bool = False,
     watched: Path | None = None,
+    trial: Trial | None = None,
 ) -> dict[str, Any]:
     """Prepare `out`, data/raw/<name>, and return the contents of dataset.json.
 
     The dataset is generated, or found, unpacked and checked; a user's files stay where they are.
     `sources` is where users put datasets; `for_training`: it must have training videos.
     `watched` is the file in which `check` has written the version of the dataset's files.
+    With `trial`, all files are checked, but later stages get only a few videos.
 
     Raises:
         UserError: files are still to be fetched by hand (which, from where, to where), an archive
@@ -61,13 +64,13 @@ def download(
     # The mark of a complete folder: an unfinished run must not leave an old one.
     (out / "dataset.json").unlink(missing_ok=True)
     if isinstance(params, MovingShapesParams):
-        return _generate(name, params, out)
+        return _generate(name, params, out, trial)
     version = version_of(name, params, sources)
     checked = _checked(version, watched)
     if isinstance(params, FolderParams):
-        dataset = _take_folder(name, params, out, sources)
+        dataset = _take_folder(name, params, out, sources, trial)
     else:
-        dataset = _take_published(name, params, out, sources, for_training)
+        dataset = _take_published(name, params, out, sources, for_training, trial)
         version = version_of(name, params, sources)
     write_json(out / SEEN, {"checked": checked, "read": version})
     return dataset
@@ -89,7 +92,12 @@ def _checked(version: Version, watched: Path | None) -> Version:
 
 
 def _take_published(
-    name: str, params: PublishedParams | PairsParams, out: Path, sources: Path, for_training: bool
+    name: str,
+    params: PublishedParams | PairsParams,
+    out: Path,
+    sources: Path,
+    for_training: bool,
+    trial: Trial | None,
 ) -> dict[str, Any]:
     """Fetch, unpack and check a published dataset."""
     owner, files = files_of(name, params, sources)
@@ -110,7 +118,7 @@ def _take_published(
     videos = [video for video, _ in report.videos]
     list_files(out, reader.root, videos)
     media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
-    return _write(out, reader, videos, media | report.as_json(), report.text())
+    return _write(out, reader, videos, media | report.as_json(), report.text(), trial)
 
 
 def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> Path:
@@ -198,7 +206,9 @@ def _unpack(source: Path, kind: str, unpacked: Path) -> Path:
     return unpacked
 
 
-def _generate(name: str, params: MovingShapesParams, out: Path) -> dict[str, Any]:
+def _generate(
+    name: str, params: MovingShapesParams, out: Path, trial: Trial | None
+) -> dict[str, Any]:
     """Generate MovingShapes, whose media lie in the raw folder itself."""
     from losh.data.moving_shapes.generate import generate  # other datasets need no generator
 
@@ -207,7 +217,7 @@ def _generate(name: str, params: MovingShapesParams, out: Path) -> dict[str, Any
     report = validate(reader, "names")
     report.expected = {"train videos": params.train_videos, "test videos": params.test_videos}
     dataset = {"media": "embedded"} | report.as_json()
-    return _write(out, reader, [video for video, _ in report.videos], dataset, report.text())
+    return _write(out, reader, [video for video, _ in report.videos], dataset, report.text(), trial)
 
 
 def require_faultless(source: Path) -> Checked:
@@ -227,7 +237,9 @@ def require_faultless(source: Path) -> Checked:
     return checked
 
 
-def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> dict[str, Any]:
+def _take_folder(
+    name: str, params: FolderParams, out: Path, sources: Path, trial: Trial | None
+) -> dict[str, Any]:
     """Check a user's folder as `losh check-data` does.
 
     Raises:
@@ -251,7 +263,7 @@ def _take_folder(name: str, params: FolderParams, out: Path, sources: Path) -> d
         "found": {"videos": len(checked.videos), "expressions": len(checked.expressions)},
         "faults": {},
     }
-    return _write(out, reader, reader.videos(), dataset, text)
+    return _write(out, reader, reader.videos(), dataset, text, trial)
 
 
 def _write(
@@ -260,6 +272,7 @@ def _write(
     videos: Sequence[Video],
     dataset: dict[str, Any],
     report: str,
+    trial: Trial | None,
 ) -> dict[str, Any]:
     """Write report.txt, record.json, videos.csv, expressions.csv, boxes.json, then dataset.json.
 
@@ -270,11 +283,14 @@ def _write(
     (out / "record.json").unlink(missing_ok=True)
     if reader.record is not None:
         write_json(out / "record.json", reader.record)
+    expressions = reader.expressions()
+    if trial:
+        videos, dataset = trial.take(videos, expressions, out), dataset | {"complete": False}
     versions = video_versions(reader.root, videos)
     rows = [(v.split, v.video, versions[v.video], len(list(v.files))) for v in videos]
     write_csv(out / "videos.csv", rows, ("split", "video", "version", "files"))
     names = {video.video for video in videos}
-    expressions = [e for e in reader.expressions() if e.video in names or reader.keeps_missing]
+    expressions = [e for e in expressions if e.video in names or reader.keeps_missing]
     write_csv(
         out / "expressions.csv",
         ([getattr(expression, column) for column in COLUMNS] for expression in expressions),

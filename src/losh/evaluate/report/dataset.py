@@ -31,6 +31,7 @@ from losh.evaluate.report.scores import (
 )
 from losh.evaluate.report.subjects import SubjectTable, subject_table
 from losh.evaluate.report.unread import unread_keys, unread_notes
+from losh.evaluate.subset import SUBSET
 
 HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
 """The score of a dataset that is published, by protocol; of several splits, the first one's."""
@@ -117,6 +118,8 @@ class DatasetSection:
     """Whose scores are those of an earlier run, and why: then nothing is compared."""
     confounders: list[str] = field(default_factory=list)
     """Changed keys that no stage reads, and the start that `earlier` dropped."""
+    subset: str = ""
+    """Of a trial: what was scored."""
 
     @property
     def headline(self) -> ScoreRow | None:
@@ -198,6 +201,7 @@ def dataset_section(
         unlike=data.unlike(other),
         splits=splits,
         one_clip=_of_one_clip(evaluated / "expressions.csv", splits),
+        subset=scores.get(SUBSET, ""),
         untrained=numbers(scores.get(UNTRAINED, {})),
         subjects=subject_table(evaluated),
         subject_cases=[*chain(*read_cases(evaluated / "subjects").values())],

@@ -9,6 +9,7 @@ import yaml
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
 
+from losh.core.configuration import without_trial
 from losh.core.params import Params
 from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.stage import read_records
@@ -16,6 +17,7 @@ from losh.errors import UserError
 from losh.evaluate.report.charts import line_chart
 from losh.evaluate.report.dataset import Workspace, dataset_section, read_points
 from losh.evaluate.report.earlier import ComparedRun
+from losh.evaluate.report.estimate import print_estimate
 from losh.evaluate.report.scores import Intervals, dropped_start, numbers, skipped_steps
 from losh.train.curves import curve_panels
 
@@ -100,9 +102,13 @@ def write_report(
 def write_stage_page(params: Params) -> None:
     """Write the output of the stage `report`, and print time and memory of each stage's last run.
 
-    They are not on the page, so that the same run gives the same bytes.
+    They are not on the page, so that the same run gives the same bytes. After a trial, the time
+    of the whole run is printed instead.
     """
     write_report(params, PAGE)
+    if params.trial:
+        print_estimate(without_trial(), read_records())
+        return
     for name, record in read_records().items():
         gpu = f", {record.gpu_memory_mb} MB of GPU memory" if record.gpu_memory_mb else ""
         print(
