@@ -108,3 +108,10 @@ def test_an_object_without_a_mask_is_one_line(root, change):
     reader = reader_of("mevis", root)
     with one_line_error("mask_dict.json", "object 21"):
         reader.masks(video_named(reader, "train000002"), 0)
+
+
+def test_a_training_video_of_one_frame_has_no_sentences(tmp_path):
+    reader = reader_of("mevis", make_mevis(tmp_path, train=2, num_frames=1))
+    assert {one.split for one in reader.expressions()} == {"valid_u", "valid"}
+    (note,) = reader.notes(reader.videos())
+    assert note.startswith("2 training video(s)")

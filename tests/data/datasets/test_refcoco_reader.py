@@ -114,3 +114,19 @@ def test_a_picture_of_another_size_than_its_annotations_is_one_line(root):
     reader = reader_of("refcoco", root)
     with one_line_error(f"{FIRST}.jpg", "24 x 32", "48 x 64"):
         reader.masks(video_named(reader, FIRST), 0)
+
+
+def test_a_part_of_two_points_does_not_cost_the_object(root):
+    def add_part(table):
+        annotation(table, 1)["segmentation"].append([1, 2, 3, 4])
+
+    rewrite(root / "coco/refcoco/instances.json", add_part)
+    reader = reader_of("refcoco", root)
+    mask = reader.masks(video_named(reader, FIRST), 0)["1"]
+    np.testing.assert_array_equal(mask, draw_clip(0, 1).objects[0] == 1)
+
+
+def test_the_images_may_lie_where_the_refer_api_has_them(root):
+    (root / "coco/images/mscoco/images").mkdir(parents=True)
+    (root / "coco/train2014").rename(root / "coco/images/mscoco/images/train2014")
+    assert video_named(reader_of("refcoco", root / "coco"), FIRST).media.is_file()

@@ -5,6 +5,7 @@ import shutil
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import (
+    SIZE,
     draw_clip,
     make_refer_youtube_vos,
     one_line_error,
@@ -12,6 +13,7 @@ from fixtures.dataset_fixtures import (
     rewrite,
     video_named,
 )
+from PIL import Image
 
 KIND = "refer_youtube_vos"
 TABLE = "meta_expressions/train/meta_expressions.json"
@@ -56,6 +58,13 @@ def test_an_object_that_leaves_is_an_empty_mask_until_it_returns(whole):
         assert list(masks) == ["1", "2"] and masks["1"].any() == (t not in (2, 3, 4))
         for one, mask in masks.items():
             np.testing.assert_array_equal(mask, truth[t] == int(one))
+
+
+def test_an_empty_mask_may_be_grey(root):
+    Image.new("L", SIZE[::-1]).save(root / "train/Annotations/train000000/00005.png")
+    reader = reader_of(KIND, root)
+    masks = reader.masks(video_named(reader, "train000000"), 1)
+    assert {name: mask.sum() for name, mask in masks.items()} == {"1": 0, "2": 0}
 
 
 def test_valid_palette_masks_with_ids(tmp_path):

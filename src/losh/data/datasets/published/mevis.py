@@ -3,6 +3,7 @@
 Layout: https://github.com/henghuiding/MeViS; see docs/reference/datasets.md.
 """
 
+from collections.abc import Sequence
 from functools import cached_property
 from typing import Any, ClassVar
 
@@ -10,7 +11,13 @@ import numpy as np
 
 from losh.core.media.decoding import NOTHING, damaged, image_size
 from losh.data.datasets.formats import MaskDict, mask_of_code, read_videos
-from losh.data.datasets.reader import Layout, MetaExpressionsReader, PublishedFile, Video
+from losh.data.datasets.reader import (
+    Expression,
+    Layout,
+    MetaExpressionsReader,
+    PublishedFile,
+    Video,
+)
 from losh.errors import UserError
 
 PARTS = {
@@ -87,6 +94,21 @@ class Reader(MetaExpressionsReader):
         }
         matching = (name for name, sizes in RELEASES.items() if counts.items() <= sizes.items())
         return next(matching, "unknown")
+
+    def expressions(self) -> list[Expression]:
+        """Return the expressions; as published, not those of a training video of one frame."""
+        return [one for one in super().expressions() if one.video not in self._stills]
+
+    def notes(self, videos: Sequence[Video]) -> list[str]:
+        """Count the videos whose expressions are left out."""
+        count = sum(video.video in self._stills for video in videos)
+        how = "as in the released code, their sentences are left out"
+        return [f"{count} training video(s) have one frame; {how}"] if count else []
+
+    @cached_property
+    def _stills(self) -> set[str]:
+        videos = self.tables.get("train", {})
+        return {video for video, entry in videos.items() if len(entry["frames"]) < 2}
 
     def instance_of(self, split: str, video: str, key: str, entry: dict[str, Any]) -> str:
         """Return the sentence's objects as one instance; the masks of `valid` are not public."""

@@ -32,7 +32,7 @@ def layout_of(folder: str, split_by: str) -> Layout:
     refs = f"{folder}/refs({split_by}).p"
     return Layout(
         parts={
-            "images": ("coco/train2014", "train2014"),
+            "images": ("coco/train2014", "train2014", "images/mscoco/images/train2014"),
             "refs": (f"coco/{refs}", refs),
             "instances": (f"coco/{folder}/instances.json", f"{folder}/instances.json"),
         },
@@ -215,6 +215,8 @@ class Reader(DatasetReader):
                 if self.keeps_missing and polygons == []:
                     x, y, w, h = annotation["bbox"]
                     polygons = [[x, y, x + w, y, x + w, y + h, x, y + h]]
+                # A part of one or two points has no area; pycocotools reads the others.
+                polygons = [part for part in polygons if len(part) > 4] or polygons
                 masks[str(number)] = mask_of_polygons(polygons, height, width)
             except (KeyError, TypeError, ValueError) as error:
                 where = f"{video.masks_at(frame)}: object {number}"
