@@ -111,6 +111,8 @@ def print_summary(brief: bool = False) -> None:
 
 def _change(params: Params) -> str:
     """Suggest another value for a parameter that acts on this run."""
+    if params.trial:
+        return "trial=null"
     if params.train.epochs:
         return f"train.epochs={2 * params.train.epochs}"
     if params.zero_shot_model:

@@ -44,7 +44,7 @@ def estimate(
     """
     training = read_json(root / "metrics/train.json", "dvc repro train")
     gpus = max((one.processes for one in records.values() if one.gpu_memory_mb), default=1)
-    work = dict(_work_of_stages(whole, root / "data/raw", training.get("steps", 0), gpus))
+    work = dict(_work_of_stages(whole, root, training.get("steps", 0), gpus))
     rows = {}
     for stage in (name for s in STAGES for name in (s, *(f"{s}@{d}" for d in whole.datasets))):
         if stage not in records or stage == "report":
@@ -78,10 +78,10 @@ def print_estimate(whole: Params, records: Mapping[str, StageRecord]) -> None:
 
 
 def _work_of_stages(
-    params: Params, raw: Path, steps: int, gpus: int
+    params: Params, root: Path, steps: int, gpus: int
 ) -> Iterator[tuple[str, _Work]]:
     """Yield the stages whose time grows with the data, given the `steps` of the trial."""
-    train, clips = params.train, 0.0
+    train, raw, clips = params.train, root / "data/raw", 0.0
     for name in params.datasets:
         videos = pd.read_csv(raw / name / "trial.csv")
         protocol = read_json(raw / name / "dataset.json", f"dvc repro download@{name}")["protocol"]
@@ -99,9 +99,12 @@ def _work_of_stages(
             ("compute_flow", "annotated frames", videos["annotated"] * trains, gpus),
             ("compute_features", "frames", videos["frames"], gpus),
             ("find_candidates", "frames", videos["frames"] * ~trains, gpus),
-            ("evaluate", "masks", scored * ~trains, 1),
         ):
             yield f"{stage}@{name}", _Work(unit, sizes[videos["taken"]].sum(), sizes.sum(), workers)
+        done = scored[~trains & videos["taken"]].sum()
+        if is_single:  # not every frame shows every object, which in few videos may matter much
+            done = read_json(root / f"metrics/eval/{name}.json", "dvc repro")["samples"]
+        yield f"evaluate@{name}", _Work("masks", done, scored[~trains].sum())
         if name in train.datasets:
             windows = np.ceil(videos["frames"] / params.frames.window)
             windows = videos["annotated"] if is_single or params.pipeline.is_dense else windows
