@@ -122,7 +122,7 @@ def print_notes(params: Params) -> None:
     train = params.train
     if params.trial:
         print(f"note: this is a trial on {params.trial} videos of each split, not the whole run")
-        if (start := without_trial().train.start_from) != train.start_from:
+        if (start := without_trial().train.start.name) != train.start.name:
             print(f"note: the trial trains without {start}, which the whole run needs")
         return
     late = [epoch for epoch in train.milestones if epoch > train.epochs > 0]
