@@ -1,6 +1,7 @@
 """Joined recordings and wrong times in MPEG's streams: picture and sound go on together."""
 
 from fractions import Fraction
+from itertools import product
 from pathlib import Path
 
 import av
@@ -9,6 +10,7 @@ import pytest
 from predict.made_clips import frames_of, picture
 from predict.test_odd_media import RATE, first_channel, sound_packets
 
+from losh.core.media.decoding import decode_video, video_notes
 from losh.predict.clips import open_clip
 
 VIDEO, SOUND = 0x100, 0x101
@@ -113,3 +115,129 @@ def test_a_pause_of_the_sound_or_of_the_picture_stays(command):
     Path("in.ts").write_bytes(recording(0, times, 15))
     clip = open_clip(Path("in.ts"))
     assert [float(t * clip.time_base) for t in clip.times()] == near([t / 25 for t in times])
+
+
+def paused(name, times, codec="libx264", options=None, sound=(), start=0):
+    """Write frames at `times` / 25 s after `start` s, with sound during the seconds `sound`."""
+    tone, _ = sound_packets("mp2", "stereo", 1)
+    kind = "m4v" if name.endswith(".m4v") else None
+    with av.open(name, "w", format=kind) as file:
+        video = file.add_stream(codec, 25, options, width=64, height=48)
+        track, packets = file.add_stream("mp2", RATE, layout="stereo") if sound else None, []
+        file.start_encoding()
+        for n, t in enumerate(times):
+            frame = av.VideoFrame.from_ndarray(picture(48, 64, n))
+            frame.pts = 25 * start + t
+            packets += video.encode(frame)
+        packets += video.encode(None)
+        if name.endswith(".ogv"):  # Ogg stores when a frame ends
+            for packet, duration in zip(packets, np.diff(times), strict=False):
+                packet.duration = duration
+        for n in range(round(max(sound, default=-1) + 1) * RATE // 1152):
+            if n * 1152 // RATE in sound:
+                packets.append(packet := av.Packet(tone[n % 40][0]))
+                packet.stream, packet.time_base = track, Fraction(1, RATE)
+                packet.pts = packet.dts = start * RATE + n * 1152
+        file.mux(sorted(packets, key=lambda packet: packet.dts * packet.time_base))
+    return Path(name)
+
+
+def places(path):
+    """Return the times of a clip's frames in 25ths of a second, from the first."""
+    clip = open_clip(path)
+    assert not clip.notes
+    return [round((t - clip.times()[0]) * clip.time_base * 25, 1) for t in clip.times()]
+
+
+def with_still(before, count=50):
+    """Return the times of frames with 15 s more after the first `before`."""
+    return [t + 375 * (t >= before) for t in range(count)]
+
+
+B_FRAMES = {"x264-params": "bframes=3:b-adapt=0:scenecut=0:keyint=24"}
+CODECS = ("libx264", B_FRAMES), ("mpeg2video", {"bf": "2"})
+
+
+@pytest.mark.parametrize("before", [25, 49])
+@pytest.mark.parametrize(
+    ("name", "codec", "options"), [("a.ogv", "libvpx", None), ("a.m4v", "mpeg4", {"bf": "2"})]
+)
+def test_a_still_stays_in_other_formats_than_mpegs_streams(scripted, name, codec, options, before):
+    assert places(paused(name, with_still(before), codec, options)) == with_still(before)
+
+
+@pytest.mark.parametrize(("codec", "options"), CODECS)
+@pytest.mark.parametrize("before", [1, 2, 24, 25, 26, 40, 49])
+def test_a_pause_among_b_frames_is_closed_evenly_or_stays_whole(scripted, codec, options, before):
+    times = with_still(before)
+    assert places(paused("silent.ts", times, codec, options, start=20)) == [*range(50)]
+    assert places(paused("heard.ts", times, codec, options, range(17), start=20)) == times
+
+
+def test_pauses_in_a_row_and_after_a_join_are_closed(scripted):
+    times = [0, *range(400, 420), 800, 1200, 1600, *range(2000, 2026)]
+    one = paused("one.ts", times, options=B_FRAMES, start=20).read_bytes()
+    Path("two.ts").write_bytes(2 * one)
+    assert places(Path("two.ts")) == [*range(100)]
+
+
+def test_sound_that_pauses_with_the_picture_goes_on_with_it(command):
+    data = paused("a.ts", with_still(50, 100), options=B_FRAMES, sound=(0, 18), start=20)
+    frames, tones, _ = written(command, data.read_bytes())
+    assert np.diff(frames) == pytest.approx([0.04] * 99) and tones == near([0, 3])
+
+
+def part(start, pid=VIDEO, tracks=1, codec="mpeg2video", program=1):
+    """Return 8 s of a transport stream: more than FFmpeg reads when it opens a file."""
+    tone, _ = sound_packets("mp2", "stereo", 1)
+    options = {"mpegts_start_pid": str(pid), "mpegts_service_id": str(program)}
+    options["muxrate"] = "400000"  # it also reads the last 250 kB
+    with av.open("part.ts", "w", container_options=options) as file:
+        video = file.add_stream(codec, 25, {"bf": "2"}, width=64, height=48)
+        sounds, packets = [file.add_stream("mp2", RATE, layout="stereo") for _ in range(tracks)], []
+        file.start_encoding()
+        for t in range(200):
+            frame = av.VideoFrame.from_ndarray(picture(48, 64, t))
+            frame.pts = 25 * (start + 1) + t
+            packets += video.encode(frame)
+        packets += video.encode(None)
+        for track, n in product(sounds, range(8 * RATE // 1152)):
+            if n % 80 < 20:
+                packets.append(packet := av.Packet(tone[n % 40][0]))
+                packet.stream, packet.time_base = track, Fraction(1, RATE)
+                packet.pts = packet.dts = (start + 1) * RATE + n * 1152
+        file.mux(sorted(packets, key=lambda packet: packet.dts * packet.time_base))
+    return Path("part.ts").read_bytes()
+
+
+@pytest.mark.parametrize(
+    ("tracks", "middle", "frames", "left_out"),
+    [
+        (1, {"tracks": 2}, 600, ["sound track"]),
+        (0, {"tracks": 1}, 600, ["sound track"]),
+        (0, {"tracks": 0, "pid": 0x200, "codec": "libx264"}, 400, ["another video"]),
+        (1, {"pid": 0x200, "program": 2}, 400, ["another video", "sound track"]),
+    ],
+)
+def test_a_track_that_begins_midway_gets_a_note(scripted, tracks, middle, frames, left_out):
+    path = Path("in.ts")
+    path.write_bytes(part(0, tracks=tracks) + part(8, **middle) + part(16, tracks=tracks))
+    assert sum(1 for _ in decode_video(path)) == frames
+    clip, notes = open_clip(path), video_notes(path)
+    assert clip.count == frames and float(clip.times()[-1] * clip.time_base) == near(24)
+    assert clip.notes == [f"{path} {note}" for note in notes]
+    assert all(what in note for what, note in zip(left_out, notes, strict=True))
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("parts", [2, 3])
+def test_a_joined_recording_with_other_pids_is_read_with_its_sound(command, parts):
+    data = b"".join(part(0, VIDEO << n % 2) for n in range(parts))
+    frames, tones, _ = written(command, data, f"--start {7.96 * (parts - 1) - 0.2:.2f}s")
+    assert np.diff(frames) == pytest.approx([0.04] * 204)
+    assert tones[-4:] == near([0.2 + 1.92 * n for n in range(1, 5)])
+    Path("one.ts").write_bytes(part(0))
+    one = list(decode_video(Path("one.ts")))
+    assert np.array_equal(list(decode_video(Path("in.ts"))), one[:-1] * (parts - 1) + one)
+    (note,) = video_notes(Path("in.ts"))
+    assert "last picture" in note

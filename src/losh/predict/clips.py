@@ -33,7 +33,6 @@ from losh.core.media.decoding import (
     one_size_advice,
     read_image,
     video_notes,
-    video_streams,
 )
 from losh.core.media.decoding import DEFAULT_RATE as DEFAULT_RATE
 from losh.core.media.resizing import resize_frame
@@ -351,11 +350,6 @@ class VideoFile(Clip):
             part = part.timed(self._clock)
             with decoder.open() as stream:
                 self.sound = self.path if sound_track(stream.container) else None
-                if (videos := len(video_streams(stream.container))) > 1:
-                    self.notes.append(
-                        f"{path} holds {videos} videos: the one that players show is read, of "
-                        f"{stream.width} x {stream.height}"
-                    )
             self.notes += [f"{path} {note}" for note in video_notes(self.path)]
             self._index = FrameIndex(decoder, part)
             has_ended = self._scan(part, longest, watch)

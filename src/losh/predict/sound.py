@@ -12,6 +12,7 @@ import av
 import numpy as np
 from av.stream import Discard
 
+from losh.core.media.containers import open_media
 from losh.core.media.decoding import VideoDecoder
 from losh.predict.timeline import GAP, Join, Timeline, may_jump
 
@@ -68,7 +69,7 @@ class SoundTrack:
     def _read(self, path: Path, index: int, begin: Fraction) -> Generator[np.ndarray]:
         """Yield int32 [samples, channels] from `begin` on; gaps become silence."""
         layout, rate, done = self.stream.layout, self.rate, 0
-        with av.open(str(path), metadata_errors="ignore") as source:
+        with open_media(path) as source:
             for stream in source.streams:
                 stream.discard = Discard.default if stream.index == index else Discard.all
             track = source.streams[index]

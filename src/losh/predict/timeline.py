@@ -11,6 +11,8 @@ from typing import Any, NamedTuple
 
 import av
 
+from losh.core.media.containers import demux
+
 GAP = Fraction(1, 20)
 """Seconds from which a step in a stream's times is a jump, and not their rounding (our choice)."""
 LEAP = 10
@@ -19,6 +21,8 @@ AHEAD = 64
 """Packets that are asked about a jump: one wrong time spreads to all that are stored with it."""
 DELAY = 18
 """Packets at most from the decoding of a picture to its showing (H.264, HEVC)."""
+_MPEG = ("mpegts", "mpeg", "hls")
+"""Formats whose clock begins at any time, so that a join can be a jump ahead."""
 
 
 class Join(NamedTuple):
@@ -50,6 +54,10 @@ class Timeline:
         self.tick = Fraction(stream.time_base or 1)
         self.gap, self.leap = int(GAP / self.tick), int(LEAP / self.tick)
         self.offset = self.end = self.position = 0
+        self._begin = 0
+        """When the first picture of the present recording is shown, by its own clock."""
+        self._held: deque[av.Packet] = deque(maxlen=DELAY)
+        """The last packets, which `mend` has not yielded yet."""
         self.heard: set[int] = set()
         """The seconds of a video's present clock that have sound."""
 
@@ -58,7 +66,7 @@ class Timeline:
         stream = self.stream
         listens = stream.type == "video" and may_jump(stream)
         sound = stream.container.streams.audio[:1] if listens else ()
-        for packet in stream.container.demux(stream, *sound):
+        for packet in demux(stream, *sound):
             if packet.stream.index == stream.index:
                 yield packet
             elif packet.pts is not None:
@@ -66,25 +74,30 @@ class Timeline:
 
     def mend(self, packets: Iterator[av.Packet], has_sought: bool = False) -> Iterator[av.Packet]:
         """Yield the packets of `demux` with their times changed; the file must stay open."""
-        is_video, is_free = self.stream.type == "video", may_jump(self.stream)
-        if is_video and not is_free:  # other containers may only guess a time of decoding
-            yield from packets
+        if self.stream.type == "video" and not may_jump(self.stream):
+            yield from packets  # other containers may only guess a time of decoding
             return
+        for packet, _ in _with_later(self._mended(packets, has_sought), DELAY):
+            yield packet
+
+    def _mended(self, packets: Iterator[av.Packet], has_sought: bool) -> Iterator[av.Packet]:
+        """Yield the packets with new times; a pause that is closed still moves the `_held` ones."""
+        is_video, is_free = self.stream.type == "video", may_jump(self.stream)
         start = None if has_sought else self.stream.container.start_time
         due = None if start is None else round(Fraction(start, av.time_base) / self.tick)
         last = None
-        for packet, later in _with_later(packets):
+        for packet, later in _with_later(packets, AHEAD):
             if packet.dts is not None and packet.pts is not None:
                 self.position = packet.pos or self.position
                 due = packet.dts if due is None else due
-                time = packet.dts
+                time, self._begin = packet.dts, packet.pts if last is None else self._begin
                 if self._jump(time, last, due):
                     if (meant := self._meant(packet, due, later)) is not None:
                         time = meant
                     elif is_free and last is not None:
                         time = self._join(packet, due, len(later) < AHEAD)
                 delay = packet.pts - packet.dts
-                if is_video and not 0 <= delay <= self._longest_delay(time, later):
+                if is_video and not self._may_wait(time, delay, later):
                     packet.pts = None
                 else:
                     packet.pts = time + delay + self.offset
@@ -97,6 +110,7 @@ class Timeline:
                     for time in (packet.pts, packet.dts)
                 )
                 due, self.end = due + (packet.duration or 0), self.end + (packet.duration or 0)
+            self._held.append(packet)
             yield packet
 
     def _jump(self, time: int, last: int | None, due: int) -> int:
@@ -123,10 +137,10 @@ class Timeline:
         assert packet.dts is not None and packet.pts is not None
         jump, seconds = packet.dts - due, packet.dts * self.tick
         if self.stream.type == "video":
-            is_still = int(seconds - jump * self.tick / 2) in self.heard  # its sound goes on
-            if jump < 0 or (jump > self.leap and not is_still):
+            has_begun = packet.dts > self._begin  # decoding may be a whole pause ahead of showing
+            if jump < 0 or (jump > self.leap and has_begun and not self._is_still(due, jump)):
                 self.heard.clear()
-                self.offset = self.end - packet.pts + (0 if packet.duration else 1)
+                self._close(packet, jump)
                 self.joins.append(Join(self.position, seconds, self.offset * self.tick))
             return packet.dts
         if 0 < jump < self.leap / 2:  # the video's jump is about as long
@@ -141,22 +155,44 @@ class Timeline:
             return due
         return packet.dts
 
-    def _longest_delay(self, time: int, later: deque[av.Packet]) -> int:
-        """Return how long after its decoding at `time` a picture can be shown at most."""
+    def _is_still(self, time: int, length: int) -> bool:
+        """Return whether a long time without pictures belongs to the video."""
+        is_heard = int((time + length / 2) * self.tick) in self.heard
+        return is_heard or self.stream.container.format.name not in _MPEG
+
+    def _close(self, packet: av.Packet, jump: int) -> None:
+        """Let the pictures after a jump, which ends at this packet, follow those before it."""
+        assert packet.dts is not None and packet.pts is not None
+        # With B-frames, the first pictures after a pause are decoded before it.
+        early = [p for p in self._held if p.pts is not None and p.pts >= packet.dts + self.offset]
+        if jump > 0 and (early or not packet.is_keyframe):  # the same recording goes on
+            for one in early:
+                one.pts = (one.pts or 0) - jump
+            self.offset, self.end = self.offset - jump, self.end - (jump if early else 0)
+        else:
+            self.offset = self.end - packet.pts + (0 if packet.duration else 1)
+            self._begin = packet.pts
+
+    def _may_wait(self, time: int, delay: int, later: deque[av.Packet]) -> bool:
+        """Return whether a picture that is decoded at `time` can be shown `delay` later."""
         times = [one.dts for one in islice(later, DELAY) if one.dts is not None]
-        if len(times) < DELAY or times[-1] < time:  # the recording may end with a still
-            return self.leap
-        return times[-1] - time + self.gap
+        if len(times) == DELAY and times[-1] >= time:
+            return 0 <= delay <= times[-1] - time + self.gap
+        last = max([time, *times])  # the recording may end with a still
+        rest = time + delay - last
+        return delay >= 0 and (rest <= self.leap or self._is_still(last, rest))
 
 
-def _with_later(packets: Iterator[av.Packet]) -> Iterator[tuple[av.Packet, deque[av.Packet]]]:
-    """Yield each packet with up to AHEAD later ones; an error in reading comes in its turn."""
+def _with_later(
+    packets: Iterator[av.Packet], most: int
+) -> Iterator[tuple[av.Packet, deque[av.Packet]]]:
+    """Yield each packet with up to `most` later ones; an error in reading comes in its turn."""
     later: deque[av.Packet] = deque()
     failure = None
     try:
         for packet in packets:
             later.append(packet)
-            if len(later) > AHEAD:
+            if len(later) > most:
                 yield later.popleft(), later
     except av.error.FFmpegError as error:
         failure = error

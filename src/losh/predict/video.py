@@ -19,6 +19,7 @@ import numpy as np
 from av.video.reformatter import ColorRange
 from PIL import Image, ImageDraw, ImageFont
 
+from losh.core.media.containers import open_media
 from losh.core.media.decoding import HDR, Colours
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
@@ -246,7 +247,7 @@ class VideoWriter:
         if not (clip.sound and codec):
             return
         begin = clip.start + self.origin * clip.time_base
-        with av.open(str(clip.sound), metadata_errors="ignore") as source:
+        with open_media(clip.sound) as source:
             for number, track in enumerate(source.streams.audio, 1):
                 if track.codec_context and track.format and track.sample_rate:
                     self.tracks.append(SoundTrack(self.container, codec, track, begin, self.notes))

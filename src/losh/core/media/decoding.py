@@ -21,6 +21,7 @@ from av.stream import Disposition
 from av.video.reformatter import ColorRange, VideoReformatter
 from PIL import Image
 
+from losh.core.media.containers import demux, is_merged, late_streams, open_media
 from losh.core.media.masks import encode_mask as encode_mask
 from losh.core.runtime.limits import check_pixels
 from losh.errors import UserError, reason
@@ -53,6 +54,15 @@ INTERLACED_NOTE = (
 )
 TRANSPARENT_NOTE = (
     "has transparency, which is ignored: hidden colours are read. Put it on a background first"
+)
+_LATE_NOTES = {
+    "video": "has another video that begins midway, which is not read. If recordings were joined, "
+    "give each on its own",
+    "audio": "has a sound track that begins midway, which is left out",
+}
+_MERGED_NOTE = (
+    "joins recordings that number their tracks differently: the last picture before each such join "
+    "is left out"
 )
 PLANES = "yuv444p16le"
 """Holds the values of any video without loss."""
@@ -127,21 +137,29 @@ def shown_stream(container: av.container.InputContainer) -> av.VideoStream | Non
 
 def is_hdr(path: Path) -> bool:
     """Whether a file's video is HDR."""
-    with av.open(str(path), metadata_errors="ignore") as container:
+    with open_media(path) as container:
         stream = shown_stream(container)
         return stream is not None and stream.codec_context.color_trc in HDR
 
 
 def video_notes(path: Path) -> list[str]:
-    """Return how a video is read otherwise than players show it, judged by its first frame.
+    """Return how a video is read otherwise than players show it: its streams, its first frame.
 
     Each note is a line that goes after the file's name.
     """
     notes = [HDR_NOTE] if is_hdr(path) else []
     # Damage is reported where all frames are read.
-    with suppress(av.error.FFmpegError), av.open(str(path), metadata_errors="ignore") as container:
+    with suppress(av.error.FFmpegError), open_media(path) as container:
         stream = shown_stream(container)
-        if stream is None or (frame := next(container.decode(stream), None)) is None:
+        if stream is None:
+            return notes
+        if (videos := len(video_streams(container))) > 1:
+            size = f"{stream.width} x {stream.height}"
+            notes.append(f"holds {videos} videos: the one that players show is read, of {size}")
+        notes += [note for kind, note in _LATE_NOTES.items() if kind in late_streams(container)]
+        notes += [_MERGED_NOTE] if is_merged(container) else []
+        frames: Iterator[Any] = (frame for packet in demux(stream) for frame in packet.decode())
+        if (frame := next(frames, None)) is None:
             return notes
         if frame.colorspace not in (*SCALED, YCGCO) and not frame.format.is_rgb:
             notes.append(MATRIX_NOTE.format(frame.colorspace))
@@ -235,7 +253,7 @@ class VideoDecoder:
     @contextmanager
     def open(self) -> Iterator[Any]:
         """Open the file; yield the stream that players show."""
-        with av.open(str(self.path), metadata_errors="ignore") as container:
+        with open_media(self.path) as container:
             stream = shown_stream(container)
             if stream is None:
                 raise UserError(f"{self.name} holds no video stream", self.advice)
@@ -261,7 +279,7 @@ class VideoDecoder:
     def first_seconds(self) -> Fraction:
         """Return when the first frame that decodes is shown, from `start`: sound may be earlier."""
         with self.open() as stream:
-            for frame in self.decode(stream.container.demux(stream)):
+            for frame in self.decode(demux(stream)):
                 if isinstance(frame, av.VideoFrame):
                     pts = 0 if frame.pts is None else frame.pts - self.start_pts
                     return max(0, pts) * self.time_base
@@ -335,7 +353,7 @@ def decode_video(path: Path, as_shown: bool = False, square: bool = True) -> Ite
         decoder = VideoDecoder(path)
         promised = decoder.promised
         with decoder.open() as stream:
-            for frame in decoder.decode(counted(stream.container.demux(stream))):
+            for frame in decoder.decode(counted(demux(stream))):
                 if isinstance(frame, Exception):
                     raise frame
                 if frame.is_corrupt:
@@ -357,7 +375,7 @@ def decode_video(path: Path, as_shown: bool = False, square: bool = True) -> Ite
 def video_size(path: Path) -> tuple[int, int]:
     """Height and width of a video file in pixels, from its header."""
     try:
-        with av.open(str(path), metadata_errors="ignore") as container:
+        with open_media(path) as container:
             stream = shown_stream(container)
             if stream is None:
                 raise ValueError("no video stream")
