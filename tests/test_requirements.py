@@ -7,17 +7,20 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
+from packaging.version import Version
 
 LOCK = Path(__file__).parents[1] / "requirements.lock"
 DEMO = LOCK.parent / "tests" / "demo.lock"
+LOWEST = DEMO.with_name("lowest.lock")
 PROJECT = tomllib.loads(LOCK.with_name("pyproject.toml").read_text())["project"]
 ENTRY = re.compile(
     r"^([A-Za-z0-9._-]+)==(\S+)(?: ; [^\\/\n]+)?((?: \\\n    --hash=sha256:[0-9a-f]{64})+)$", re.M
 )
 
 
-def test_every_line_is_a_version_with_hashes():
-    text = LOCK.read_text()
+@pytest.mark.parametrize("lock", [LOCK, LOWEST])
+def test_every_line_is_a_version_with_hashes(lock):
+    text = lock.read_text()
     entries = list(ENTRY.finditer(text))
     assert "".join(entry[0] + "\n" for entry in entries) == text and len(entries) > 100
 
@@ -43,6 +46,19 @@ def test_the_demos_lock_adds_its_packages_and_changes_no_other():
     assert not locked.keys() & {entry[1] for entry in ENTRY.finditer(LOCK.read_text())}
     for wanted in map(Requirement, extras["demo"] + extras["browser-test"]):
         assert wanted.name == "losh" or locked[wanted.name] in wanted.specifier, "run `make lock`"
+
+
+@pytest.mark.parametrize(
+    "text", PROJECT["dependencies"] + PROJECT["optional-dependencies"]["cluster"]
+)
+def test_the_lowest_lock_holds_each_lower_bound(text):
+    """workflow/test_wheel.py runs the workflow on that lock."""
+    wanted = Requirement(text)
+    (bound,) = (Version(one.version) for one in wanted.specifier if one.operator == ">=")
+    name = canonicalize_name(wanted.name)
+    (locked,) = (Version(e[2]) for e in ENTRY.finditer(LOWEST.read_text()) if e[1] == name)
+    advice = f"run `make lock UPGRADE={name}`; if that gives a later version, raise the bound"
+    assert locked.release[:3] == (*bound.release, 0, 0)[: len(locked.release[:3])], advice
 
 
 @pytest.mark.parametrize(

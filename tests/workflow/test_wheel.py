@@ -1,6 +1,7 @@
 """The package installed from a wheel or a git URL, and its workflow outside any clone."""
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import zipfile
 import pytest
 import yaml
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
+from lowest import lowest_python
 from project import clone, environment
 
 from losh.commands.project import RECORD, digests, project_files
@@ -26,7 +28,8 @@ def pip(*words):
 class Installed:
     """The package in a folder that comes before the tests' own, and a project made with it."""
 
-    def __init__(self, source, folder):
+    def __init__(self, source, folder, python=sys.executable):
+        self.python = python
         self.site, self.root = folder / "site", folder / "my project"
         pip("install", "--no-compile", "--target", self.site, source)
         self.root.mkdir()
@@ -34,7 +37,8 @@ class Installed:
 
     def run(self, *words):
         variables = environment() | {"PYTHONPATH": str(self.site)}
-        command = [sys.executable, "-m", *words]
+        variables["PATH"] = f"{os.path.dirname(self.python)}:{variables['PATH']}"
+        command = [self.python, "-m", *words]
         done = subprocess.run(command, cwd=self.root, env=variables, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
         return done.stdout
@@ -115,9 +119,39 @@ def test_a_project_of_the_last_release_runs_before_and_after_its_update(wheel, t
     assert "mean_iou" in run("losh.cli", "summary", "--brief")
 
 
+@pytest.fixture(scope="module")
+def lowest(tmp_path_factory):
+    with lowest_python(tmp_path_factory.mktemp("lowest")) as python:
+        yield python
+
+
+IMPORT_ALL = """
+import importlib, pathlib
+import losh
+
+package = pathlib.Path(losh.__file__).parent
+for file in sorted(package.rglob("*.py")):
+    parts = file.relative_to(package).with_suffix("").parts
+    if parts[0] != "workflow":  # the files of a project
+        try:
+            print(importlib.import_module(".".join(["losh", *parts]).removesuffix(".__init__")))
+        except ModuleNotFoundError as error:
+            if error.name != "gradio":  # of the extra `demo`
+                raise
+"""
+
+
 @pytest.mark.slow
-def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path):
-    installed = Installed(wheel, tmp_path)
+def test_every_module_is_imported_with_the_lowest_versions(wheel, tmp_path, lowest):
+    installed = Installed(wheel, tmp_path, lowest)
+    (installed.root / "import_all.py").write_text(IMPORT_ALL)
+    assert str(installed.site / "losh/data/frames.py") in installed.run("import_all")
+
+
+@pytest.mark.slow
+def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path, lowest):
+    """With the lowest versions that pyproject.toml allows; all other tests have the locked ones."""
+    installed = Installed(wheel, tmp_path, lowest)
     root, run = installed.root, installed.run
     raw = tiny_raw(
         {"moving_shapes": TINY_SHAPES}, train__datasets=["moving_shapes"], train__epochs=1
