@@ -56,6 +56,7 @@ stages:
         - datasets.${key}
       deps:
         - stages/download.py
+        - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/params/data.py
@@ -79,6 +80,7 @@ stages:
         - frames
       deps:
         - stages/extract_frames.py
+        - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/windows.py
@@ -100,6 +102,7 @@ stages:
         - flow
       deps:
         - stages/compute_flow.py
+        - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
@@ -147,6 +150,7 @@ stages:
         - src/losh/bases/objects/inputs.py
         - src/losh/bases/objects/scenes.py
         - src/losh/bases/objects/words.py
+        - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
@@ -220,6 +224,7 @@ stages:
         - src/losh/bases/objects/mirror.py
         - src/losh/bases/objects/network.py
         - src/losh/bases/objects/words.py
+        - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/j_and_f.py
         - src/losh/core/media/masks.py
@@ -303,6 +308,7 @@ stages:
       - src/losh/bases/deformable
       - src/losh/bases/task.py
       - src/losh/core/configuration.py
+      - src/losh/core/media/containers.py
       - src/losh/core/media/decoding.py
       - src/losh/core/media/masks.py
       - src/losh/core/media/resizing.py
