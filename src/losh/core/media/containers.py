@@ -87,7 +87,7 @@ def _survey_once(path: Path, *_: int) -> _Survey:
                 (stream.type, codec.name)
                 for stream in file.streams
                 if (codec := stream.codec_context)  # damage makes up streams without content
-                and (getattr(codec, "width", 0) or getattr(codec, "sample_rate", 0))
+                and any(getattr(codec, size, 0) for size in ("width", "sample_rate"))
             ]
 
     apart = streams({})
