@@ -5,6 +5,7 @@ import os
 import runpy
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -27,6 +28,7 @@ from losh.data.download import download
 from losh.data.download.trial import Trial
 from losh.data.flow import compute
 from losh.evaluate.report.estimate import estimate
+from losh.train.monitor import Monitor
 
 
 @pytest.fixture(autouse=True)
@@ -109,7 +111,12 @@ def test_the_estimate_counts_start_up_once_and_scales_the_items(tmp_path, monkey
     table = read_expressions(Path("data/raw/d/expressions.csv"))
     assert table.groupby("split")["video"].nunique().to_dict() == {"train": 4, "valid": 3}
     assert not dataset["complete"]
-    write_json(Path("metrics/train.json"), {"steps": 3, "seconds_per_step": 2.0})
+    write_json(Path("metrics/train.json"), {"steps": 3})
+    watch, clock = Monitor(3, [], Path("metrics/live")), iter([50.0, 52.0, 54.0])
+    with monkeypatch.context() as patch:
+        patch.setattr("losh.train.monitor.time", SimpleNamespace(monotonic=clock.__next__))
+        for step in (1, 2, 3):
+            watch.log_step(step, {})
     changes = {"train__datasets": ["d"], "train__epochs": 10, "train__validation_fraction": 0.0}
     whole = check_params(tiny_raw({"d": given.model_dump()}, **changes))
     names = "download@d", "extract_frames@d", "compute_flow@d", "train", "evaluate@d", "evaluate@x"

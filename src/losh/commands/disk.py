@@ -119,7 +119,7 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         tables = {name: data / "raw" / name / "expressions.csv" for name in params.train.datasets}
         expressions = sum(
             table.read_bytes().count(b"\n")
-            if table.is_file() and not getattr(params, "trial", None)
+            if table.is_file() and not params.trial
             else 3 * videos.get(name, 0)
             for name, table in tables.items()
         )

@@ -89,8 +89,8 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
     survey = _Survey()
     with suppress(*UNREADABLE):  # download says what is wrong
         survey = _survey(name, params)
-    if trial := getattr(params, "trial", None):
-        survey.videos = _at_most(trial, survey.videos)
+    if params.trial:
+        survey.videos = _at_most(params.trial, survey.videos)
     window, frames, flow, features = params.frames.window, 0.0, 0.0, 0.0
     index = {"protocol": survey.protocol, "kind": params.datasets[name].kind, "window": window}
     for video in survey.videos:

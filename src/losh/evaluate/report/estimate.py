@@ -50,8 +50,9 @@ def estimate(
         if stage not in records or stage == "report":
             continue
         seconds, items, done = records[stage].seconds, records[stage].item_seconds, work.get(stage)
-        if stage == "train" and done and training.get("seconds_per_step"):
-            items = training["seconds_per_step"] * done.trial
+        if stage == "train" and done and done.trial > 1:  # without the first step, which is slow
+            speed = read_json(root / "metrics/live/metrics.json", "dvc repro -f -s train")["speed"]
+            items = speed["mean_seconds_per_step"] * done.trial
         start_up, scaled, text = seconds, 0.0, ""
         if items and done and done.trial:
             start_up = max(seconds - items, 0.0)
