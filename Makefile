@@ -68,9 +68,10 @@ docs: install ## build the pages as a site, site/index.html; a broken link fails
 
 install: $(VENV)/.installed ## install everything into .venv
 
-lock: ## write requirements.lock and tests/demo.lock from pyproject.toml; versions stay, but for UPGRADE="names"
+lock: ## write requirements.lock, tests/demo.lock and tests/lowest.lock from pyproject.toml; versions stay, but for UPGRADE="names"
 	@command -v uv >/dev/null || { echo "error: uv is not installed. Run: pip install uv" >&2; exit 1; }
 	$(COMPILE) --extra test -o requirements.lock
+	$(COMPILE) --extra cluster --resolution lowest-direct -o tests/lowest.lock
 	@# Gradio wants an earlier tomlkit than the locked one, only for its own command line.
 	@echo tomlkit | $(COMPILE) --extra browser-test -c requirements.lock --override - -o tests/demo.lock \
 		$$(sed -n 's/^\([^ ]*\)==.*/--no-emit-package \1/p' requirements.lock)

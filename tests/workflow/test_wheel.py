@@ -38,6 +38,8 @@ class Installed:
     def run(self, *words):
         variables = environment() | {"PYTHONPATH": str(self.site)}
         variables["PATH"] = f"{os.path.dirname(self.python)}:{variables['PATH']}"
+        if self.python != sys.executable:  # else each stage would compile its libraries anew
+            variables.pop("PYTHONDONTWRITEBYTECODE", None)
         command = [self.python, "-m", *words]
         done = subprocess.run(command, cwd=self.root, env=variables, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
