@@ -29,12 +29,12 @@ from losh.short_text.wording import (
     without_contrast,
 )
 
-VERSION = 4
+VERSION = 5
 """Of all that turns sentences and objects into inputs; a chooser's file records it.
 
 1: files that record none. 2: left and right by their role, what a negation denies, and no rest on
 a vehicle. 3: other names of classes, only what is said of the subject, and a lack in the cues.
-4: a "record player" is no person.
+4: a "record player" is no person. 5: a singular in -s can describe the next noun: "a glass bowl".
 """
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
