@@ -39,6 +39,8 @@ DATA = [SCORED, TRAINED]
 MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f", "val_true_boxes.box_accuracy")
 """The rows of a dataset are compared by the first of these that it has."""
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values()}
+_AS_BEFORE = {"train.augmentation.mirror": "after_resizing", "train.augmentation.boxes": "of_masks"}
+"""Values of newer keys with which a training is the one that was recorded without the key."""
 OF_FROZEN_ENCODERS = {
     "model.backbone.aligned_side",
     "train.cache_features",
@@ -131,6 +133,7 @@ def params_digest(text: str | bytes, base: str) -> str:
     params = flat({key: part for key, part in yaml.safe_load(text).items() if key not in others})
     # A null or a false says as much as an absent key.
     without = {*SET_BY_ROWS, "evaluate.candidates"}  # of models that are not trained here
+    without |= {key for key, value in _AS_BEFORE.items() if params.get(key) == value}
     if not params.get("model.backbone.aligned"):
         without |= OF_FROZEN_ENCODERS
     return fingerprint(
