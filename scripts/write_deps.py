@@ -1,1 +1,0 @@
-dev/write_deps.py
