@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, NoReturn
 
+import psutil
 import torch
 import torch.nn.functional as F
 from torch import Tensor
@@ -20,7 +21,7 @@ from losh.core.media.resizing import network_size
 from losh.core.params import TrainParams
 from losh.core.runtime.distributed import Processes, restart
 from losh.core.runtime.files import read_json, write_json
-from losh.core.runtime.machine import whole_number
+from losh.core.runtime.machine import return_freed_memory, whole_number
 from losh.core.runtime.memory import LIBRARIES, memory_limit
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import ClipRequest, LoadedClip, readable
@@ -71,6 +72,7 @@ class MicroBatching:
         self._settings = _settings(share, params.checkpoint_blocks, before)
         self._checkpointing = params.checkpoint_blocks
         self._kept: dict[bool, float] = {}
+        self._room = _room_on_host(list(task.model.parameters()))
 
     def choose(self, attempt: Callable[[list[LoadedClip]], None]) -> None:
         """Take the fastest setting that fits the devices of all processes; print and record it.
@@ -145,24 +147,20 @@ class MicroBatching:
         self._use(setting)
         size, device = alone if setting.micro_batch == 1 else padded, self.processes.device
         weights = list(self.task.model.parameters())
-        state = 3 * sum(x.nbytes for x in weights if x.requires_grad)  # gradients, AdamW's moments
         try:
             if device.type != "cpu":
-                reserved = torch.empty(state, dtype=torch.uint8, device=device)
+                reserved = torch.empty(_state_bytes(weights), dtype=torch.uint8, device=device)
                 attempt([_with_size(clip, size)] * self.share)
                 del reserved
                 return True
-            room = memory_limit() / int(os.environ.get("LOCAL_WORLD_SIZE", "1"))
-            room = (room - LIBRARIES - state - sum(x.nbytes for x in weights)) / _PEAK
-            if setting == self._settings[-1]:  # an estimate is no reason to refuse a training
-                room = math.inf
+            is_last = setting == self._settings[-1]  # an estimate is no reason to refuse a training
             if setting.checkpointing not in self._kept:
                 self._kept[setting.checkpointing] = math.inf
                 self._kept[setting.checkpointing] = _kept_bytes(
-                    lambda: attempt([_with_size(clip, alone)]), weights, room
+                    lambda: attempt([_with_size(clip, alone)]), weights, self._room, not is_last
                 )
             clips = setting.micro_batch * math.prod(size) / math.prod(alone)
-            return clips * self._kept[setting.checkpointing] <= room
+            return is_last or clips * self._kept[setting.checkpointing] <= self._room
         except (RuntimeError, MemoryError) as error:
             if not is_out_of_memory(error):
                 raise
@@ -187,11 +185,26 @@ def _settings(share: int, checkpointing: bool, before: _Setting | None) -> list[
     return settings if checkpointing else [*settings, _Setting(sizes[-1], True)]
 
 
-def _kept_bytes(run: Callable[[], None], weights: list[torch.nn.Parameter], most: float) -> int:
+def _state_bytes(weights: list[torch.nn.Parameter]) -> int:
+    """Return the size of the gradients and of AdamW's two moments."""
+    return 3 * sum(x.nbytes for x in weights if x.requires_grad)
+
+
+def _room_on_host(weights: list[torch.nn.Parameter]) -> float:
+    """Return the bytes of activations that a process on a CPU may keep, beside other programs."""
+    processes = int(os.environ.get("LOCAL_WORLD_SIZE", "1"))
+    allowed = memory_limit() / processes - LIBRARIES - sum(x.nbytes for x in weights)
+    free = psutil.virtual_memory().available / processes
+    return (min(allowed, free) - _state_bytes(weights)) / _PEAK
+
+
+def _kept_bytes(
+    run: Callable[[], None], weights: list[torch.nn.Parameter], room: float, may_stop: bool
+) -> int:
     """Return the bytes of activations that `run` keeps for its backward pass.
 
     Raises:
-        MemoryError: as soon as they are more than `most`.
+        MemoryError: if it `may_stop`, as soon as they are more than `room`.
     """
     seen, total = {x.untyped_storage().data_ptr() for x in weights}, 0
 
@@ -201,7 +214,9 @@ def _kept_bytes(run: Callable[[], None], weights: list[torch.nn.Parameter], most
         if storage.data_ptr() not in seen:
             seen.add(storage.data_ptr())
             total += storage.nbytes()
-        if total > most:
+        if total > room / 4:
+            return_freed_memory()
+        if total > room and may_stop:
             raise MemoryError
         return x.detach()
 

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 # M_MMAP_MAX, M_TRIM_THRESHOLD and M_TOP_PAD of glibc's malloc.h, with their values.
 KEEP_MEMORY = {-4: 0, -1: 2**31 - 1, -2: 64 * 2**20}
+# M_MMAP_MAX and M_MMAP_THRESHOLD: blocks of 32 MB and more are mapped one by one.
+_RETURN_MEMORY = {-4: 65536, -3: 32 * 2**20}
 
 
 def core_count() -> int:
@@ -130,9 +132,18 @@ def keep_freed_memory() -> None:
     in anew: about 15 % of a training step on a CPU, more than half of optical flow. Settings in the
     environment (`MALLOC_...`, `GLIBC_TUNABLES`) come first.
     """
+    _set_malloc(KEEP_MEMORY)
+
+
+def return_freed_memory() -> None:
+    """Undo `keep_freed_memory` for large tensors, whose gaps can add half to a step's memory."""
+    _set_malloc(_RETURN_MEMORY)
+
+
+def _set_malloc(settings: dict[int, int]) -> None:
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)  # other libraries have none
     if mallopt and not any(name.startswith(("MALLOC_", "GLIBC_TUN")) for name in os.environ):
-        for setting, value in KEEP_MEMORY.items():
+        for setting, value in settings.items():
             mallopt(setting, value)
 
 
