@@ -17,7 +17,7 @@ import typer
 from losh.commands import repeat_options, require_repository
 from losh.commands.ablation.app import app as ablation
 from losh.commands.grouped_help import GroupedHelp, show_all
-from losh.core.runtime.threads import let_threads_sleep
+from losh.core.runtime.startup import tune_process
 from losh.errors import UserError, friendly, reason
 from losh.legacy.commands import app as earlier_commands
 from losh.predict import settings
@@ -73,7 +73,7 @@ def main(arguments: list[str] | None = None) -> None:
         # Only a new Python can read file names as UTF-8, as tables and labels have them.
         changed = {"PYTHONIOENCODING": "ascii", **os.environ, "PYTHONUTF8": "1"}
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], changed)
-    let_threads_sleep()
+    tune_process()
     previous = signal.signal(signal.SIGTERM, _terminated)
     if isinstance(sys.stdout, io.TextIOWrapper):  # the locale may lack a letter of a name
         sys.stdout.reconfigure(errors="backslashreplace")

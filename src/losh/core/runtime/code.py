@@ -19,7 +19,7 @@ HARMLESS = {
     *(f"core/runtime/{name}.py" for name in ("code", "files", "gpus", "hub", "layout", "limits")),
     *(f"core/runtime/{name}.py" for name in ("machine", "memory", "parallel", "progress")),
     *("core/runtime/digests.py", "core/runtime/stage.py", "core/runtime/tagger.py"),
-    *(f"core/runtime/{name}.py" for name in ("git", "items", "stopping", "threads", "way_back")),
+    *(f"core/runtime/{name}.py" for name in ("git", "items", "startup", "stopping", "way_back")),
 }
 """They decide no result. A name that one of them only passes on counts where it is defined."""
 HARMLESS_TO = dict.fromkeys(("compute_flow", "parse_text"), ("core/params/data.py",))
