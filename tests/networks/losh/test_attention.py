@@ -6,8 +6,8 @@ import torch
 from losh.networks.losh import layers
 
 
-@pytest.mark.parametrize("padded", [True, False])
-def test_many_scores_give_the_same_draws_and_gradients_and_keep_less(padded, monkeypatch):
+@pytest.mark.parametrize(("padded", "queries"), [(True, 4 * 50), (False, 20)])
+def test_many_scores_give_the_same_draws_and_gradients_and_keep_less(padded, queries, monkeypatch):
     attention = layers.Attention(8, 2, dropout=0.3)
     x, keys = torch.randn(3, 50, 8, requires_grad=True), torch.randn(3, 70, 8, requires_grad=True)
     pad = torch.arange(70) >= torch.tensor([[70], [9], [0]]) if padded else None
@@ -27,7 +27,7 @@ def test_many_scores_give_the_same_draws_and_gradients_and_keep_less(padded, mon
 
     expected, usual = step()
     monkeypatch.setattr(layers, "_MANY_SCORES", 1)
-    monkeypatch.setattr(layers, "_SCORES_AT_ONCE", 4 * 50 * 70)
+    monkeypatch.setattr(layers, "_SCORES_AT_ONCE", queries * 70)
     found, lean = step()
     torch.testing.assert_close(found, expected)
     scores = 3 * 2 * 50 * 70

@@ -150,11 +150,11 @@ def _attention_with_dropout(
 ) -> Tensor:
     """Compute `scaled_dot_product_attention` with its random draws, keeping one byte per score.
 
-    A CPU has no fused attention with dropout, and would keep twelve. Here a few heads at a time are
-    computed again in the backward pass. q is [M, heads, N, d], mask [M, 1, 1, S] or None.
+    A CPU has no fused attention with dropout, and would keep twelve. Here they are computed again,
+    a few at a time, in the backward pass. q is [M, heads, N, d], mask [M, 1, 1, S] or None.
     """
 
-    def attend(q: Tensor, k: Tensor, v: Tensor, bias: Tensor, kept: Tensor) -> Tensor:
+    def attend(q: Tensor, kept: Tensor, k: Tensor, v: Tensor, bias: Tensor) -> Tensor:
         scores = torch.baddbmm(bias, q, k.mT, alpha=q.shape[-1] ** -0.5)
         return scores.softmax(-1).mul(kept) @ v / (1 - p)
 
@@ -163,10 +163,12 @@ def _attention_with_dropout(
     bias = q.new_zeros(*rows, 1, keys)
     bias = bias if mask is None else bias.masked_fill(~mask, -math.inf)
     heads = max(1, _SCORES_AT_ONCE // (q.shape[2] * keys))
-    parts = zip(*(x.flatten(0, 1).split(heads) for x in (q, k, v, bias, kept)), strict=True)
-    attended = [
-        checkpoint(attend, *x, use_reentrant=False, preserve_rng_state=False) for x in parts
-    ]
+    queries = max(1, _SCORES_AT_ONCE // keys)
+    run = partial(checkpoint, attend, use_reentrant=False, preserve_rng_state=False)
+    attended = []
+    for parts in zip(*(x.flatten(0, 1).split(heads) for x in (q, kept, k, v, bias)), strict=True):
+        runs = zip(parts[0].split(queries, 1), parts[1].split(queries, 1), strict=True)
+        attended.append(torch.cat([run(*some, *parts[2:]) for some in runs], 1))
     return torch.cat(attended).unflatten(0, rows)
 
 
