@@ -120,7 +120,7 @@ def build(
     torch.manual_seed(0)
     params = read_params(case)
     encoder = None  # of the small model: it comes with the model
-    if case.size not in ("tiny", "small"):
+    if case.size in ("published", "full") or params.model.text_encoder == "roberta-base":
         roberta = roberta_config(50265, 768, 12, 12, 3072, 514)
         encoder = pipeline_class(params.model.base).make_text_encoder(params.model, roberta)
     model = build_model(params.model, params.pipeline, encoder)
