@@ -9,7 +9,7 @@ import pickle
 import shutil
 import sys
 from collections.abc import Iterator, Mapping
-from dataclasses import is_dataclass
+from dataclasses import fields, is_dataclass
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -93,4 +93,4 @@ def _tensors(value: Any) -> Iterator[Tensor]:
     elif isinstance(value, Mapping):
         yield from _tensors([*value.values()])
     elif is_dataclass(value):
-        yield from _tensors(vars(value))
+        yield from _tensors([getattr(value, field.name) for field in fields(value)])
