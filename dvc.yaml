@@ -238,9 +238,9 @@ stages:
         - src/losh/data/clips/samples.py
         - src/losh/data/validation.py
         - src/losh/masking/candidates
-        - src/losh/masking/fallback/subjects.py
-        - src/losh/masking/fallback/untrained.py
-        - src/losh/masking/fallback/words.py
+        - src/losh/masking/trained_head/subjects.py
+        - src/losh/masking/trained_head/untrained.py
+        - src/losh/masking/trained_head/words.py
         - src/losh/masking/tracking
         - src/losh/masking/zero_shot
         - src/losh/networks/losh/cross_attention.py

@@ -20,7 +20,7 @@ from losh.networks.losh.header import FINE_TUNED
 
 BASES = ("mttr", "referformer", "sgmg")
 TOOL = (
-    *("bases/objects/", "masking/candidates/", "masking/fallback/", "masking/tracking/"),
+    *("bases/objects/", "masking/candidates/", "masking/trained_head/", "masking/tracking/"),
     *("masking/zero_shot/", "networks/pretrained/sam2.py", "predict/", "short_text/things.py"),
 )
 SCHEMA = {"bases/objects/parameters.py", "masking/zero_shot/__init__.py"}
@@ -82,7 +82,11 @@ def edit(monkeypatch, name):
         ({"train__start_from": "given.safetensors"}, "bases/objects/network.py", {"evaluate"}),
         ({"model__base": "objects"}, "masking/candidates/rules.py", {"evaluate"}),
         ({"train__fallback": "losh_sam2"}, "bases/objects/network.py", {"train", "evaluate"}),
-        ({"train__fallback": "losh_sam2"}, "masking/fallback/subjects.py", {"train", "evaluate"}),
+        (
+            {"train__fallback": "losh_sam2"},
+            "masking/trained_head/subjects.py",
+            {"train", "evaluate"},
+        ),
     ],
 )
 def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_path, monkeypatch):

@@ -14,11 +14,11 @@ from losh.evaluate.cases import write_comparison
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
 from losh.evaluate.untrained import Untrained, score_untrained
-from losh.masking.fallback.model import TrainedFirst
-from losh.masking.fallback.requests import Vocabulary
-from losh.masking.fallback.subjects import Subject
-from losh.masking.fallback.untrained import answers_file
 from losh.masking.segmenters.segmenter import Segmenter
+from losh.masking.trained_head.model import TrainedFirst
+from losh.masking.trained_head.requests import Vocabulary
+from losh.masking.trained_head.subjects import Subject
+from losh.masking.trained_head.untrained import answers_file
 from losh.short_text.wording import subject_name
 
 SUBJECTS = "subjects.json"

@@ -8,9 +8,9 @@ import cv2
 import numpy as np
 
 from losh.data.clips.samples import Sample, group_samples
-from losh.masking.fallback.lessons import Ids, Lesson
-from losh.masking.fallback.subjects import Pair
-from losh.masking.fallback.words import Embed
+from losh.masking.trained_head.lessons import Ids, Lesson
+from losh.masking.trained_head.subjects import Pair
+from losh.masking.trained_head.words import Embed
 
 FOREIGN = ""
 SIDES = {"left": (0, -1), "right": (0, 1), "top": (1, -1), "bottom": (1, 1)}

@@ -100,7 +100,7 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
         table = read_expressions(root / "short_text" / f"{name}.csv")
         subjects = None
         if params.fallback_model:
-            from losh.masking.fallback.subjects import Groundwork
+            from losh.masking.trained_head.subjects import Groundwork
 
             subjects = Groundwork.read(root, name).subjects
         videos = held_out_videos(name, table, params, store.index, subjects)

@@ -155,7 +155,7 @@ def _train(
     training = without_held_out(drawn, held_out)
     asked, study = training, None
     if params.fallback_model:
-        from losh.masking.fallback.decision import Study  # imports the chooser
+        from losh.masking.trained_head.decision import Study  # imports the chooser
 
         study = Study(params, root)
         samples = asked = study.syllabus.samples()

@@ -24,7 +24,7 @@ from losh.data.download import download
 from losh.data.download.versions import version_of
 from losh.data.flow import compute
 from losh.masking.candidates.stored import write_candidates
-from losh.masking.fallback import untrained
+from losh.masking.trained_head import untrained
 from losh.masking.zero_shot import find
 from losh.networks.pretrained.weights import Weights
 

@@ -102,8 +102,8 @@ def _stored(folder: Path, device: torch.device, options: Options) -> Segmenter |
 
 
 def _trained_first(network: NetworkSegmenter, device: torch.device, options: Options) -> Segmenter:
-    from losh.masking.fallback.model import CHUNK, TrainedFirst
-    from losh.masking.fallback.subjects import UNTRAINED
+    from losh.masking.trained_head.model import CHUNK, TrainedFirst
+    from losh.masking.trained_head.subjects import UNTRAINED
 
     predictor, stored, features = network.predictor, options.stored, None
     if stored and (stored / UNTRAINED).is_file():  # the stages have seen this dataset's videos

@@ -7,9 +7,9 @@ import torch
 from losh.core.params import ZeroShotParams
 from losh.masking.candidates.key_frames import KeyFrame
 from losh.masking.candidates.trained import EMBEDDED, TrainedChooser
-from losh.masking.fallback.choosing import choose
-from losh.masking.fallback.tracks import add_mask, empty_track
-from losh.masking.fallback.words import describe
+from losh.masking.trained_head.choosing import choose
+from losh.masking.trained_head.tracks import add_mask, empty_track
+from losh.masking.trained_head.words import describe
 
 SQUARES = [  # the side, and per frame the growth and the way down
     (30, 0, 0),

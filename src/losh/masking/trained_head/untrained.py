@@ -25,8 +25,8 @@ from losh.core.runtime.stage import SCRATCH, draw, fingerprint, library_versions
 from losh.data.clips.samples import read_expressions
 from losh.data.validation import VALID, held_out_videos
 from losh.masking.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
-from losh.masking.fallback.subjects import UNTRAINED, Groundwork
-from losh.masking.fallback.words import kind_of, kinds_of
+from losh.masking.trained_head.subjects import UNTRAINED, Groundwork
+from losh.masking.trained_head.words import kind_of, kinds_of
 from losh.masking.zero_shot.find import Search, Task, find_candidates, find_in_stored_video
 
 if TYPE_CHECKING:

@@ -16,9 +16,9 @@ import numpy as np
 from losh.core.media.decoding import NOTHING
 from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import Sample, group_samples
-from losh.masking.fallback.pieces import is_thin
-from losh.masking.fallback.subjects import CORES, Pair, Subject
-from losh.masking.fallback.words import Description, describe, is_ranking
+from losh.masking.trained_head.pieces import is_thin
+from losh.masking.trained_head.subjects import CORES, Pair, Subject
+from losh.masking.trained_head.words import Description, describe, is_ranking
 
 DOUBT = 0.05
 """Weight of a pixel that may show an unlabelled like thing. The dense head's loss leaves out those

@@ -7,8 +7,8 @@ import torch
 
 from losh.core.media.videos import StoredFrame
 from losh.legacy.fallback import at_places
-from losh.masking.fallback.pieces import confirmed, parted, sharpened, steadied
 from losh.masking.inference.tracker import PredictedObject
+from losh.masking.trained_head.pieces import confirmed, parted, sharpened, steadied
 
 
 def columns(*spans):

@@ -27,9 +27,9 @@ from losh.evaluate.protocols import Protocol
 from losh.evaluate.report.dataset import Workspace, dataset_section
 from losh.legacy.fallback import with_foreign
 from losh.masking.candidates.candidate import Candidate, Ranking
-from losh.masking.fallback.decision import estimate_for_others
-from losh.masking.fallback.subjects import Groundwork
 from losh.masking.tracking.follower import Follower
+from losh.masking.trained_head.decision import estimate_for_others
+from losh.masking.trained_head.subjects import Groundwork
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders

@@ -23,15 +23,15 @@ from losh.core.runtime.files import read_json
 from losh.core.runtime.progress import Progress
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
 from losh.masking.candidates.trained import TrainedChooser
-from losh.masking.fallback.choosing import choose
-from losh.masking.fallback.footage import Footage, scene_of
-from losh.masking.fallback.pieces import confirmed, parted, sharpened, steadied
-from losh.masking.fallback.requests import Drawing, Request, Vocabulary
-from losh.masking.fallback.subjects import CORES, Subject
-from losh.masking.fallback.tracks import Flow, Tracks, add_mask, empty_track
-from losh.masking.fallback.untrained import stored_answers
-from losh.masking.fallback.words import Embed, kind_of, synonym_of
 from losh.masking.inference.tracker import WholeVideoTracker
+from losh.masking.trained_head.choosing import choose
+from losh.masking.trained_head.footage import Footage, scene_of
+from losh.masking.trained_head.pieces import confirmed, parted, sharpened, steadied
+from losh.masking.trained_head.requests import Drawing, Request, Vocabulary
+from losh.masking.trained_head.subjects import CORES, Subject
+from losh.masking.trained_head.tracks import Flow, Tracks, add_mask, empty_track
+from losh.masking.trained_head.untrained import stored_answers
+from losh.masking.trained_head.words import Embed, kind_of, synonym_of
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.wording import class_of

@@ -2,9 +2,9 @@
 
 import pytest
 
-from losh.masking.fallback.requests import Vocabulary
-from losh.masking.fallback.subjects import Subject
-from losh.masking.fallback.words import describe, kind_of, kinds_of
+from losh.masking.trained_head.requests import Vocabulary
+from losh.masking.trained_head.subjects import Subject
+from losh.masking.trained_head.words import describe, kind_of, kinds_of
 
 
 def subject(kind, *texts, whole=(), several=True):

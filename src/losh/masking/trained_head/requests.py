@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from losh.masking.fallback.subjects import Pair, Subject
-from losh.masking.fallback.words import Description, describe, kind_of, kinds_meant, phrases_for
+from losh.masking.trained_head.subjects import Pair, Subject
+from losh.masking.trained_head.words import Description, describe, kind_of, kinds_meant, phrases_for
 from losh.short_text.colours import BASIC_COLOURS
 from losh.short_text.wording import count_of
 

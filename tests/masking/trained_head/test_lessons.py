@@ -10,9 +10,9 @@ import torch
 from losh.bases.light.dense import DenseObjective
 from losh.bases.light.parameters import Losses
 from losh.data.clips.samples import Sample
-from losh.masking.fallback.lessons import DOUBT, Cores, Syllabus
-from losh.masking.fallback.subjects import CORES
-from losh.masking.fallback.words import kinds_of
+from losh.masking.trained_head.lessons import DOUBT, Cores, Syllabus
+from losh.masking.trained_head.subjects import CORES
+from losh.masking.trained_head.words import kinds_of
 from losh.networks.losh.structures import Targets
 
 PLACES = {"1": 20, "2": 40, "3": 80, "": 110}

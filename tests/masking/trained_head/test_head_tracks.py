@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from losh.core.media.masks import decode
-from losh.masking.fallback.tracks import FLOW_SIDE, Tracks
+from losh.masking.trained_head.tracks import FLOW_SIDE, Tracks
 
 
 def tracked(frames, flow=0):

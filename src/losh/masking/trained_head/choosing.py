@@ -19,8 +19,8 @@ from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.regions import region_of
 from losh.masking.candidates.rules import salience, stated
 from losh.masking.candidates.trained import TrainedChooser, object_of
-from losh.masking.fallback.changes import amounts
-from losh.masking.fallback.words import Description, plainer
+from losh.masking.trained_head.changes import amounts
+from losh.masking.trained_head.words import Description, plainer
 from losh.short_text.negation import EXCEPT
 from losh.short_text.things import ALL, COUNTS, singular
 from losh.short_text.wording import count_of, is_negated

@@ -12,9 +12,9 @@ from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.masks import encode
 from losh.masking.candidates.candidate import Candidate
-from losh.masking.fallback.pieces import nearest
 from losh.masking.tracking.pictures import quick_flow
 from losh.masking.tracking.thresholds import HIDDEN, ON_OTHERS
+from losh.masking.trained_head.pieces import nearest
 
 FLOW_SIDE = 192
 """Pixels of both sides at which flow is estimated."""

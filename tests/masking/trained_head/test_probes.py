@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pandas as pd
 
-from losh.masking.fallback.untrained import _probes, _sample
+from losh.masking.trained_head.untrained import _probes, _sample
 
 
 def test_a_subject_is_tried_by_the_sentences_of_the_instance_that_its_frames_show():

@@ -9,8 +9,8 @@ from losh.data.clips.batches import GlobalBatches
 from losh.data.clips.samples import Sample
 from losh.data.validation import held_out_videos
 from losh.legacy.fallback import FOREIGN, Reading, read_as, with_foreign
-from losh.masking.fallback.subjects import Subject
-from losh.masking.fallback.words import synonym_of
+from losh.masking.trained_head.subjects import Subject
+from losh.masking.trained_head.words import synonym_of
 from losh.short_text.wording import places_of, subject_name
 
 

@@ -21,16 +21,16 @@ from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
 from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.validation import held_out_videos
-from losh.masking.fallback.footage import FAMILIAR, Footage, likeness, scene_of
-from losh.masking.fallback.lessons import Syllabus
-from losh.masking.fallback.model import CHUNK, TrainedFirst
-from losh.masking.fallback.subjects import MARGIN, Groundwork, Subject
-from losh.masking.fallback.untrained import compared_masks
-from losh.masking.fallback.words import describe
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.overlap import Overlap
 from losh.masking.inference.predictor import Predictor
 from losh.masking.inference.tracker import WholeVideoTracker
+from losh.masking.trained_head.footage import FAMILIAR, Footage, likeness, scene_of
+from losh.masking.trained_head.lessons import Syllabus
+from losh.masking.trained_head.model import CHUNK, TrainedFirst
+from losh.masking.trained_head.subjects import MARGIN, Groundwork, Subject
+from losh.masking.trained_head.untrained import compared_masks
+from losh.masking.trained_head.words import describe
 
 UNCHECKED = 0.5
 """Where no clip is held out, the head answers for subjects on which the untrained model is worse
