@@ -6,7 +6,6 @@ objects like any other.
 
 from __future__ import annotations
 
-import math
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -14,22 +13,17 @@ from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Any
 
-import numpy as np
-
 from losh.core.media.masks import share_within
-from losh.core.media.resizing import resize_frame
 from losh.core.media.videos import StoredVideo, Video, frames_from
 from losh.core.runtime.files import read_json
-from losh.core.runtime.progress import Progress
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
 from losh.masking.candidates.trained import TrainedChooser
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.choosing import choose
+from losh.masking.trained_head.detection import detect
 from losh.masking.trained_head.footage import Footage, scene_of
-from losh.masking.trained_head.pieces import confirmed, parted, sharpened, steadied
-from losh.masking.trained_head.requests import Drawing, Request, Vocabulary
-from losh.masking.trained_head.subjects import CORES, Subject
-from losh.masking.trained_head.tracks import Flow, Tracks, add_mask, empty_track
+from losh.masking.trained_head.requests import Request, Vocabulary
+from losh.masking.trained_head.subjects import Subject
 from losh.masking.trained_head.untrained import stored_answers
 from losh.masking.trained_head.words import Embed, kind_of, synonym_of
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
@@ -41,8 +35,6 @@ SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5
 "Vocal cord" reaches both with "vocal fold", and "tongue" neither."""
 CHUNK = 8
 """Frames at once for the head, whose masks do not depend on that number."""
-GAP = 0.02
-"""Half the width of a thing that may lie across another, as a share of the frame's height."""
 
 
 @dataclass(frozen=True)
@@ -139,7 +131,8 @@ class TrainedFirst(LoshSam2):
         """Return each sentence's ranking of the head's objects."""
         if not requests:
             return {}
-        wholes, parts = self._objects(video, [*requests.values()])
+        assert self.network is not None
+        wholes, parts = detect(self.network, self.record, video, [*requests.values()])
         key_frames, rankings = cache(partial(self.key_frames, video)), {}
         for sentence, request in requests.items():
             whole = wholes[request.drawing]
@@ -154,38 +147,6 @@ class TrainedFirst(LoshSam2):
             others = [replace(one, score=0.0) for one in like if not _lies_in(one, whole)]
             rankings[sentence] = replace(ranking, options=[*ranking.options, *others])
         return rankings
-
-    def _objects(
-        self, video: Video, requests: Sequence[Request]
-    ) -> tuple[dict[Drawing, Candidate], dict[Drawing, Tracks]]:
-        """Return each drawing as one object and, where a request needs that, as several."""
-        assert self.network is not None
-        likes = {one.drawing: one.like for one in requests if not one.is_whole}
-        likes = dict.fromkeys(one.like for one in requests if one.like) | likes
-        parts = {drawing: Tracks(video.count) for drawing in likes}
-        wholes = {x: empty_track(video.count) for x in (*parts, *(r.drawing for r in requests))}
-        pairs = sorted({pair for one in wholes for pair in (*one.shown, *one.barred)})
-        has_cores = self.record.get("cores")
-        pairs += [CORES] * bool(parts and has_cores)
-        frames, size, flow = steadied(self.network.start(video, pairs)), video.size, Flow()
-        bar = Progress(frames, "mask frames", video.count, unit="frame", leave=False)
-        for t, (image, objects) in enumerate(bar):
-            image = resize_frame(image, size)  # pictures of a folder may differ by a pixel
-            cell = math.ceil(size[0] / objects[0].logits[0].shape[1])  # in px
-            radius = max(cell // 2, 1) if has_cores else cell  # format 5 has coarser outlines
-            maps = {pair: one.probability(size) for pair, one in zip(pairs, objects, strict=True)}
-            masks, probabilities = {}, {one: one.probability(maps) for one in wholes}
-            for drawing, probability in probabilities.items():
-                mask = sharpened(probability, image, radius) > self.network.predictor.threshold
-                masks[drawing] = confirmed(mask, probability)
-                add_mask(wholes[drawing], t, masks[drawing], probability)
-            moves = flow.add(image) if parts else np.empty(0)
-            cores = maps[CORES] if CORES in maps else np.ones(size)
-            for drawing, like in likes.items():
-                kind = masks[like] if like else None
-                labels = parted(masks[drawing], cores, kind, round(GAP * size[0]))
-                parts[drawing].add(t, labels, probabilities[drawing], moves)
-        return wholes, parts
 
     def _untrained(self, video: Video, sentences: Expressions) -> list[Ranking]:
         if self.stored is None or not isinstance(video, StoredVideo):
