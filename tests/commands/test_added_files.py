@@ -197,8 +197,9 @@ def test_where_both_sides_changed_both_ways_are_named(mine, is_fetched):
     assert Path(f"{SOURCE}.previous", name).read_bytes().endswith(b"mine")
 
 
+@pytest.mark.parametrize("year", [2001, 2037])  # two people's clocks need not agree
 @pytest.mark.parametrize("join", ["merge -Xtheirs", "rebase -Xours", "checkout"])
-def test_committed_edits_that_a_merge_dropped_are_named(join):
+def test_committed_edits_that_a_merge_dropped_are_named(join, year, monkeypatch):
     commit()
     git("checkout", "-qb", "theirs")
     edit(THEIRS)
@@ -207,6 +208,7 @@ def test_committed_edits_that_a_merge_dropped_are_named(join):
     dvc("checkout")
     edit(MINE)
     commit()
+    monkeypatch.setenv("GIT_COMMITTER_DATE", f"{year}-01-01T00:00:00Z")
     git(*join.split(), "theirs")
     advice = refusal()
     assert "dvc pull" in advice

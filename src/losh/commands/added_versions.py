@@ -114,7 +114,8 @@ class Added:
     def history(self, *revs: str) -> dict[str, str]:
         """Return digest -> the first commit that has it, up to `revs`; the newest digest first."""
         tips = [tip.id for tip in self._commits(revs)]
-        walk = self._git.get_walker(tips) if tips else []
+        # By date, a merge may come after its parent: clocks differ, and count whole seconds.
+        walk = self._git.get_walker(tips, order="topo") if tips else []
         return dict(self._digests(entry.commit for entry in walk))
 
     @cached_property
