@@ -238,10 +238,10 @@ stages:
         - src/losh/data/clips/samples.py
         - src/losh/data/validation.py
         - src/losh/masking/candidates
+        - src/losh/masking/tracking
         - src/losh/masking/trained_head/subjects.py
         - src/losh/masking/trained_head/untrained.py
         - src/losh/masking/trained_head/words.py
-        - src/losh/masking/tracking
         - src/losh/masking/zero_shot
         - src/losh/networks/losh/cross_attention.py
         - src/losh/networks/losh/files.py

@@ -1,4 +1,4 @@
-"""Did training pay? Each subject's scores before and after it, with pictures, and what to label."""
+"""Did training help? Each subject's scores before and after it, with pictures, and what to label."""
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial

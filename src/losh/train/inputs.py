@@ -100,9 +100,9 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
         table = read_expressions(root / "short_text" / f"{name}.csv")
         subjects = None
         if params.fallback_model:
-            from losh.masking.trained_head.subjects import Groundwork
+            from losh.masking.trained_head.subjects import Baseline
 
-            subjects = Groundwork.read(root, name).subjects
+            subjects = Baseline.read(root, name).subjects
         videos = held_out_videos(name, table, params, store.index, subjects)
         found += [s for s in samples if s.dataset == name and s.video in videos]
         valid = table[table["video"].isin(videos) & (table["split"] == VALID)]

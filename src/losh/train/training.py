@@ -155,10 +155,10 @@ def _train(
     training = without_held_out(drawn, held_out)
     asked, study = training, None
     if params.fallback_model:
-        from losh.masking.trained_head.decision import Study  # imports the chooser
+        from losh.masking.trained_head.validation import Validation  # imports the chooser
 
-        study = Study(params, root)
-        samples = asked = study.syllabus.samples()
+        study = Validation(params, root)
+        samples = asked = study.targets.samples()
     groups = group_samples(asked, options.expressions_per_window)
     if processes.is_main:
         print(
@@ -203,7 +203,7 @@ def _train(
     @cache
     def judged(epoch: int) -> tuple[dict[str, Any], dict[str, float]]:
         assert study is not None
-        return study.judge(predictor)
+        return study.run(predictor)
 
     def scored() -> dict[str, float]:
         if study is None:

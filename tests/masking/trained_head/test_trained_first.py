@@ -28,8 +28,8 @@ from losh.evaluate.report.dataset import Workspace, dataset_section
 from losh.legacy.fallback import with_foreign
 from losh.masking.candidates.candidate import Candidate, Ranking
 from losh.masking.tracking.follower import Follower
-from losh.masking.trained_head.decision import estimate_for_others
-from losh.masking.trained_head.subjects import Groundwork
+from losh.masking.trained_head.subjects import Baseline
+from losh.masking.trained_head.validation import estimate_for_others
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
@@ -104,7 +104,7 @@ def test_each_subject_goes_to_the_model_that_won_on_valid(study):
 
 
 def test_no_choice_rests_on_a_test_clip(study):
-    scores, table = Groundwork.read(study[0] / "data", NAME).scores, subjects_of(study[0])
+    scores, table = Baseline.read(study[0] / "data", NAME).scores, subjects_of(study[0])
     for name in "square", "disc":
         assert scores[name] == [
             pytest.approx(table[name]["splits"]["valid"]["untrained"], abs=1e-4)

@@ -29,7 +29,7 @@ OF_A_BASE = ("train", "evaluate")
 TOOL = "tool"
 """Among the bases, this name says that those stages may run `OF_THE_TOOL`."""
 OF_THE_TOOL = (
-    *(f"masking/{name}/" for name in ("candidates", "fallback", "tracking", "zero_shot")),
+    *(f"masking/{name}/" for name in ("candidates", "trained_head", "tracking", "zero_shot")),
     *(f"evaluate/{name}.py" for name in ("boxes", "outcomes", "subjects")),
     *("bases/objects/", "masking/segmenters/refined.py"),
 )

@@ -9,7 +9,7 @@ motion.
 | untrained.py | the stage find_candidates: what losh_sam2 scores, and how sentences are read |
 | words.py | a sentence's kind, the user's own words, and those for the chooser |
 | lessons.py | what the head is taught in each labelled frame |
-| decision.py | after training: which model answers for each subject |
+| validation.py | after training: which model answers for each subject |
 | subjects.py, footage.py | what the model file keeps of that |
 | model.py | from a sentence to its candidates |
 | pieces.py, tracks.py | masks to objects, objects to tracks |

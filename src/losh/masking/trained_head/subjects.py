@@ -10,7 +10,7 @@ from losh.core.runtime.files import read_json
 Pair = tuple[str, str]
 """A long and a short expression."""
 UNTRAINED = "untrained.json"
-"""The file of `Groundwork` in data/candidates/<name>."""
+"""The file of `Baseline` in data/candidates/<name>."""
 MARGIN = 0.02
 """J&F by which training must win; less is within the noise between seeds."""
 CORES: Pair = ("the inside of an object", "the inside of an object")
@@ -18,7 +18,7 @@ CORES: Pair = ("the inside of an object", "the inside of an object")
 
 
 @dataclass(frozen=True)
-class Groundwork:
+class Baseline:
     """What find_candidates prepares for a training with a fallback; nothing in it is of `test`."""
 
     subjects: dict[str, str]
@@ -33,7 +33,7 @@ class Groundwork:
     """That section of params.yaml."""
 
     @classmethod
-    def read(cls, root: Path, name: str) -> "Groundwork":
+    def read(cls, root: Path, name: str) -> "Baseline":
         """Read that of a dataset; `root` is the folder data/."""
         return cls(**read_json(root / "candidates" / name / UNTRAINED, "dvc repro"))
 
@@ -60,6 +60,8 @@ class Subject:
     """Whether its sentences tell objects of one video apart."""
 
     @property
-    def pays(self) -> bool:
+    def uses_head(self) -> bool:
         """Whether the trained network answers for it."""
         return self.trusted if self.trained is None else self.trained > self.untrained + MARGIN
+
+    pays = uses_head  # its name in earlier releases

@@ -25,7 +25,7 @@ from losh.core.runtime.stage import SCRATCH, draw, fingerprint, library_versions
 from losh.data.clips.samples import read_expressions
 from losh.data.validation import VALID, held_out_videos
 from losh.masking.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
-from losh.masking.trained_head.subjects import UNTRAINED, Groundwork
+from losh.masking.trained_head.subjects import UNTRAINED, Baseline
 from losh.masking.trained_head.words import kind_of, kinds_of
 from losh.masking.zero_shot.find import Search, Task, find_candidates, find_in_stored_video
 
@@ -41,7 +41,7 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
 
     A fallback masks the clips that are not trained on, up to `train.fallback_clips` of a split for
     each subject. Subjects that no held-out clip has are tried in a few training frames. Their
-    scores go into the `Groundwork`.
+    scores go into the `Baseline`.
 
     Raises:
         UserError: see `find_candidates`.
@@ -66,8 +66,8 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
     scores: dict[str, list[float]] = {}
     for text, score in _scores(store, out, {video: searches[video] for video in compared} | probes):
         scores.setdefault(subjects[text], []).append(score)
-    ground = Groundwork(subjects, {}, scores, compared, params.zero_shot.model_dump())
-    write_json(out / UNTRAINED, asdict(ground))
+    baseline = Baseline(subjects, {}, scores, compared, params.zero_shot.model_dump())
+    write_json(out / UNTRAINED, asdict(baseline))
 
 
 def stored_answers(

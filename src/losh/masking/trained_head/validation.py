@@ -28,7 +28,7 @@ from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.footage import FAMILIAR, Footage, likeness, scene_of
 from losh.masking.trained_head.lessons import Syllabus
 from losh.masking.trained_head.model import CHUNK, TrainedFirst
-from losh.masking.trained_head.subjects import MARGIN, Groundwork, Subject
+from losh.masking.trained_head.subjects import MARGIN, Baseline, Subject
 from losh.masking.trained_head.untrained import compared_masks
 from losh.masking.trained_head.words import describe
 
@@ -51,7 +51,7 @@ class _Score:
     overlap: Overlap
 
 
-class Study:
+class Validation:
     """A training with a fallback: what the head is taught, and how it is judged.
 
     Args:
@@ -61,24 +61,26 @@ class Study:
     def __init__(self, params: Params, root: Path) -> None:
         self.params, self.root, training = params, root, list[Sample]()
         self.stores = {name: FrameStore(root / "frames" / name) for name in params.train.datasets}
-        self.grounds = {name: Groundwork.read(root, name) for name in self.stores}
-        self.kinds = ChainMap(*(ground.subjects for ground in self.grounds.values()))
+        self.baselines = {name: Baseline.read(root, name) for name in self.stores}
+        self.kinds = ChainMap(*(one.subjects for one in self.baselines.values()))
         self.held_out: dict[Key, pd.DataFrame] = {}
         for name, store in self.stores.items():
             table = read_expressions(root / "short_text" / f"{name}.csv")
-            videos = held_out_videos(name, table, params, store.index, self.grounds[name].subjects)
+            videos = held_out_videos(
+                name, table, params, store.index, self.baselines[name].subjects
+            )
             training += build_samples(store, table[~table["video"].isin(videos)], True, dense=True)[
                 0
             ]
             self.held_out |= {(name, v): table[table["video"] == v] for v in sorted(videos)}
-        self.syllabus = Syllabus(training, self.kinds, self.stores)
+        self.targets = Syllabus(training, self.kinds, self.stores)
 
-    def judge(self, predictor: Predictor) -> tuple[dict[str, Any], dict[str, float]]:
+    def run(self, predictor: Predictor) -> tuple[dict[str, Any], dict[str, float]]:
         """Return the model file's entry `fallback`, and the head's IoUs in the held-out clips."""
         with torch.random.fork_rng(devices=[]):  # loading the chooser draws random numbers
             subjects, scores = self._best_readings(predictor)
         untrained = {
-            name: fmean([x for g in self.grounds.values() for x in g.scores.get(name, ())] or [0])
+            name: fmean([x for g in self.baselines.values() for x in g.scores.get(name, ())] or [0])
             for name in subjects
         }
         compared = [one for one in scores if self._is_compared(one.clip)]
@@ -111,7 +113,7 @@ class Study:
         The head keeps a sentence with a place only if it does better than the chooser. "The left
         ventricle" lies on the right of the picture.
         """
-        taught = {n: replace(one, trusted=True) for n, one in self.syllabus.subjects().items()}
+        taught = {n: replace(one, trusted=True) for n, one in self.targets.subjects().items()}
         subjects = {
             name: replace(
                 one, sentences=[p for p in one.sentences if not describe(p[0], name).where]
@@ -136,7 +138,7 @@ class Study:
             is_cached = index["split"] != "train" or index["stored"] == index["annotated"]
             features = caches.get(name) if is_cached else None
             model = TrainedFirst(
-                ZeroShotParams(**self.grounds[name].zero_shot),
+                ZeroShotParams(**self.baselines[name].zero_shot),
                 predictor.texts.device,
                 network=WholeVideoTracker(predictor, store.index["protocol"], CHUNK, features),
                 record=_record(subjects),
@@ -153,7 +155,7 @@ class Study:
                 yield _Score(self.kinds[row.text], (name, video), fmean(scores), overlap)
 
     def _is_compared(self, clip: Key) -> bool:
-        compared = self.grounds[clip[0]].compared
+        compared = self.baselines[clip[0]].compared
         return compared is None or clip[1] in compared
 
     @torch.no_grad()
@@ -174,7 +176,7 @@ class Study:
             )
             return np.array([scene_of(predictor, picture) for picture in pictures])
 
-        windows = self.syllabus.windows
+        windows = self.targets.windows
         scenes = scenes_of(sorted((s.dataset, s.video, s.window[s.annotated[0]]) for s in windows))
         alike = {}
         for name, video in self.held_out:
@@ -187,7 +189,7 @@ class Study:
 
 def compare_with_fallback(params: Params, predictor: Predictor, root: Path) -> dict[str, Any]:
     """Return what a model file says of its fallback: the subjects, and the training footage."""
-    return Study(params, root).judge(predictor)[0]
+    return Validation(params, root).run(predictor)[0]
 
 
 def estimate_for_others(trained: dict[str, float], untrained: dict[str, float]) -> float:
