@@ -370,7 +370,15 @@ stages:
         - stages/evaluate.py
         - src/losh/bases/${model.base}
         - src/losh/bases/deformable
-        - src/losh/core/media
+        - src/losh/core/media/containers.py
+        - src/losh/core/media/decoding.py
+        - src/losh/core/media/drawing.py
+        - src/losh/core/media/j_and_f.py
+        - src/losh/core/media/masks.py
+        - src/losh/core/media/resizing.py
+        - src/losh/core/media/stores.py
+        - src/losh/core/media/videos.py
+        - src/losh/core/media/windows.py
         - src/losh/core/params/evaluate.py
         - src/losh/core/params/model.py
         - src/losh/core/params/start.py

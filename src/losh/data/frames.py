@@ -13,7 +13,8 @@ from typing import Any
 import cv2
 import numpy as np
 
-from losh.core.media.decoding import VOID, decode_image, encode_mask
+from losh.core.media.decoding import VOID, decode_image
+from losh.core.media.masks import Rle, area, encode_mask
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
 from losh.core.runtime.files import (
@@ -208,16 +209,16 @@ def pack_video(
             suffix = ".png" if encoded[t].startswith(PNG_SIGNATURE) else ".jpg"
             add_to_zip(archive, f"frames/{t:06d}{suffix}", encoded[t])
         for t, source in sorted(sources.items()):
-            masks = reader.masks(video, source)
+            masks = _codes(reader, video, source)
             if reader.protocol in ("a2d", "refcoco"):
                 # An absent object is not listed at all there, so an empty mask is a fault.
                 without_pixels += [
                     f"{video.masks_at(source)}: the mask of instance {name} has no pixel"
                     for name, mask in masks.items()
-                    if not mask.any()
+                    if not area(mask)
                 ]
             instances[str(t)] = sorted(
-                name for name, mask in masks.items() if mask.any() and name != str(VOID)
+                name for name, mask in masks.items() if area(mask) and name != str(VOID)
             )
             add_to_zip(archive, f"masks/{t:06d}.json", _encode_masks(masks, size))
     return {
@@ -326,8 +327,15 @@ def _clamp(video: Video, usable: int) -> tuple[dict[int, int], list[str]]:
     return sources, notes
 
 
-def _encode_masks(masks: dict[str, np.ndarray], frame_size: tuple[int, int]) -> bytes:
-    """Encode each instance as COCO RLE, at the size of the annotation, not of the frame."""
-    size = next((mask.shape for mask in masks.values()), frame_size)
-    runs = {name: encode_mask(mask)["counts"] for name, mask in masks.items()}
+def _codes(reader: DatasetReader, video: Video, frame: int) -> dict[str, Rle]:
+    """Return a frame's masks encoded. A reader of crowds does that without whole-frame masks."""
+    if hasattr(reader, "mask_codes"):
+        return reader.mask_codes(video, frame)
+    return {name: encode_mask(mask) for name, mask in reader.masks(video, frame).items()}
+
+
+def _encode_masks(masks: dict[str, Rle], frame_size: tuple[int, int]) -> bytes:
+    """Write each instance as COCO RLE, at the size of the annotation, not of the frame."""
+    size = next((mask["size"] for mask in masks.values()), frame_size)
+    runs = {name: mask["counts"] for name, mask in masks.items()}
     return json.dumps({"size": size, "instances": runs}, sort_keys=True).encode()

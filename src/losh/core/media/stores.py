@@ -3,6 +3,8 @@
 import hashlib
 import json
 import zipfile
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -11,7 +13,7 @@ import h5py
 import numpy as np
 
 from losh.core.media.decoding import VOID, decode_image
-from losh.core.media.masks import decode
+from losh.core.media.masks import Rle, decode
 from losh.core.runtime.files import OpenFiles, quoted, read_json
 from losh.errors import UserError
 
@@ -47,6 +49,33 @@ class _Store:
 
     def _path(self, video: str) -> Path:
         return self.root / f"{quoted(video)}{self.suffix}"
+
+
+@dataclass(frozen=True)
+class Annotation(Mapping[str, np.ndarray]):
+    """The masks of a frame by instance, bool [H, W]. Each is decoded when it is asked for."""
+
+    codes: dict[str, Rle]
+    size: tuple[int, int]
+    """Of the masks, which may differ from that of the stored frame."""
+    void_code: Rle | None = None
+
+    def __getitem__(self, instance: str) -> np.ndarray:
+        return decode(self.codes[instance])
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.codes)
+
+    def __len__(self) -> int:
+        return len(self.codes)
+
+    def mask(self, instance: str) -> np.ndarray:
+        """Return the mask of an instance; empty where the frame does not show it."""
+        return self[instance] if instance in self.codes else np.zeros(self.size, bool)
+
+    def void(self) -> np.ndarray:
+        """Return the pixels that are not scored; mostly there are none."""
+        return decode(self.void_code) if self.void_code else np.zeros(self.size, bool)
 
 
 class FrameStore(_Store):
@@ -91,7 +120,15 @@ class FrameStore(_Store):
 
         Instances without a pixel are included; void is not an instance.
         """
-        return self._masks(video, t, void=False)
+        return dict(self.annotation(video, t))
+
+    def annotation(self, video: str, t: int) -> Annotation:
+        """Return `masks` still encoded, which suits a large frame with many objects."""
+        entry = json.loads(self._read(video, f"masks/{t:06d}.json"))
+        size, runs = entry["size"], entry["instances"]
+        codes = {name: {"size": size, "counts": counts} for name, counts in runs.items()}
+        void = codes.pop(str(VOID), None)
+        return Annotation(codes, (size[0], size[1]), void)
 
     def masks_digest(self, video: str) -> str:
         """Return a digest of a video's masks, from the checksums in its zip."""
@@ -107,15 +144,8 @@ class FrameStore(_Store):
 
         None where it has none.
         """
-        return self._masks(video, t, void=True).get(str(VOID))
-
-    def _masks(self, video: str, t: int, void: bool) -> dict[str, np.ndarray]:
-        entry = json.loads(self._read(video, f"masks/{t:06d}.json"))
-        return {
-            name: decode({"size": entry["size"], "counts": code})
-            for name, code in entry["instances"].items()
-            if (name == str(VOID)) == void
-        }
+        code = self.annotation(video, t).void_code
+        return decode(code) if code else None
 
     def _read(self, video: str, *names: str) -> bytes:
         """Return the bytes of the first of `names` that the video's zip has."""
