@@ -57,8 +57,12 @@ stages:
       deps:
         - stages/download.py
         - src/losh/core/media/containers.py
+        - src/losh/core/media/contrast.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
+        - src/losh/core/media/patches.py
+        - src/losh/core/media/pictures.py
+        - src/losh/core/media/tiffs.py
         - src/losh/core/params/data.py
         - src/losh/core/runtime/spreadsheets.py
         - src/losh/core/tables.py
@@ -81,8 +85,12 @@ stages:
       deps:
         - stages/extract_frames.py
         - src/losh/core/media/containers.py
+        - src/losh/core/media/contrast.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
+        - src/losh/core/media/patches.py
+        - src/losh/core/media/pictures.py
+        - src/losh/core/media/tiffs.py
         - src/losh/core/media/windows.py
         - src/losh/core/params/data.py
         - src/losh/data/datasets

@@ -19,8 +19,8 @@ import numpy as np
 
 import losh
 from losh.bases.objects.scenes import RIGHT
-from losh.core.media.decoding import read_image
 from losh.core.media.masks import Box, box_iou, box_of, encode
+from losh.core.media.pictures import read_image
 from losh.core.runtime.files import content_digest, read_json, write_json
 from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.machine import keep_freed_memory

@@ -12,6 +12,7 @@ from PIL import Image, ImageDraw, ImageFont, ImageOps
 
 from losh.core.media.decoding import decode_image
 from losh.core.media.drawing import outline, overlay
+from losh.core.media.masks import area, decode
 from losh.core.runtime.files import atomic_write
 from losh.data.datasets.folder import Reader
 from losh.data.datasets.reader import Expression, Video
@@ -62,8 +63,8 @@ def _strips(
     """Yield a strip per instance, uint8 [h, WIDTH, 3]: frames from its first mask to its last."""
     visible = defaultdict(list)
     for t in video.annotated:
-        for instance, mask in reader.masks(video, t).items():
-            if mask.any():
+        for instance, mask in reader.mask_codes(video, t).items():
+            if area(mask):
                 visible[instance].append(t)
     shown = {}
     for instance in texts:
@@ -73,18 +74,18 @@ def _strips(
     for t, (frame, name) in enumerate(reader.frames(video)):
         if wanting := [instance for instance in texts if t in shown[instance]]:
             picture = _tile(decode_image(frame, name) if isinstance(frame, bytes) else frame)
-            masks = reader.masks(video, t)
+            masks = reader.mask_codes(video, t)
             for instance in wanting:
                 tile = picture
                 if instance in masks:
-                    mask = _tile(masks[instance] * np.uint8(255)) > 0
+                    mask = _tile(decode(masks[instance]) * np.uint8(255)) > 0
                     tile = outline(overlay(picture, mask), mask, (255, 255, 255))
                 tiles[instance].append(
                     (video.frame_names[t] if video.frame_names else str(t), tile)
                 )
     for instance, expressions in texts.items():
         seen = f"in {len(visible[instance])} of {len(video.annotated)} annotated frames"
-        title = f"{video.video} ({video.split}), object {instance}, {seen}"
+        title = f"{video.video} ({video.split}), object {instance[:60]}, {seen}"
         yield _strip(title, [one.text for one in expressions], tiles[instance])
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from PIL import Image
 
-from losh.core.media.decoding import read_image
+from losh.core.media.pictures import read_image
 from losh.core.runtime.files import copy_file, write_json
 from losh.core.runtime.spreadsheets import write_table
 from losh.data.datasets.folder import MASKS, VIDEOS

@@ -11,6 +11,7 @@ import av
 import numpy as np
 
 from losh.core.media.decoding import shown_stream
+from losh.core.media.pictures import frame_count, is_raw
 from losh.core.params import (
     FolderParams,
     FramesParams,
@@ -25,7 +26,7 @@ from losh.data.datasets.folder import MASKS, VIDEOS, read_frames, read_runs
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
 from losh.data.datasets.sources import archives_in, needs_unpacking, unpacked_folder
 from losh.data.download.fetch import MARKS
-from losh.data.download.folder_media import IMAGES, visible
+from losh.data.download.folder_media import frames_in, label_files, visible
 from losh.data.download.versions import files_of, place_of
 from losh.data.flow.compute import neighbour_pairs, running_size
 from losh.data.frames import encode_frame, frames_of_windows
@@ -216,10 +217,11 @@ def _published(reader: DatasetReader, frames: FramesParams) -> _Survey:
 
 def _own_folder(root: Path, frames: FramesParams) -> _Survey:
     def measure(media: Path) -> _Typical:
-        images = [path.name for path in visible(media) if path.suffix.lower() in IMAGES]
+        images = frames_in(media)
         name, length = media.name if images else media.stem, len(images) or _length(media)
         runs = root / MASKS / f"{name}.json"
         masks = len(read_runs(runs) if runs.is_file() else visible(root / MASKS / name))
+        masks = masks or length * bool(label_files(root, name))
         size, each = _measured(next(read_frames(media, images[:1])), frames)
         return _Typical(True, length, _spread(masks, length), size, each)
 
@@ -246,6 +248,8 @@ def _measured(
 
 def _length(path: Path) -> int:
     """Return the number of frames that a file's header promises; a picture has one."""
+    if is_raw(path):
+        return frame_count(path)
     with av.open(str(path), metadata_errors="ignore") as container:
         stream: Any = shown_stream(container)
         if stream is None:

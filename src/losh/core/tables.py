@@ -69,11 +69,7 @@ def read_typed_table(path: Path, required: Sequence[str], optional: Sequence[str
     The header is the first row that has the `required` columns, in any order and letter case,
     with any of SEPARATORS or that of a line `sep=`. Other columns are kept, empty rows are not.
     """
-    table = Table()
-    try:
-        text = _decode(path.read_bytes(), table)
-    except OSError as error:
-        return Table(faults=[(0, f"cannot be read ({reason(error)})")])
+    text, table = read_text(path)
     if table.faults:
         return table
     csv.field_size_limit(max(csv.field_size_limit(), len(text)))
@@ -87,6 +83,15 @@ def read_typed_table(path: Path, required: Sequence[str], optional: Sequence[str
     if not table.faults:
         _read_rows(lines, line, table)
     return table
+
+
+def read_text(path: Path) -> tuple[str, Table]:
+    """Return a file's text in any encoding that a table may have, with the faults and notes."""
+    table = Table()
+    try:
+        return _decode(path.read_bytes(), table), table
+    except OSError as error:
+        return "", Table(faults=[(0, f"cannot be read ({reason(error)})")])
 
 
 def _decode(data: bytes, table: Table) -> str:

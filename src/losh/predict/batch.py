@@ -2,9 +2,11 @@
 
 import difflib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from losh.core.media.pictures import frame_count, is_raw
 from losh.core.tables import read_typed_table, tidy
 from losh.data.download.check_folder import SPLIT_NAMES, SPLITS
 from losh.data.download.folder_media import visible
@@ -44,10 +46,16 @@ def videos_in(folder: Path) -> list[Path]:
     A folder with more images than video files is itself a clip, and has none.
     """
     paths = visible(folder)
-    files = {path for path in paths if path.suffix.lower() in VIDEO_ENDINGS and not is_own(path)}
-    if sum(map(_is_image, paths)) > len(files):
+    files = {path for path in paths if _is_video(path) and not is_own(path)}
+    if sum(map(_is_image, {*paths} - files)) > len(files):
         return []
     return [p for p in paths if p in files or (any(map(_is_image, visible(p))) and not is_own(p))]
+
+
+def _is_video(path: Path) -> bool:
+    with suppress(UserError):  # reading it says what is wrong
+        return path.suffix.lower() in VIDEO_ENDINGS or (_is_image(path) and frame_count(path) > 1)
+    return False
 
 
 def _is_image(path: Path) -> bool:
@@ -95,7 +103,7 @@ def predict_folder(
             name = name_of(one.path)
             if (other := names.setdefault(name.casefold(), label)) != label:
                 raise UserError(f"its outputs would have the names of {other}'s", "Rename it")
-            rate = one.rate if one.path.is_dir() else None
+            rate = one.rate if one.path.is_dir() or is_raw(one.path) else None
             one = replace(one, files=for_video(one.files, name), rate=rate)
             one = replace(one, files=receipts.missing(one))
             if not one.files.requested():

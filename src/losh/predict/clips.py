@@ -19,7 +19,6 @@ import av
 import numpy as np
 from av.video.reformatter import VideoReformatter
 from PIL import ExifTags, Image, ImageOps, ImageSequence
-from PIL.TiffImagePlugin import IMAGELENGTH, IMAGEWIDTH, TiffImageFile
 
 from losh.core.media.decoding import (
     CUT_SHORT,
@@ -31,11 +30,12 @@ from losh.core.media.decoding import (
     is_transparent,
     natural,
     one_size_advice,
-    read_image,
     video_notes,
 )
 from losh.core.media.decoding import DEFAULT_RATE as DEFAULT_RATE
+from losh.core.media.pictures import Pictures, frame_count, is_raw, picture_notes
 from losh.core.media.resizing import resize_frame
+from losh.core.media.tiffs import is_tiff, open_tiff
 from losh.core.media.videos import frames_from, read_ahead
 from losh.errors import UserError, reason
 from losh.predict.ranges import Bound, Range
@@ -47,6 +47,7 @@ FOLDER_RATE = 10.0
 IMAGES = {".jpg", ".jpeg", ".png", ".webp", ".bmp", ".tif", ".tiff"}
 PLAYABLE = "Give a video file that ffmpeg plays, or a folder of images"
 FIX = "Replace or remove it"
+_SEVERAL = "holds several pictures, of which the first is read"
 WHOLE = Range()
 SLACK = 2
 """Pixels by which a frame's sides may differ from the first frame's (our choice): some tools round
@@ -181,7 +182,37 @@ class ArrayClip(Clip):
         return range(self.count)
 
 
-class ImageFolder(Clip):
+class PictureFile(Clip):
+    """A TIFF, with all its frames, or a 16-bit PNG."""
+
+    def __init__(self, path: Path, rate: Fraction) -> None:
+        """Read the header.
+
+        Raises:
+            UserError: the file does not open.
+        """
+        self.name, self.rate, self.time_base = str(path), rate, 1 / rate
+        self.size, self._pictures = _shown_size(path), Pictures([path])
+        self.count, self.profile = self._pictures.count, _profile(path)
+        self.notes = [f"{path} {note}" for note in _image_notes(path)]
+
+    def frames(self, start: int = 0) -> Iterator[Frame]:
+        """See Clip."""
+        try:
+            for t, image in enumerate(self._pictures.read(range(start, self.count)), start):
+                yield Frame(image, t, 1, self._frame_name(t))
+        except UserError as error:  # whose advice, if it has any, is for published files
+            raise UserError(error.what, FIX * (str(error) != error.what)) from None
+
+    def _frame_name(self, t: int) -> str:
+        return ""
+
+    def times(self) -> Iterable[int]:
+        """See Clip."""
+        return range(self.count)
+
+
+class ImageFolder(PictureFile):
     """The images of a folder, in natural order: 0, 1, 2, 10."""
 
     def __init__(self, path: Path, rate: Fraction) -> None:
@@ -201,34 +232,33 @@ class ImageFolder(Clip):
                 "Give a video file, or a folder of images",
             )
         self.files = in_frame_order(images)
-        self.has_names = len({file.stem for file in images}) == len(images)
-        self.name, self.count = str(path), len(images)
+        self._pictures = Pictures(self.files)
+        self.name, self.count = str(path), self._pictures.count
+        self.has_names = len({file.stem for file in images}) == len(images) == self.count
         self.rate, self.time_base = rate, 1 / rate
-        self.size, notes = _shown_size(self.files[0]), _image_notes(self.files[0])
-        if self.files != sorted(images, key=lambda file: natural(file.name)):
-            first = ", ".join(file.name for file in self.files[:4])
-            notes.append(f"the names in {path} are ordered as decimal numbers: {first}, ...")
-        self.notes, self.profile = notes, _profile(self.files[0])
-        for file in self.files[1:]:
+        self.size, self.profile = _shown_size(self.files[0]), _profile(self.files[0])
+        noted: dict[str, Path] = {}
+        for t, file in enumerate(self.files):
             size = _shown_size(file)
             if any(abs(a - b) > SLACK for a, b in zip(size, self.size, strict=True)):
                 raise UserError(
                     f"{file} is {size[1]} x {size[0]}, but {self.files[0].name} is "
                     f"{self.size[1]} x {self.size[0]}",
-                    "Frames of one clip have one size: resize them, or use one folder per clip",
+                    "Frames of one clip have one size. If these are unrelated pictures, add "
+                    "--stills; else resize them, or use one folder per clip",
                 )
+            for note in _image_notes(file) if t == 0 or is_raw(file) else ():
+                noted.setdefault(note, file)
+            if len(images) > 1 and frame_count(file) > 1:
+                noted.setdefault(f"{_SEVERAL}; name the file itself, or add --stills", file)
+        notes = [f"{file} {note}" for note, file in noted.items()]
+        if self.files != sorted(images, key=lambda file: natural(file.name)):
+            first = ", ".join(file.name for file in self.files[:4])
+            notes.append(f"the names in {path} are ordered as decimal numbers: {first}, ...")
+        self.notes = notes
 
-    def frames(self, start: int = 0) -> Iterator[Frame]:
-        """See Clip."""
-        for t, file in enumerate(self.files[start:], start):
-            try:
-                yield Frame(read_image(file), t, 1, file.stem if self.has_names else "")
-            except UserError as error:  # whose advice is for published files
-                raise UserError(error.what, FIX) from None
-
-    def times(self) -> Iterable[int]:
-        """See Clip."""
-        return range(self.count)
+    def _frame_name(self, t: int) -> str:
+        return self.files[t].stem if self.has_names else ""
 
 
 class AnimatedWebP(Clip):
@@ -278,30 +308,32 @@ def _is_animated_webp(path: Path) -> bool:
 
 def _shown_size(file: Path) -> tuple[int, int]:
     """Return an image's (height, width) as shown."""
+    if is_tiff(file):
+        with open_tiff(file) as tiff:
+            return tiff.size
     with _opened(file) as image:
         turned = image.getexif().get(ExifTags.Base.Orientation) in (5, 6, 7, 8)  # by a quarter
-        width, height = image.size
-        if isinstance(image, TiffImageFile):  # whose size Pillow may have turned already
-            width, height = image.tag_v2[IMAGEWIDTH], image.tag_v2[IMAGELENGTH]
-        return (width, height) if turned else (height, width)
+        return (image.width, image.height) if turned else (image.height, image.width)
 
 
 def _image_notes(file: Path) -> list[str]:
-    """Return a line for each thing that is lost when an image is read as one frame."""
+    """Return each thing that is changed or lost when an image is read; it goes after the name."""
+    if is_tiff(file):
+        return picture_notes(file)
     with _opened(file) as image:
         several = getattr(image, "is_animated", False) and image.format != "MPO"  # has previews
-        notes = {
-            "has 16 bits a pixel; the eight highest in use are read": image.mode.startswith("I;16"),
-            "holds several pictures, of which the first is read": several,
-            TRANSPARENT_NOTE: is_transparent(image),
-        }
-    return [f"{file} {note}" for note, applies in notes.items() if applies]
+        notes = {_SEVERAL: several, TRANSPARENT_NOTE: is_transparent(image)}
+    return [*picture_notes(file), *(note for note, applies in notes.items() if applies)]
 
 
 def _profile(file: Path) -> bytes:
     """Return an RGB image's ICC profile, such as a phone's Display P3; or nothing."""
-    with _opened(file) as image:
-        profile = image.info.get("icc_profile") or b""
+    if is_tiff(file):
+        with open_tiff(file) as tiff:
+            profile = tiff.profile
+    else:
+        with _opened(file) as image:
+            profile = image.info.get("icc_profile") or b""
     return profile if profile[16:20] == b"RGB " else b""
 
 
@@ -548,10 +580,10 @@ def open_clip(
     end: Bound = None,
     watch: Watch | None = None,
 ) -> Clip:
-    """Open a video file, or a folder of images in natural order.
+    """Open a video file, a picture, a TIFF of frames, or a folder of images in natural order.
 
     Args:
-        rate: frames per second of a folder; None: FOLDER_RATE. A video has its own.
+        rate: frames per second of a folder or a TIFF; None: FOLDER_RATE. A video has its own.
         start: see `cut`; of a video file only that part is decoded.
         watch: see VideoFile; other clips do not call it.
 
@@ -571,6 +603,8 @@ def open_clip(
         raise UserError(
             f"{path} is not a regular file, and a clip is read twice", "Save it to a file first"
         )
+    if is_raw(path):
+        return cut(PictureFile(path, folder_rate), start, end)
     if rate is not None:
         raise UserError(
             f"--rate is for a folder of images, and {path} is a file with a frame rate of its own",

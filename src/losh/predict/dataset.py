@@ -70,7 +70,9 @@ def check_entry(files: OutputPaths, video: Path) -> None:
     if faults:
         raise UserError(faults[0].text(str(video.parent)), "Training cannot read it")
     if sum(file.suffix.lower() in IMAGES for file in visible(video)) > len(inspected.frames):
-        raise UserError(f"{video} has frames that are neither JPEG nor PNG", "Convert them")
+        raise UserError(
+            f"{video} has frames that are neither JPEG nor PNG, nor all TIFF", "Convert them"
+        )
 
 
 @contextmanager

@@ -12,7 +12,8 @@ from fixtures.dataset_fixtures import one_line_error
 from PIL import ExifTags, Image, ImageOps
 from predict.made_clips import picture, turn
 
-from losh.core.media.decoding import decode_video, read_image
+from losh.core.media.decoding import decode_video
+from losh.core.media.pictures import read_image
 from losh.core.runtime import limits
 from losh.data.datasets.folder import read_frames
 from losh.data.download.folder_media import inspect

@@ -12,7 +12,8 @@ import av
 import pytest
 from fixtures.dataset_fixtures import make_jhmdb, one_line_error
 
-from losh.core.media.decoding import image_size, read_image
+from losh.core.media.decoding import image_size
+from losh.core.media.pictures import read_image
 from losh.core.params import PublishedParams
 from losh.core.runtime.files import content_digest
 from losh.data.datasets.published.jhmdb_sentences import Reader

@@ -55,6 +55,10 @@ INTERLACED_NOTE = (
 TRANSPARENT_NOTE = (
     "has transparency, which is ignored: hidden colours are read. Put it on a background first"
 )
+_DARK_NOTE = (
+    "has more than 8 bits and uses little of their range, so it is read nearly black. Save it as "
+    "TIFF, whose values are stretched"
+)
 _LATE_NOTES = {
     "video": "has another video that begins midway, which is not read. If recordings were joined, "
     "give each on its own",
@@ -163,6 +167,9 @@ def video_notes(path: Path) -> list[str]:
             return notes
         if frame.colorspace not in (*SCALED, YCGCO) and not frame.format.is_rgb:
             notes.append(MATRIX_NOTE.format(frame.colorspace))
+        is_deep_grey = re.fullmatch(r"gray1\d[lb]e", frame.format.name)
+        if is_deep_grey and 0 < frame.to_ndarray(format="gray16le").max() < 2**13:
+            notes.append(_DARK_NOTE)
         if frame.interlaced_frame:
             notes.append(INTERLACED_NOTE)
         # WebM keeps alpha beside the picture; a GIF has the channel even where it is opaque.
@@ -405,22 +412,15 @@ def read_bytes(path: Path) -> bytes:
     return data
 
 
-def read_image(path: Path) -> np.ndarray:
-    """Return an image as uint8 [H, W, 3] RGB; 16-bit images of a folder are scaled alike."""
-    # OpenCV's own reader fails on some file names on some systems.
-    image = decode_image(read_bytes(path), str(path))
-    if image.dtype == np.uint16:
-        image = np.right_shift(image, _surplus_bits(path.parent)).astype(np.uint8)
-    return image
-
-
-@lru_cache(maxsize=16)
-def _surplus_bits(folder: Path) -> int:
-    """Return by how many bits a folder's 16-bit images exceed eight: cameras fill 10 to 16."""
-    paths = (path for path in folder.iterdir() if path.suffix.lower() in DEEP)
-    images = (decode_image(read_bytes(path), str(path)) for path in paths)
-    brightest = max(int(image.max()) for image in images if image.dtype == np.uint16)
-    return max(0, brightest.bit_length() - 8)
+@contextmanager
+def quiet_opencv() -> Iterator[None]:
+    """Keep OpenCV from logging its own lines about a damaged file before our one."""
+    log: Any = getattr(cv2.utils, "logging", cv2)  # before OpenCV 4.13, cv2 itself
+    level = log.setLogLevel(0)
+    try:
+        yield
+    finally:
+        log.setLogLevel(level)
 
 
 def decode_image(data: bytes, name: str, advice: str = FETCH_AGAIN) -> np.ndarray:
@@ -429,13 +429,8 @@ def decode_image(data: bytes, name: str, advice: str = FETCH_AGAIN) -> np.ndarra
     `name` and `advice` are for errors.
     """
     flags = cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH
-    # OpenCV would log its own lines about a damaged file before our one.
-    log: Any = getattr(cv2.utils, "logging", cv2)  # before OpenCV 4.13, cv2 itself
-    level = log.setLogLevel(0)
-    try:
+    with quiet_opencv():
         image = cv2.imdecode(np.frombuffer(data, np.uint8), flags) if data else None
-    finally:
-        log.setLogLevel(level)
     if image is None:
         raise UserError(f"{name} does not decode as an image", advice)
     return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
@@ -464,7 +459,7 @@ def read_indices(path: Path) -> np.ndarray:
     """Return an indexed PNG's indices or a grey one's values: uint8 or (16 bits) uint16 [H, W]."""
     try:
         with Image.open(path) as image:
-            if image.format != "PNG" or image.mode not in ("P", "L", "1", "I;16"):
+            if image.format != "PNG" or image.mode not in ("P", "L", "1", "I;16", "I"):
                 raise damaged(
                     f"{path} is {image.format} of mode {image.mode}, not an indexed or grey PNG "
                     "(`losh import-masks` converts the masks of annotation tools)"

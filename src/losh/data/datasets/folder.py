@@ -11,21 +11,33 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.decoding import VOID, decode_video, read_bytes, read_image, read_indices
-from losh.data.datasets.formats import mask_of_code
+from losh.core.media.decoding import VOID, decode_video, read_bytes
+from losh.core.media.masks import Rle, area, decode, encode_mask, union
+from losh.core.media.patches import encode_labels
+from losh.core.media.pictures import Pictures, is_raw, read_labels
+from losh.data.datasets.formats import checked_code
 from losh.data.datasets.reader import DatasetReader, Expression, Video
 from losh.errors import UserError
 
 TABLE, VIDEOS, MASKS = "expressions.csv", "videos", "masks"
+CLASS = "class.txt"
+"""Names what the masks show, of the videos that no row of the table names."""
 INDEXED, BINARY, RUNS = "indexed", "binary", "runs"
-"""Forms of a video's masks: PNGs whose values number the objects, black and white PNGs of one
+"""Forms of a video's masks: pictures whose values number the objects, black and white ones of one
 object, or COCO's run lengths.
 """
 ONLY_OBJECT = "1"
 """The name of the one object of black and white masks."""
+ALL = "all"
+"""In the table, and as an instance: all objects of a video."""
 SPARSE, DENSE = "a2d", "youtube_vos"
 """Protocols: windows around annotated frames, or whole videos."""
 CHECK_AGAIN = "Run `losh check-data` on the folder, and then the stage download again"
+
+
+def object_name(number: int) -> str:
+    """Return the name of the object with this number; "255" is taken by unscored pixels."""
+    return f"0{VOID}" if number == VOID else str(number)
 
 
 class Reader(DatasetReader):
@@ -33,8 +45,8 @@ class Reader(DatasetReader):
 
     @classmethod
     def watched(cls) -> list[str]:
-        """Return the table, the videos and the masks."""
-        return [TABLE, VIDEOS, MASKS]
+        """Return the table or the class, the videos and the masks."""
+        return [TABLE, CLASS, VIDEOS, MASKS]
 
     @property
     def protocol(self) -> str:
@@ -46,10 +58,9 @@ class Reader(DatasetReader):
         videos = []
         for name, row in self.record["videos"].items():
             frames = sorted(int(frame) for frame in row["masks"])
-            in_one_file = row["form"] == RUNS
-            files = (
-                [f"{MASKS}/{name}.json"] if in_one_file else [row["masks"][str(t)] for t in frames]
-            )
+            in_one_file = row["form"] == RUNS or row.get("is_stack", False)
+            files = [row["masks"][str(t)] for t in frames[: 1 if in_one_file else None]]
+            files = [f"{MASKS}/{name}.json"] if row["form"] == RUNS else files
             videos.append(
                 Video(
                     name,
@@ -83,6 +94,10 @@ class Reader(DatasetReader):
         Void pixels are the mask of id VOID. In a dataset of whole videos objects that this frame
         does not show are empty masks; else they are left out, as in A2D-Sentences.
         """
+        return {name: decode(code) for name, code in self.mask_codes(video, frame).items()}
+
+    def mask_codes(self, video: Video, frame: int) -> dict[str, Rle]:
+        """Return `masks` encoded; time and memory grow with the pixels, not with the objects."""
         row = self.record["videos"][video.video]
         try:
             shown = self._shown(video, row, frame)
@@ -90,39 +105,48 @@ class Reader(DatasetReader):
             raise UserError(error.what, CHECK_AGAIN) from None
         except ValueError as error:
             raise UserError(f"{video.masks_at(frame)} {error}", CHECK_AGAIN) from None
-        size = next((mask.shape for mask in shown.values()), (row["height"], row["width"]))
-        empty = np.zeros(size, bool)
+        size = next((code["size"] for code in shown.values()), (row["height"], row["width"]))
+        empty = encode_mask(np.zeros(size, bool))
         for name, members in row.get("groups", {}).items():
-            shown[name] = np.logical_or.reduce([empty, *(shown.get(one, empty) for one in members)])
+            shown[name] = union([empty, *(shown[one] for one in members if one in shown)])
         if self.protocol != DENSE:
-            return {name: mask for name, mask in shown.items() if mask.any()}
+            return {name: code for name, code in shown.items() if area(code)}
         return dict.fromkeys(row["objects"], empty) | shown
 
-    def _shown(self, video: Video, row: dict[str, Any], frame: int) -> dict[str, np.ndarray]:
+    def _shown(self, video: Video, row: dict[str, Any], frame: int) -> dict[str, Rle]:
         entry = row["masks"][str(frame)]
         if row["form"] == RUNS:
             codes = read_runs(video.mask_files[0]).get(entry, {})
-            return {name: mask_of_code(code) for name, code in codes.items()}
-        values = read_indices(self.root / entry)
+            return {name: checked_code(code) for name, code in codes.items()}
+        (values,) = read_labels(self.root / entry, [frame if row.get("is_stack") else 0])
         if row["form"] == BINARY:
-            return {ONLY_OBJECT: values == VOID} if values.any() else {}
-        return {str(value): values == value for value in np.unique(values) if value}
+            return {ONLY_OBJECT: encode_mask(values == VOID)} if values.any() else {}
+        void = values < 0
+        if object_name(VOID) not in row["objects"]:
+            void |= values == VOID
+        found = encode_labels(np.where(void, 0, values))
+        codes = {object_name(number): code for number, code in found.items()}
+        return codes | {str(VOID): encode_mask(void)} if void.any() else codes
 
 
 def read_frames(path: Path, names: list[str]) -> Iterator[tuple[bytes | np.ndarray, str]]:
-    """Yield the frames of a folder's `names`, or of a video file, each with its name for errors.
+    """Yield the frames of a folder's `names`, or of a file, each with its name for errors.
 
-    JPEGs come as bytes, unchanged; others decoded, uint8 [H, W, 3] RGB, upright.
+    A folder's JPEGs come as bytes, unchanged; all else decoded, uint8 [H, W, 3] RGB, upright.
 
     Raises:
         UserError: a file is missing or does not decode.
     """
     if not names:
-        for t, frame in enumerate(decode_video(path, as_shown=True)):
+        stack = Pictures([path]) if is_raw(path) else None
+        frames = stack.read(range(stack.count)) if stack else decode_video(path, as_shown=True)
+        for t, frame in enumerate(frames):
             yield frame, f"{path}, frame {t}"
-    for name in names:
-        file = path / name
-        yield read_image(file) if file.suffix.lower() == ".png" else read_bytes(file), str(file)
+        return
+    pictures = Pictures([path / name for name in names])
+    for t, file in enumerate(pictures.files):
+        is_jpeg = file.suffix.lower() in (".jpg", ".jpeg")
+        yield read_bytes(file) if is_jpeg else next(pictures.read([t])), str(file)
 
 
 def read_runs(path: Path) -> dict[str, dict[str, Any]]:

@@ -19,7 +19,8 @@ import numpy as np
 from pycocotools import mask as coco_mask
 
 from losh.core.media.decoding import RESTORE, damaged, read_bytes
-from losh.core.media.masks import decode
+from losh.core.media.masks import Rle, decode, encode_mask, union
+from losh.core.media.patches import runs_of
 from losh.core.runtime.limits import MAX_PIXELS
 from losh.errors import UserError, first_line
 
@@ -167,12 +168,7 @@ def mask_of_polygons(polygons: Any, height: int, width: int) -> np.ndarray:
     return decode(coco_mask.merge(codes))
 
 
-def mask_of_code(code: Any) -> np.ndarray:
-    """Return a run-length code {"size": [H, W], "counts": text or list of lengths}, bool [H, W].
-
-    Raises:
-        ValueError: it is not such a code, or its runs do not fill the size.
-    """
+def _size_of_code(code: Any) -> list[int]:
     size = code.get("size") if isinstance(code, dict) else None
     if not (
         isinstance(size, list)
@@ -183,10 +179,34 @@ def mask_of_code(code: Any) -> np.ndarray:
         raise ValueError('is not {"size": [H, W], "counts": ...} of COCO')
     if fault := size_fault(*size):
         raise ValueError(fault)
+    counts = code["counts"]
+    if isinstance(counts, list) and not all(type(n) is int and n >= 0 for n in counts):
+        raise ValueError("has run lengths that are not whole numbers")
+    return size
+
+
+def checked_code(code: Any) -> Rle:
+    """Return a code as `encode_mask(mask_of_code(code))` does, without drawing the whole frame."""
+    height, width = _size_of_code(code)
+    runs = code["counts"]
+    if isinstance(runs, str):
+        runs = runs_of(runs).tolist() if re.fullmatch(r"([P-o]{0,6}[0-O])+", runs) else []
+    if sum(runs) != height * width or min(runs) < 0:
+        raise ValueError(f"has run lengths that do not fill {height} x {width}")
+    if 0 in runs[1:]:
+        return encode_mask(mask_of_code({"size": [height, width], "counts": runs}))
+    return union([coco_mask.frPyObjects({"size": [height, width], "counts": runs}, height, width)])
+
+
+def mask_of_code(code: Any) -> np.ndarray:
+    """Return a run-length code {"size": [H, W], "counts": text or list of lengths}, bool [H, W].
+
+    Raises:
+        ValueError: it is not such a code, or its runs do not fill the size.
+    """
+    size = _size_of_code(code)
     counts, fault = code["counts"], f"has run lengths that do not fill {size[0]} x {size[1]}"
     if isinstance(counts, list):
-        if not all(type(length) is int and length >= 0 for length in counts):
-            raise ValueError("has run lengths that are not whole numbers")
         if sum(counts) != size[0] * size[1]:
             raise ValueError(fault)
         return decode(coco_mask.frPyObjects(code, *size))

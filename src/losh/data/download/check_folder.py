@@ -2,24 +2,26 @@
 
 import difflib
 import re
+import zlib
 from collections import Counter
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass, field
+from collections.abc import Collection, Iterator
+from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from losh.core.media.decoding import NOTHING, video_notes
+from losh.core.media.decoding import NOTHING, VOID, video_notes
+from losh.core.media.pictures import is_raw, picture_notes
 from losh.core.runtime.limits import MAX_CHARACTERS
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
-from losh.core.tables import read_typed_table, tidy
-from losh.data.datasets.folder import DENSE, MASKS, SPARSE, VIDEOS
+from losh.core.tables import read_text, read_typed_table, tidy
+from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, VIDEOS, object_name
 from losh.data.datasets.reader import Expression
 from losh.data.download.doubles import doubles, thumbnail
-from losh.data.download.folder_media import Fault, Inspected, inspect, visible
+from losh.data.download.folder_media import Fault, Inspected, inspect, label_files, visible
 from losh.errors import UserError
 
 TABLE = "expressions.csv"
@@ -35,6 +37,22 @@ SPLIT_NAMES = {split: split for split in SPLITS} | {
     "testing": "test",
 }
 """What people and tools call a split, in lower case -> the split."""
+_TESTED = 0.2
+"""The share of videos in the split test, where nothing says which (ours)."""
+SPLIT_RULE = "names that begin with valid_ or test_ choose the split, or else a fifth is test"
+_EVERY = re.compile(r"(all|every|each) ", re.IGNORECASE)
+_ENDS = ("", ".json")
+"""Of a video's masks, besides `label_files`."""
+_VOID_NOTE = (
+    "has pixels of 255 or below 0, which are no object and are not scored. If 255 is an object, "
+    "save the masks as TIFF"
+)
+_JUMP_NOTE = (
+    "gives objects other ids than the frame before, so a sentence about one of them jumps between "
+    "objects. Give each object one id through its video, or only use the object `all`"
+)
+_LISTED = 12
+"""Objects that a message names."""
 
 
 @dataclass(frozen=True)
@@ -47,7 +65,7 @@ class Row:
     expression: str
     split: str
     object: str = ""
-    """One, several or NOTHING; empty: the video's only object."""
+    """One, several, ALL or NOTHING; empty: the video's only object."""
     short: str = ""
     made_by: str = ""
 
@@ -109,11 +127,19 @@ def check_folder(root: Path) -> Checked:
             "Give the folder that holds expressions.csv, videos/ and masks/ (docs/own_clips.md)",
         )
     checked = Checked()
-    rows = _read_rows(root, checked)
     media: dict[str, list[str]] = {}
     """Video -> its paths in videos/. It has its folder's name, or its file's without the suffix."""
     for path in visible(root / VIDEOS):
         media.setdefault(path.name if path.is_dir() else path.stem, []).append(path.name)
+    has_table = (root / TABLE).exists()
+    rows = _read_rows(root, checked) if has_table else []
+    if (root / CLASS).is_file():
+        said = {row.video for row in rows}
+        rest = [name for name, files in media.items() if not said & {*map(tidy, (name, *files))}]
+        rows += _rows_of_class(root, rest, checked)
+    elif not has_table:
+        what = f"is missing. If all masks show one class, it is enough to name that in {CLASS}"
+        checked.faults.append(Fault(TABLE, 0, f"{what}: `echo nucleus > {CLASS}`"))
     named = _find_videos(rows, media, checked)
     jobs = [(video, f"{VIDEOS}/{media[video][0]}") for video in checked.splits]
     broken, thumbnails = set(), {}
@@ -127,6 +153,11 @@ def check_folder(root: Path) -> Checked:
     if not checked.faults:
         checked.notes += _in_two_splits(thumbnails, checked)
         checked.notes += [*_notes(root, media, checked), *_model_made(rows)]
+    if not has_table and rows:  # what is said of a row is then about the class
+        checked.faults, checked.notes = (
+            [replace(one, file=CLASS) if one.file == TABLE else one for one in some]
+            for some in (checked.faults, checked.notes)
+        )
     checked.faults.sort(key=lambda fault: (fault.file != TABLE, fault))
     return checked
 
@@ -173,6 +204,44 @@ def _read_rows(root: Path, checked: Checked) -> list[Row]:
     return rows
 
 
+def _rows_of_class(root: Path, media: Collection[str], checked: Checked) -> list[Row]:
+    """Return a row for all objects of each of these videos that has masks."""
+    text, table = read_text(root / CLASS)
+    lines = [line for line in (tidy(line).strip("\"',;") for line in text.splitlines()) if line]
+    faults = [what for _, what in table.faults]
+    if not faults and (len(lines) != 1 or not any(map(str.isalpha, lines[0]))):
+        faults = [f"does not hold one name, such as nucleus; several classes need {TABLE}"]
+    names = [
+        name
+        for name in media
+        if label_files(root, name) or any((root / MASKS / f"{name}{end}").exists() for end in _ENDS)
+    ]
+    if not (names or faults or (root / TABLE).exists()):
+        faults = [f"has no video in {VIDEOS}/ with masks of its name in {MASKS}/"]
+    checked.faults += [Fault(CLASS, 0, what) for what in faults]
+    if faults or not names:
+        return []
+    splits, sentence = splits_of(names), sentence_for(lines[0])
+    what = f'gives {_number(len(names), "video")} the sentence "{sentence}"; {SPLIT_RULE}'
+    checked.notes += [Fault(CLASS, *note) for note in (*table.notes, (0, what))]
+    return [Row(0, tidy(name), sentence, splits[name], ALL) for name in names]
+
+
+def sentence_for(name: str) -> str:
+    """Return the sentence that means all objects of a class."""
+    return name if _EVERY.match(name) else f"every {re.sub(r'(?i)^(the|an?) ', '', name)}"
+
+
+def splits_of(names: Collection[str]) -> dict[str, str]:
+    """Return each video's split by SPLIT_RULE. Added videos move few of the others."""
+    named = {name: SPLIT_NAMES.get(re.split(r"[\W_\d]", name.lower())[0]) for name in names}
+    if {*named.values()} - {None, "train"} and {*named.values()} & {None, "train"}:
+        return {name: split or "train" for name, split in named.items()}
+    drawn = sorted(names, key=lambda name: zlib.crc32(ascii(tidy(name)).encode()))
+    tested = {*drawn[: round(_TESTED * len(drawn))]}
+    return {name: "test" if name in tested else "train" for name in names}
+
+
 def _faults_of(row: Row) -> Iterator[str]:
     for text in (row.expression, row.short) if row.short else (row.expression,):
         if len(text) > MAX_CHARACTERS:
@@ -216,16 +285,23 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
     """Find each expression's object among its video's masks."""
     counted: Counter[str] = Counter()
     first: dict[tuple[str, str, str], int] = {}
+    blank: list[int] = []
     for row, video in named:
         objects, fault = checked.videos[video].objects, ""
-        members = members_of(row.object, objects)
-        instance = "+".join(members) or NOTHING
+        cell = row.object
+        if not cell and len(objects) != 1 and _EVERY.match(row.expression):
+            cell, blank = ALL, [*blank, row.line]
+        members = members_of(cell, objects)
+        is_all = cell.lower() == ALL and len(members) > 1
+        instance = ALL if is_all else "+".join(members) or NOTHING
         line = first.setdefault((video, instance, row.expression), row.line)
         if not checked.videos[video].masks:
-            fault = f"has a video without masks: no {MASKS}/{video}/ and no {MASKS}/{video}.json"
-        elif unknown := [name for name in members if name not in objects]:
+            fault = f"has a video without masks: no {MASKS}/{video}/, .png, .tif or .json"
+        elif unknown := sorted({*members} - {*objects}):
             what = f"means object {unknown[0]!r}" if row.object else "names no object"
-            fault = f"{what}; the masks of {video!r} show {', '.join(objects) or 'none'}"
+            shown = ", ".join(objects[:_LISTED]) + ", ..." * (len(objects) > _LISTED)
+            fault = f"{what}; the masks of {video!r} show {shown or 'none'}"
+            fault += f" ({ALL} names every one)" * (len(objects) > 1)
         elif line != row.line:
             fault = f"says the same as line {line}"
         if fault:
@@ -238,21 +314,26 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
         counted[video] += 1
         if len(members) != 1:
             checked.videos[video].groups[instance] = members
+    if blank:
+        what = f"names no object, so all are taken ({_number(len(blank), 'such row')})"
+        checked.notes.append(Fault(TABLE, blank[0], what))
 
 
 def members_of(cell: str, objects: list[str]) -> list[str]:
     """Return the objects that a cell names, in the masks' order; an unknown name stays."""
     if not cell:
         return objects if len(objects) == 1 else [""]
-    known = {tidy(name): name for name in objects}
+    known = {str(VOID) if name == object_name(VOID) else tidy(name): name for name in objects}
     if cell in known:
         return [known[cell]]
-    if cell.lower() == NOTHING:
-        return []
+    if cell.lower() in (NOTHING, ALL):
+        return [*objects] if cell.lower() == ALL else []
     if re.fullmatch(r"\d+(\.\d+)?([eE]\+?\d+)?", cell) and float(cell).is_integer():
-        return [f"{float(cell):.0f}"]  # as spreadsheets write numbers
+        number = f"{float(cell):.0f}"  # as spreadsheets write numbers
+        return [known.get(number, number)]
     for between in (r" ?\+ ?", r" ?[+,;&|] ?| and ", " "):
-        names = set(re.split(between, cell.strip("[]")))
+        parts = re.split(between, cell.strip("[]"))
+        names = {str(VOID) if name == object_name(VOID) else name for name in parts}
         if names <= known.keys():
             return [known[name] for name in known if name in names]
     return [cell]
@@ -260,32 +341,50 @@ def members_of(cell: str, objects: list[str]) -> list[str]:
 
 def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterator[Fault]:
     """Yield what no row names, and what keeps a dataset from being one of whole videos."""
+    unused = "has no masks, and is not used" if (root / CLASS).exists() else "is named by no row"
     for name in sorted(media.keys() - checked.videos.keys()):
-        yield Fault(f"{VIDEOS}/{media[name][0]}", 0, "is named by no row")
+        yield Fault(f"{VIDEOS}/{media[name][0]}", 0, unused)
     for path in visible(root / MASKS):
         if (path.name if path.is_dir() else path.stem) not in media:
             yield Fault(f"{MASKS}/{path.name}", 0, "belongs to no video")
     if {*checked.splits.values()} == {"train"}:
         yield Fault(TABLE, 0, "has no row of valid or test: nothing will be scored")
     for video in checked.videos.values():
-        for note in () if video.frames else video_notes(root / video.media):
+        for note in (
+            () if video.frames or is_raw(root / video.media) else video_notes(root / video.media)
+        ):
             yield Fault(video.media, 0, note)
     sparse = {name: v for name, v in checked.videos.items() if len(v.masks) < v.num_frames}
     empty = [e for e in checked.expressions if checked.videos[e.video].groups.get(e.instance) == []]
-    if unused := sum(bool(sparse) or e.split == "train" for e in empty):
-        what = f"has {_number(unused, 'unused sentence')} without an object"
-        yield Fault(
-            TABLE, 0, f"{what}: these are only scored, and only where all frames have masks"
-        )
+    if taught := sum(e.split == "train" for e in empty):
+        what = f"has {_number(taught, 'training sentence')} without an object"
+        yield Fault(TABLE, 0, f"{what}: my_videos learns from these, other recipes do not")
+    if sparse and len(empty) > taught:
+        what = f"has {_number(len(empty) - taught, 'unused sentence')} without an object"
+        yield Fault(TABLE, 0, f"{what}: these are scored only where all frames have masks")
     for name, video in checked.videos.items():
         if video.thin:
             what = f"has values that are only specks or lines ({', '.join(video.thin[:10])})"
             yield Fault(f"{MASKS}/{name}", 0, f"{what}: stray greys of scaled or compressed masks?")
+    yield from _reading_notes(root, checked)
     if 0 < len(sparse) < len(checked.videos):
         name, video = next(iter(sparse.items()))
         what = f"covers {len(video.masks)} of {video.num_frames} frames of {name!r}"
         what += "; J and F need all frames of all videos (docs/reference/own_data.md)"
         yield Fault(MASKS, 0, what)
+
+
+def _reading_notes(root: Path, checked: Checked) -> Iterator[Fault]:
+    """Yield how pictures and label images are read: each note once, with its first file."""
+    files: dict[str, list[str]] = {}
+    for video in checked.videos.values():
+        first = "/".join([video.media, *video.frames[:1]])
+        found = [(first, note) for note in picture_notes(root / first)]
+        for file, note in (*found, (video.void, _VOID_NOTE), (video.jump, _JUMP_NOTE)):
+            if file:
+                files.setdefault(note, []).append(file)
+    for note, (file, *others) in files.items():
+        yield Fault(file, 0, f"(and {_number(len(others), 'other video')}) " * bool(others) + note)
 
 
 def _model_made(rows: list[Row]) -> Iterator[Fault]:

@@ -1,13 +1,13 @@
 """Look through one video of a user's folder: decode its frames and masks, and name their faults."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path, PurePosixPath
+from typing import NamedTuple
 
-import cv2
 import numpy as np
 
 from losh.core.media.decoding import (
@@ -16,25 +16,29 @@ from losh.core.media.decoding import (
     decode_video,
     in_frame_order,
     natural,
-    read_indices,
 )
+from losh.core.media.masks import area
+from losh.core.media.pictures import frame_count, is_raw, read_labels
+from losh.core.media.tiffs import TIFFS
 from losh.data.datasets.folder import (
     BINARY,
     INDEXED,
     MASKS,
     ONLY_OBJECT,
     RUNS,
+    VIDEOS,
+    object_name,
     read_frames,
     read_runs,
 )
-from losh.data.datasets.formats import mask_of_code
+from losh.data.datasets.formats import checked_code
 from losh.errors import UserError
 
 IMAGES = (".jpg", ".jpeg", ".png")
 SHOWN = 5
 """Faults of one video's masks that are listed: a wrong size is wrong in every frame."""
 SOFT = 64
-"""Values beside 255 above which a mask has soft edges, and not so many objects (ours)."""
+"""Values above which 255 is one of many objects, or the white of a mask with soft edges (ours)."""
 NOISE = 32
 """Grey levels by which JPEG moves black and white (ours)."""
 LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
@@ -70,12 +74,18 @@ class Inspected:
     width: int = 0
     form: str = INDEXED
     masks: dict[str, str] = field(default_factory=dict)
-    """Frame index (as text, JSON's keys) -> the PNG relative to the folder, or the JSON's key."""
+    """Frame index (as text, JSON's keys) -> the file relative to the folder, or the JSON's key."""
     objects: list[str] = field(default_factory=list)
     thin: list[str] = field(default_factory=list)
     """The objects of PNGs that nowhere fill 3 x 3 pixels."""
     groups: dict[str, list[str]] = field(default_factory=dict)
     """The instance of a sentence about several objects, or none -> these objects."""
+    is_stack: bool = False
+    """Whether one file has the label images of all frames."""
+    void: str = ""
+    """The first label image with pixels that are not scored."""
+    jump: str = ""
+    """The first label image whose objects have other numbers than in the one before."""
 
     @cached_property
     def by_stem(self) -> dict[str, int]:
@@ -91,6 +101,20 @@ def visible(folder: Path) -> list[Path]:
     return sorted(paths, key=lambda path: natural(path.name))
 
 
+def frames_in(folder: Path) -> list[str]:
+    """Return the names of a video's frames in order: its JPEGs and PNGs, or else its TIFFs."""
+    paths = visible(folder)
+    kinds = ([path for path in paths if path.suffix.lower() in ends] for ends in (IMAGES, TIFFS))
+    return [path.name for path in in_frame_order(next(filter(None, kinds), []))]
+
+
+def label_files(root: Path, name: str) -> list[Path]:
+    """Return the files masks/NAME.png and .tif, which hold all of a video's label images."""
+    ends = (case(end) for end in (".png", *TIFFS) for case in (str.lower, str.upper))
+    paths = (root / MASKS / f"{name}{end}" for end in ends)
+    return [*{path.stat().st_ino: path for path in paths if path.is_file()}.values()]
+
+
 def inspect(
     root: Path, video: tuple[str, str], look: Callable[[np.ndarray], object] = id
 ) -> tuple[Inspected, list[Fault]]:
@@ -100,15 +124,14 @@ def inspect(
         look: is given each frame, uint8 [H, W, 3].
     """
     name, media = video
-    images = (path for path in visible(root / media) if path.suffix.lower() in IMAGES)
-    frames = [path.name for path in in_frame_order(images)]
+    frames = frames_in(root / media)
     inspected = Inspected(media, frames)
     faults = list(_measure(root, inspected, look))
     if faults:
         return inspected, faults
     measured = deepcopy(inspected)
     faults = _inspect_masks(root, name, inspected)
-    if faults and not frames:
+    if faults and not frames and not is_raw(root / media):
         # Where pixels are not square, annotation tools draw on the frames as they are stored.
         height, width = next(decode_video(root / media, as_shown=True, square=False)).shape[:2]
         stored = replace(measured, height=height, width=width)
@@ -122,7 +145,7 @@ def inspect(
 def _inspect_masks(root: Path, name: str, inspected: Inspected) -> list[Fault]:
     folder, runs = f"{MASKS}/{name}", f"{MASKS}/{name}.json"
     if not (root / runs).is_file():
-        return list(_inspect_pngs(root, folder, inspected))
+        return list(_inspect_labels(root, name, inspected))
     if (root / folder).is_dir():
         return [Fault(folder, 0, f"and {name}.json both exist; keep one")]
     return list(_inspect_runs(root, runs, inspected))
@@ -139,7 +162,7 @@ def _measure(
     """Decode a whole video for its length and size; yield why it cannot be used."""
     media, names = inspected.media, inspected.frames
     if (root / media).is_dir() and not names:
-        yield Fault(media, 0, "holds no .jpg or .png frame")
+        yield Fault(media, 0, "holds no .jpg or .png frame, and no .tif")
         return
     stems = Counter(PurePosixPath(name).stem for name in names)
     if twice := [stem for stem, times in stems.items() if times > 1]:
@@ -150,8 +173,13 @@ def _measure(
             picture = decode_image(frame, name) if isinstance(frame, bytes) else frame
             if t == 0:
                 inspected.height, inspected.width = picture.shape[:2]
-            if fault := _size_fault(picture, inspected):
-                yield Fault(media, 0, f"frame {names[t] if names else t} {fault}")
+            if fault := _size_fault(picture.shape, inspected):
+                apart = f"; unrelated pictures go into {VIDEOS}/ itself" * bool(names)
+                yield Fault(media, 0, f"frame {names[t] if names else t} {fault}{apart}")
+                return
+            if names and (count := frame_count(root / media / names[t])) > 1:
+                what = f"is a video of {count} frames; put it into {VIDEOS}/ itself"
+                yield Fault(f"{media}/{names[t]}", 0, what)
                 return
             inspected.num_frames = t + 1
             look(picture)
@@ -159,43 +187,106 @@ def _measure(
         yield _fault(error, root, f"{media}/{names[inspected.num_frames]}" if names else media)
 
 
-def _size_fault(image: np.ndarray, inspected: Inspected) -> str:
-    height, width = image.shape[:2]
+def _size_fault(shape: Sequence[int], inspected: Inspected) -> str:
+    height, width = shape[:2]
     if (height, width) == (inspected.height, inspected.width):
         return ""
     return f"is {width} x {height}, but the video is {inspected.width} x {inspected.height}"
 
 
-def _inspect_pngs(root: Path, folder: str, inspected: Inspected) -> Iterator[Fault]:
-    values: set[int] = set()
-    solid: set[int] = set()
-    for path in visible(root / folder):
-        file = f"{folder}/{path.name}"
+def _label_images(
+    root: Path, name: str, inspected: Inspected
+) -> Iterator[tuple[int, str, np.ndarray] | Fault]:
+    """Yield each label image with its frame and file, or why it cannot be used."""
+    paths = visible(root / MASKS / name)
+    if not paths and (paths := label_files(root, name)):
+        inspected.is_stack = True
+    for path in paths:
+        file = path.relative_to(root).as_posix()
         try:
-            frame = _frame_of(path.stem, inspected)
-            mask = read_indices(path)
-            if fault := _size_fault(mask, inspected):
-                yield Fault(file, 0, fault)
+            count, wanted = frame_count(path), inspected.num_frames if inspected.is_stack else 1
+            if count != wanted:
+                raise ValueError(
+                    f"has {count} frame(s), not {wanted}; give {MASKS}/{name}.tif with all frames, "
+                    f"or one file per frame in {MASKS}/{name}/"
+                )
+            for t, labels in enumerate(read_labels(path, range(count))):
+                if inspected.is_stack and str(t) in inspected.masks:
+                    raise ValueError(f"is a second mask of frame {t}")
+                frame = t if inspected.is_stack else _frame_of(path.stem, inspected)
+                inspected.masks[str(frame)] = file
+                if fault := _size_fault(labels.shape, inspected):
+                    raise ValueError(fault)
+                yield frame, file, labels
         except ValueError as error:
             yield Fault(file, 0, str(error))
-            continue
         except UserError as error:
             yield _fault(error, root, file)
+
+
+def _inspect_labels(root: Path, name: str, inspected: Inspected) -> Iterator[Fault]:
+    files: dict[int, str] = {}
+    """A value -> the first file that has it."""
+    solid: set[int] = set()
+    is_deep, last = False, None
+    for found in _label_images(root, name, inspected):
+        if isinstance(found, Fault):
+            yield found
             continue
-        inspected.masks[str(frame)] = file
-        values |= {int(value) for value in np.unique(mask)}
-        if values - solid:
-            edges = cv2.morphologyEx(mask, cv2.MORPH_GRADIENT, np.ones((3, 3), np.uint8))
-            solid |= {int(value) for value in np.unique(mask[edges == 0])}
-    soft = _has_greys(values, solid)
+        frame, file, labels = found
+        numbers, areas = np.unique(labels, return_counts=True)
+        files = dict.fromkeys(numbers.tolist(), file) | files
+        is_deep |= labels.itemsize > 1
+        if {*numbers.tolist()} - solid:
+            solid |= {*np.unique(labels[_is_inner(labels)]).tolist()}
+        now = _Numbered(frame, labels, numbers, areas)
+        if last and not inspected.jump and _is_renumbered(last, now):
+            inspected.jump = f"{file}, frame {frame}" if inspected.is_stack else file
+        last = now
+    values = {*files}
+    soft = not is_deep and _has_greys(values, solid)
     if soft:
-        yield Fault(folder, 0, "has greys between black and white: make every pixel 0 or 255")
-    # Black and white alone is one object; else 255 marks pixels that are not scored.
-    if soft or (VOID in values and values <= {0, VOID}):
+        what = "has greys between black and white: make every pixel 0 or 255"
+        yield Fault(files[max(values)] if inspected.is_stack else f"{MASKS}/{name}", 0, what)
+    if soft or (VOID in values and values <= {0, VOID}):  # black and white alone is one object
         inspected.form, inspected.objects = BINARY, [ONLY_OBJECT]
-    else:
-        inspected.objects = [str(value) for value in sorted(values - {0, VOID})]
-        inspected.thin = [name for name in inspected.objects if int(name) not in solid]
+        return
+    # Beside a few small numbers in a PNG, 255 is DAVIS's mark of pixels that are not scored.
+    is_counted = len(values) > SOFT or max(values - {VOID}, default=0) >= VOID - 1
+    void = {value for value in values if value < 0}
+    if VOID in values and not is_counted and not files[VOID].lower().endswith(TIFFS):
+        void.add(VOID)
+    inspected.void = files[min(void)] if void else ""
+    inspected.objects = [*map(object_name, sorted(values - {0} - void))]
+    inspected.thin = [name for name in inspected.objects if int(name) not in solid]
+
+
+def _is_inner(labels: np.ndarray) -> np.ndarray:
+    """Return where a pixel's eight neighbours have its value."""
+    wide = np.pad(labels, 1, "edge")
+    row = (wide[:, :-2] == wide[:, 1:-1]) & (wide[:, 2:] == wide[:, 1:-1])
+    column = (wide[:-2, 1:-1] == labels) & (wide[2:, 1:-1] == labels)
+    return row[:-2] & row[1:-1] & row[2:] & column
+
+
+class _Numbered(NamedTuple):
+    frame: int
+    labels: np.ndarray
+    numbers: np.ndarray
+    areas: np.ndarray
+
+
+def _is_renumbered(a: _Numbered, b: _Numbered) -> bool:
+    """Whether objects that stay in place change their number: two, or most in distant frames."""
+    if min(len(a.numbers), len(b.numbers)) < 3:
+        return False
+    both = (a.labels > 0) & (b.labels > 0)
+    i, j = (np.searchsorted(one.numbers, one.labels[both]) for one in (a, b))
+    pairs, shared = np.unique(i * len(b.numbers) + j, return_counts=True)
+    i, j = np.divmod(pairs, len(b.numbers))
+    stays = 2 * shared > np.maximum(a.areas[i], b.areas[j])
+    jumps = np.count_nonzero(stays & (a.numbers[i] != b.numbers[j]))
+    return bool(jumps >= (2 if abs(a.frame - b.frame) == 1 else max(3, len(b.numbers) // 2)))
 
 
 def _has_greys(values: set[int], solid: set[int]) -> bool:
@@ -203,8 +294,6 @@ def _has_greys(values: set[int], solid: set[int]) -> bool:
 
     Most of their other values are then specks and lines; those of objects are `solid` somewhere.
     """
-    if VOID in values and len(values) > SOFT:
-        return True
     others = values - {0, VOID}
     thin = others - solid
     has_white = any(VOID - NOISE < value <= VOID for value in values)
@@ -228,10 +317,10 @@ def _inspect_runs(root: Path, file: str, inspected: Inspected) -> Iterator[Fault
             for name, code in codes.items():
                 where = f"frame {key!r}, object {name!r}"
                 if name != name.strip() or name in ("", str(VOID)):
-                    raise ValueError(f"has no valid name ({VOID} is for unscored pixels)")
-                mask = mask_of_code(code)
-                objects |= {name} if mask.any() else set()
-                if fault := _size_fault(mask, inspected):
+                    raise ValueError(f"has no valid name ({VOID} is for unscored pixels: use 0255)")
+                code = checked_code(code)
+                objects |= {name} if area(code) else set()
+                if fault := _size_fault(code["size"], inspected):
                     raise ValueError(fault)
         except ValueError as error:
             yield Fault(file, 0, f"{where} {error}")

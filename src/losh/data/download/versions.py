@@ -10,6 +10,7 @@ from pathlib import Path
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.runtime.digests import files_below, remembered
 from losh.core.runtime.progress import Progress
+from losh.data.datasets.folder import CLASS, MASKS, TABLE, VIDEOS
 from losh.data.datasets.reader import reader_class
 from losh.data.datasets.sources import (
     HUB,
@@ -84,7 +85,8 @@ def lacking_parts(name: str, params: WithFiles) -> list[str]:
     if source is None or needs_unpacking(source, params.kind):
         return []
     if params.kind == "folder":
-        return [part for part in reader.watched() if not files_below(source, [part])]
+        needed = ([TABLE, CLASS], [VIDEOS], [MASKS])
+        return [paths[0] for paths in needed if not files_below(source, paths)]
     parts = reader.layout.parts
     filled = {part for part, paths in parts.items() if files_below(source, paths)}
     groups = (

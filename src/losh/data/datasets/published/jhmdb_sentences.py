@@ -22,9 +22,9 @@ from losh.core.media.decoding import (
     damaged,
     decode_video,
     image_size,
-    read_image,
     video_size,
 )
+from losh.core.media.pictures import read_image
 from losh.core.params import PublishedParams
 from losh.data.datasets.formats import complete_names, names_in, read_csv, read_text
 from losh.data.datasets.published.a2d_sentences import SENTENCES, SENTENCES_PAGE
