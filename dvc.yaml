@@ -194,12 +194,16 @@ stages:
         - src/losh/networks/pretrained/weights.py
         - src/losh/short_text/classes.py
         - src/losh/short_text/colours.py
+        - src/losh/short_text/drafts.py
+        - src/losh/short_text/grammar.py
+        - src/losh/short_text/meaning.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
         - src/losh/short_text/scope.py
         - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py
+        - src/losh/short_text/tokens.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
         - src/losh/train/features/compute.py
@@ -245,7 +249,19 @@ stages:
         - src/losh/core/runtime/precision.py
         - src/losh/data/clips/samples.py
         - src/losh/data/validation.py
-        - src/losh/masking/candidates
+        - src/losh/masking/candidates/association.py
+        - src/losh/masking/candidates/candidate.py
+        - src/losh/masking/candidates/close_ups.py
+        - src/losh/masking/candidates/embedded_chooser.safetensors
+        - src/losh/masking/candidates/key_frames.py
+        - src/losh/masking/candidates/neighbours.py
+        - src/losh/masking/candidates/outlines.py
+        - src/losh/masking/candidates/proposals.py
+        - src/losh/masking/candidates/regions.py
+        - src/losh/masking/candidates/rules.py
+        - src/losh/masking/candidates/scene.py
+        - src/losh/masking/candidates/stored.py
+        - src/losh/masking/candidates/trained.py
         - src/losh/masking/tracking
         - src/losh/masking/trained_head/subjects.py
         - src/losh/masking/trained_head/untrained.py
@@ -267,12 +283,16 @@ stages:
         - src/losh/networks/pretrained/weights.py
         - src/losh/short_text/classes.py
         - src/losh/short_text/colours.py
+        - src/losh/short_text/drafts.py
+        - src/losh/short_text/grammar.py
+        - src/losh/short_text/meaning.py
         - src/losh/short_text/negation.py
         - src/losh/short_text/openings.py
         - src/losh/short_text/scope.py
         - src/losh/short_text/sides.py
         - src/losh/short_text/tags.py
         - src/losh/short_text/things.py
+        - src/losh/short_text/tokens.py
         - src/losh/short_text/wording.py
         - src/losh/short_text/words.py
         - data/frames/${key}

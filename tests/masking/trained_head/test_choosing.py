@@ -1,4 +1,4 @@
-"""The shipped chooser among a head's objects: five squares in a row, in three frames."""
+"""The choice among a head's objects: five squares in a row, in three frames."""
 
 import numpy as np
 import pytest

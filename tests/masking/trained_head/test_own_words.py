@@ -88,3 +88,34 @@ def test_a_record_of_format_5_is_asked_its_own_sentences():
 def test_the_words_of_a_landmark_are_not_the_subjects():
     said = describe("the blue star below the red circle")
     assert (said.kind, said.own) == ("star", ("blue",)) and said.where
+
+
+def test_digits_belong_to_a_name():
+    texts = "the grade 1 tumor", "the grade 3 tumor", "player 7", "player 10"
+    kinds = kinds_of(enumerate(texts))
+    assert len({describe(text, kinds[text]).meaning for text in texts}) == 4
+    kinds = kinds_of(enumerate([*texts, "the largest tumor", "the players"]))
+    phrases = [describe(text, kinds[text]).phrase for text in texts]
+    assert phrases == ["the grade 1 tumor", "the grade 3 tumor", "the player 7", "the player 10"]
+    known = Vocabulary({"player": subject("player", "the player", *phrases[2:])})
+    assert known.request("player 10", ["player"]).drawing.shown == (
+        ("the player 10", "the player"),
+    )
+    assert known.request("player 9", known.subjects_of("player 9")).unknown == ("9",)
+
+
+def test_two_colours_are_both_things_unless_one_thing_was_taught_with_them():
+    both = describe("the red and blue wires")
+    assert not describe("the red wire").words <= both.words  # else blue ones are taught as red
+    assert describe("the red wire and the blue wire").meaning == both.meaning
+    for taught in "the green and yellow wire", "the green yellow wire":  # the second as 0.5.0 wrote
+        known = Vocabulary({"wire": subject("wire", "the wire", "the green wire", taught)})
+        request = known.request("both green and yellow wires", ["wire"])
+        assert ([long for long, _ in request.drawing.shown], request.unknown) == ([taught], ())
+
+
+def test_a_word_of_shape_is_measured_unless_it_was_taught():
+    known = Vocabulary({"cell": subject("cell", "the cell", "the round cell")})
+    taught, measured = (known.request(f"the {word} cells", ["cell"]) for word in ("round", "dark"))
+    assert taught.drawing.shown[0][0] == "the round cell" and not taught.said.where
+    assert measured.said.where and not measured.unknown

@@ -74,8 +74,10 @@ class ZeroShotParams(Section):
     """losh_sam2: show SAM 2 close-ups of four boxes per pass instead of the frame; faster for few
     boxes."""
     absent_below: float = Field(default=-12.0, ge=NEVER_ABSENT, le=1000)
-    """losh_sam2's rules: leave the masks empty if the best match has lower log odds. -1000:
-    never, also with a trained chooser."""
+    """losh_sam2: threshold in log odds below which the masks are empty. Lower it to refuse fewer
+    sentences, raise it to refuse more. -1000: never refuse."""
     track_all: bool = False
     """losh_sam2: track all candidates, not only the chosen ones. union and evaluate.chooser need
     this."""
+    aliases: dict[str, str] | None = None
+    """A model of train.fallback: other names for its subjects, as in {vocal cord: vocal fold}."""

@@ -1,17 +1,16 @@
 """`train.fallback`: a head that has learnt the user's things, and losh_sam2 for all others (ours).
 
 The head draws a kind of thing, or those of it that the user's own words describe. The mask is
-parted into objects, and losh_sam2's chooser reads the rest of the sentence: place, order, size and
-motion.
+parted into objects, and the rest of the sentence is computed: place, order, size and motion.
 
 | file | job |
 |---|---|
 | untrained.py | the stage find_candidates: what losh_sam2 scores, and how sentences are read |
-| words.py | a sentence's kind, the user's own words, and those for the chooser |
+| words.py | a sentence's kind, the user's own words, and its geometry |
 | lessons.py | what the head is taught in each labelled frame |
 | validation.py | after training: which model answers for each subject |
 | subjects.py, footage.py | what the model file keeps of that |
 | model.py | from a sentence to its candidates |
 | pieces.py, tracks.py | masks to objects, objects to tracks |
-| choosing.py, changes.py | tracks to an answer |
+| choosing.py | tracks to an answer |
 """

@@ -1,4 +1,4 @@
-"""A model of `train.fallback`: the trained head where it pays, and losh_sam2 elsewhere (ours).
+"""A model of `train.fallback`: the trained head where it helps, and losh_sam2 elsewhere (ours).
 
 The head is one more detector of losh_sam2. So picks, boxes, points and all outputs treat its
 objects like any other.
@@ -7,7 +7,7 @@ objects like any other.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 from pathlib import Path
@@ -17,6 +17,7 @@ from losh.core.media.masks import share_within
 from losh.core.media.videos import StoredVideo, Video, frames_from
 from losh.core.runtime.files import read_json
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
+from losh.masking.candidates.selection import select
 from losh.masking.candidates.trained import TrainedChooser
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.choosing import choose
@@ -25,13 +26,14 @@ from losh.masking.trained_head.footage import Footage, scene_of
 from losh.masking.trained_head.requests import Request, Vocabulary
 from losh.masking.trained_head.subjects import Subject
 from losh.masking.trained_head.untrained import stored_answers
-from losh.masking.trained_head.words import Embed, kind_of, synonym_of
+from losh.masking.trained_head.words import Embed, kind_of, synonym_of, with_aliases
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.pretrained.weights import find_weights
+from losh.short_text.meaning import Phrase
 from losh.short_text.wording import class_of
 
 SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5
-"""Cosines from which two names mean one subject, for SigLIP and for the chooser's word encoder.
+"""Cosines from which a note offers an alias, for SigLIP and for the chooser's word encoder.
 "Vocal cord" reaches both with "vocal fold", and "tongue" neither."""
 CHUNK = 8
 """Frames at once for the head, whose masks do not depend on that number."""
@@ -62,7 +64,7 @@ class TrainedFirst(LoshSam2):
     @property
     def description(self) -> str:
         """See CandidateModel."""
-        learnt = ", ".join(name for name, one in self.subjects.items() if one.pays)
+        learnt = ", ".join(name for name, one in self.subjects.items() if one.uses_head)
         other = super().description
         return (
             f"trained for: {learnt}; else {other}" if learnt else f"{other}; training did not help"
@@ -77,31 +79,37 @@ class TrainedFirst(LoshSam2):
 
     def readings(self, video: Video, sentences: Sequence[str]) -> dict[str, Request]:
         """Return what the head is asked for those of the sentences that it answers in a video."""
-        if self.network is None or not any(one.pays for one in self.subjects.values()):
+        if self.network is None or not any(one.uses_head for one in self.subjects.values()):
             return {}
         vocabulary, is_familiar, requests = Vocabulary(self.subjects), self.is_familiar(video), {}
         for sentence in dict.fromkeys(sentences):
-            names = vocabulary.subjects_of(sentence) or (is_familiar and self._synonyms(sentence))
-            if not names and is_familiar:
-                self._note(f'{self.name} masks "{sentence}": no training sentence has its subject')
-            if not names or not all(self.subjects[name].pays for name in names):
+            text = with_aliases(sentence, self.params.aliases or {})
+            names = vocabulary.subjects_of(text)
+            if not names and is_familiar and self.stored is None:
+                why = f"no training sentence has its subject{self._alias_for(text)}"
+                self._note(f'{self.name} masks "{sentence}": {why}')
+            if not names or not all(self.subjects[name].uses_head for name in names):
                 continue
             if not is_familiar:
                 self._note(f'{self.name} masks "{sentence}": the training clips look different')
                 continue
-            requests[sentence] = request = vocabulary.request(sentence, names)
+            requests[sentence] = request = vocabulary.request(text, names)
             if request.unknown:
                 asked = '" and "'.join(long for long, _ in request.drawing.shown)
                 unknown = " ".join(request.unknown)
                 self._note(f'"{sentence}" is read as "{asked}": training has not seen "{unknown}"')
+            for note in request.read.notes:
+                self._note(f'"{sentence}": {note}')
         return requests
 
-    def _synonyms(self, sentence: str) -> list[str]:
-        """Return the subject that a sentence names by another noun, if there is one."""
+    def _alias_for(self, sentence: str) -> str:
+        """Return advice if a sentence's noun is near a trained one: "vein" is near "artery"."""
         name = kind_of(sentence)
-        if not name or class_of(name, self._classes):  # losh_sam2 tells a truck from a car
-            return []
-        return [*filter(None, [synonym_of(name, self.subjects, self._encoders())])]
+        if not name or class_of(name, self._classes):
+            return ""
+        if not (near := synonym_of(name, self.subjects, self._encoders())):
+            return ""
+        return f'. If "{name}" means "{near}", add --alias "{name}={near}" (zero_shot.aliases)'
 
     @cached_property
     def _classes(self) -> list[str]:
@@ -132,21 +140,66 @@ class TrainedFirst(LoshSam2):
         if not requests:
             return {}
         assert self.network is not None
-        wholes, parts = detect(self.network, self.record, video, [*requests.values()])
+        asked = [part for one in requests.values() for part in (one, *one.parts.values())]
+        wholes, parts = detect(self.network, self.record, video, asked)
         key_frames, rankings = cache(partial(self.key_frames, video)), {}
+        alone = {drawing: [one] * any(one.masks) for drawing, one in wholes.items()}
+        landmark = cache(partial(self._landmark, video))
+
+        def objects_of(request: Request) -> list[Candidate]:
+            return alone[request.drawing] if request.is_whole else parts[request.drawing].candidates
+
         for sentence, request in requests.items():
-            whole = wholes[request.drawing]
+            whole, own = wholes[request.drawing], objects_of(request)
             if request.is_whole:
-                seen = [whole] if any(whole.masks) else []
-                ranking = Ranking.of(sentence, seen, [whole.score], range(len(seen)))
+                ranking = Ranking.of(sentence, own, [whole.score], range(len(own)))
+            elif self.chooser or any(request.parts[x].by_looks for x in request.read.phrases):
+                chooser = self.chooser or self.own_chooser
+                ranking = choose(sentence, request.said, own, chooser, key_frames, by_looks=True)
             else:
-                own, chooser = parts[request.drawing].candidates, self.chooser or self.own_chooser
-                by_looks = request.by_looks or self.chooser is not None
-                ranking = choose(sentence, request.said, own, chooser, key_frames, by_looks)
+                found = {phrase: objects_of(one) for phrase, one in request.parts.items()}
+                ranking = self._selected(video, sentence, request, found, landmark)
             like = parts[request.like].candidates if request.like else []
             others = [replace(one, score=0.0) for one in like if not _lies_in(one, whole)]
             rankings[sentence] = replace(ranking, options=[*ranking.options, *others])
         return rankings
+
+    def _selected(
+        self,
+        video: Video,
+        sentence: str,
+        request: Request,
+        found: dict[Phrase, list[Candidate]],
+        landmark: Callable[[str], list[Candidate] | None],
+    ) -> Ranking:
+        """Rank by geometry; `found` has the objects of each part of a trained kind."""
+
+        def find(phrase: Phrase) -> list[Candidate] | None:
+            if phrase in found:
+                return found[phrase]
+            article = "every" if phrase.several or phrase.geometry else "the"
+            return landmark(" ".join([article, *phrase.words, phrase.kind]))
+
+        def pictures() -> Iterator[tuple[int, Any]]:
+            return enumerate(frame.image for frame in video.frames())
+
+        options: list[Candidate] = []
+        scores, chosen = list[float](), set[int]()
+        for own in {id(found[one]): found[one] for one in request.read.phrases}.values():
+            phrases = [one for one in request.read.phrases if found[one] is own]
+            selection = select(phrases, own, pictures, find)
+            chosen |= {len(options) + i for i in selection.chosen}
+            options, scores = options + own, scores + selection.scores
+            for note in selection.notes:
+                self._note(f'"{sentence}": {note}')
+        return Ranking.of(sentence, options, scores, chosen)
+
+    def _landmark(self, video: Video, text: str) -> list[Candidate] | None:
+        """Return what losh_sam2 finds of an untrained landmark; the stages do not load it."""
+        if self.stored is not None:
+            return None
+        self._note(f'{self.name} looks for the landmark "{text}", which the head has not learnt')
+        return super().propose(video, [(text, text)])[0].chosen
 
     def _untrained(self, video: Video, sentences: Expressions) -> list[Ranking]:
         if self.stored is None or not isinstance(video, StoredVideo):

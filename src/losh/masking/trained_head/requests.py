@@ -1,14 +1,25 @@
 """What the trained head is asked for a sentence, from the phrases that it was taught (ours)."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 import numpy as np
 
 from losh.masking.trained_head.subjects import Pair, Subject
-from losh.masking.trained_head.words import Description, describe, kind_of, kinds_meant, phrases_for
+from losh.masking.trained_head.words import (
+    Description,
+    describe,
+    described,
+    kind_of,
+    kinds_meant,
+    kinds_named,
+    phrases_for,
+    unseen,
+)
 from losh.short_text.colours import BASIC_COLOURS
-from losh.short_text.wording import count_of
+from losh.short_text.grammar import parse
+from losh.short_text.meaning import Phrase, Sentence
+from losh.short_text.tokens import LOOKS
 
 
 @dataclass(frozen=True)
@@ -31,11 +42,15 @@ class Request:
     said: Description
     drawing: Drawing
     is_whole: bool
-    """Whether all of the drawing is the one answer. Else it is parted, and the chooser is asked."""
+    """Whether all of the drawing is the one answer. Else it is parted, and geometry decides."""
     like: Drawing | None = None
     """All objects of its kind, if they may be more than the drawing: a user can pick them."""
     unknown: tuple[str, ...] = ()
     """The sentence's own words that the drawing ignores."""
+    read: Sentence = field(default=Sentence(()), compare=False)
+    """How it was read; without phrases if the head was taught all of it."""
+    parts: Mapping[Phrase, "Request"] = field(default_factory=dict, compare=False)
+    """The request for each phrase, landmark and exception of a trained kind."""
 
     @property
     def by_looks(self) -> bool:
@@ -59,54 +74,82 @@ class Vocabulary:
             name: [describe(long, self.kinds[name]) for long, _ in one.sentences]
             for name, one in subjects.items()
         }
+        # Format 5 may hold a kind twice, as "nuclei" and "nucleus".
+        by_use = sorted(subjects, key=lambda name: subjects[name].uses_head)
+        self._names = {self.kinds[name]: name for name in by_use}
+        self._known = {
+            kind: set().union(*(one.words for one in self.taught[name]))
+            for kind, name in self._names.items()
+        }
 
     def subjects_of(self, sentence: str) -> list[str]:
         """Return the subjects that a sentence names; none if it names anything else."""
         for name, one in self.subjects.items():
             if any(long == sentence for long, _ in one.sentences):
                 return [name]
-        # Format 5 may hold a kind twice, as "nuclei" and "nucleus".
-        names = {
-            self.kinds[n]: n for n in sorted(self.subjects, key=lambda n: self.subjects[n].pays)
-        }
-        known = {k: set().union(*(one.words for one in self.taught[n])) for k, n in names.items()}
-        return [names[kind] for kind in kinds_meant(sentence, known)]
+        return [self._names[kind] for kind in kinds_meant(sentence, self._known)]
 
     def request(self, sentence: str, names: Sequence[str]) -> Request:
         """Return how a sentence about these subjects is answered."""
-        first, *others = (self._request(sentence, name) for name in names)
-        for other in others:
-            shown, barred = (
-                (*getattr(first.drawing, key), *getattr(other.drawing, key))
-                for key in ("shown", "barred")
-            )
-            unknown = tuple(w for w in first.unknown if w in other.unknown)
-            is_whole = first.is_whole and other.is_whole
-            first = Request(first.said, Drawing(shown, barred), is_whole, None, unknown)
-        return first
+        if taught := self._taught(sentence, names):
+            return taught
+        own = (f"{self.kinds[n]} {' '.join(one.words)}" for n in names for one in self.taught[n])
+        read = parse(sentence, LOOKS & {*" ".join(own).split()})
+        parts: dict[Phrase, Request] = {}
+        for phrase in read.phrases:
+            kinds = [self._names[kind] for kind in kinds_named(phrase, self._known)]
+            subjects = kinds if len(names) > 1 and kinds else names
+            parts[phrase] = _joined([self._request(phrase, name) for name in subjects])
+            for part in (part for part in phrase.parts() if part not in parts):
+                kinds = kinds_named(part, self._known)
+                named = [self._names[kind] for kind in kinds] if part.kind else subjects
+                if named and all(self.subjects[n].uses_head or n in names for n in named):
+                    parts[part] = _joined([self._request(part, name) for name in named])
+        whole = _joined([parts[phrase] for phrase in read.phrases])
+        unknown = dict.fromkeys(word for one in parts.values() for word in one.unknown)
+        return replace(whole, unknown=tuple(unknown), read=read, parts=parts)
 
-    def _request(self, sentence: str, name: str) -> Request:
-        subject, taught, kind = self.subjects[name], self.taught[name], self.kinds[name]
-        said = describe(sentence, kind)
-        if kind_of(sentence).split()[-1:] not in ([], kind.split()[-1:]):  # by another noun
-            said = replace(describe(sentence), kind=kind)
+    def _taught(self, sentence: str, names: Sequence[str]) -> Request | None:
+        """Return the request for a sentence that the head has learnt whole, with its place."""
+        name = names[0]
+        subject, said = self.subjects[name], describe(sentence, self.kinds[name])
+        same = [
+            pair
+            for pair, one in zip(subject.sentences, self.taught[name], strict=True)
+            if (said.where and one.meaning == said.meaning)
+            or (pair[0] == sentence and subject.whole is None)
+        ]
+        if len(names) > 1 or not same:
+            return None
+        same.sort(key=lambda pair: pair[0] != sentence)
+        return Request(said, Drawing((same[0],)), True, self._like(name))
 
-        def drawing(*indices: Sequence[int]) -> Drawing:
-            return Drawing(*(tuple(subject.sentences[i] for i in some) for some in indices))
+    def _like(self, name: str) -> Drawing | None:
+        subject, bare = self.subjects[name], Description(self.kinds[name], ())
+        shown = tuple(subject.sentences[i] for i in phrases_for(bare, self.taught[name])[0])
+        return Drawing(shown) if subject.several else None
 
-        like = drawing(*phrases_for(Description(kind, ()), taught)) if subject.several else None
-        placed = (i for i, one in enumerate(taught) if said.where and one.meaning == said.meaning)
-        verbatim = (i for i, (long, _) in enumerate(subject.sentences) if long == sentence)
-        if same := [*(verbatim if subject.whole is None else ()), *placed]:
-            return Request(said, drawing(same[:1]), True, like)
-        shown, barred = phrases_for(said, taught)
-        read = {word for i in (*shown, *barred) for word in (*taught[i].own, *taught[i].denied)}
-        unknown = tuple(word for word in (*said.own, *said.denied) if word not in read)
-        own = drawing(shown, barred)
+    def _request(self, phrase: Phrase, name: str) -> Request:
+        subject, taught, like = self.subjects[name], self.taught[name], self._like(name)
+        said = described([phrase], self.kinds[name])
+        indices = phrases_for(said, taught)
+        own = Drawing(*(tuple(subject.sentences[i] for i in some) for some in indices))
+        unknown = unseen(said, [taught[i] for some in indices for i in some])
         request = Request(said, own, False, like if like != own else None, unknown)
-        if said.where or count_of(sentence) or request.by_looks:
+        if said.where or phrase.count or request.by_looks:
             return request
         if not subject.several:
             return replace(request, is_whole=True)
         was_whole = all(long in (subject.whole or ()) for long, _ in own.shown)
         return replace(request, is_whole=was_whole and not said.several)
+
+
+def _joined(requests: Sequence[Request]) -> Request:
+    """Return the request for all that any of some requests draws."""
+    if len(requests) == 1:
+        return requests[0]
+    shown = tuple(dict.fromkeys(pair for one in requests for pair in one.drawing.shown))
+    barred = tuple(dict.fromkeys(pair for one in requests for pair in one.drawing.barred))
+    unknown = tuple(w for w in requests[0].unknown if all(w in one.unknown for one in requests))
+    is_whole = all(one.is_whole for one in requests) and not barred
+    return Request(requests[0].said, Drawing(shown, barred), is_whole, None, unknown)

@@ -1,7 +1,7 @@
-"""Share a sentence's words between the trained head and the chooser (ours).
+"""Share a sentence's words between the trained head and geometry (ours).
 
 "The two largest ripe tomatoes" names the kind "tomato". "Ripe" is the user's own word, which only
-labels can teach. "Two" and "largest" compare objects, which the chooser does for any kind.
+labels can teach. "Two" and "largest" compare objects, which is computed for any kind.
 """
 
 import re
@@ -10,53 +10,14 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from losh.short_text import words as lists
-from losh.short_text.negation import denials, written_out
-from losh.short_text.sides import GOING
-from losh.short_text.things import QUANTITIES, singular, tagged
-from losh.short_text.wording import (
-    PLACES,
-    STILL,
-    count_of,
-    denies_place,
-    heading_of,
-    places_of,
-    things_of,
-)
-from losh.short_text.words import any_of, word_set
+from losh.short_text.colours import COLOURS
+from losh.short_text.grammar import parse
+from losh.short_text.meaning import Phrase
+from losh.short_text.things import SINGULARS, singular
+from losh.short_text.tokens import LOOKS
 
 Embed = Callable[[str], np.ndarray]
 """Returns a text's unit vector."""
-PLAINER = {
-    "largest": "big bigger biggest large larger huge greatest",
-    "smallest": "small smaller little tiny tinier tiniest",
-    "topmost": "uppermost highest higher",
-    "lowest": "lowermost bottommost",
-    "leftmost": "left-most",
-    "rightmost": "right-most",
-    "fast": "faster fastest quick quickly quickest",
-    "still": "slow slowly slower slowest static immobile unmoving",
-    "rising": "rise rises",
-    "falling": "fall falls sinks sinking",
-    "growing": "grow grows grew expands expanding swells swelling",
-    "shrinking": "shrink shrinks shrank",
-}
-"""A word that the chooser knows well -> those that it stands for."""
-_PLAINER = {word: plain for plain, words in PLAINER.items() for word in words.split()}
-_ORDER = lists.PLACES | lists.ORDINALS | lists.NEARNESS | lists.PLACE_DEGREES | {"highest"}
-_MOTION = lists.DIRECTIONS - {"left", "right"} | word_set("motion circling approaches fast")
-_MOTION |= word_set(
-    "approaching growing shrinking rising falling upward upwards downward downwards"
-)
-PLACING = re.compile("|".join([any_of(_ORDER), *PLACES.values()]))
-MOVING = re.compile("|".join([any_of(_MOTION), GOING, STILL.pattern]))
-_IDLE = lists.FUNCTION_WORDS | lists.PICTURE | lists.ADVERBS | lists.COMMANDS | lists.DEGREES
-_IDLE |= QUANTITIES | word_set("not no never except excluding than least thing object hand")
-_IDLE |= word_set("stay stays staying get gets getting become becomes hardly barely")
-_LANDMARK = re.compile(
-    r" (?:(?:left|right|front) of|above|below|under|behind|beside|near|past|(?:next|close) to) "
-    r"(?:the|an?) (?P<name>.*?)(?= (?:that|which|is|with)\b|,|$)"
-)
 NAMELESS = "thing"
 """The kind of "the left one" where nothing tells which."""
 
@@ -68,7 +29,7 @@ class Description:
     kind: str
     """In the singular; empty for "the ripe one"."""
     own: tuple[str, ...]
-    """The user's own words."""
+    """The user's own words. Alternatives are one of them: "red and blue"."""
     denied: tuple[str, ...] = ()
     """Those of them that it denies."""
     where: tuple[object, ...] = ()
@@ -87,72 +48,80 @@ class Description:
 
     @property
     def phrase(self) -> str:
-        """The sentence without what the chooser reads: "the ripe tomato"."""
-        return " ".join(["the", *self.own, self.kind, *["not"] * bool(self.denied), *self.denied])
-
-
-def plainer(sentence: str) -> str:
-    """Return a sentence in lower case, with the words of `PLAINER` in place of their synonyms."""
-    return re.sub(r"[\w-]+", lambda word: _PLAINER.get(word[0], word[0]), written_out(sentence))
+        """The sentence without its geometry: "the ripe tomato"."""
+        name = [*self.own, self.kind]
+        if self.own and self.own[-1].isdigit() and COLOURS.issuperset(self.own[-2:-1]):
+            name[-2:] = self.kind, self.own[-1]  # "the 7 player" would be a count
+        return " ".join(["the", *name, *["not"] * bool(self.denied), *self.denied])
 
 
 def kind_of(sentence: str) -> str:
     """Return "surgical tool" of "the surgical tools on the left", and "" of "the ripe one"."""
-    text = plainer(sentence)
-    things = things_of(text)
-    # A word before "one" that no list knows is guessed to be a noun.
-    return " and ".join(x for x in things if not re.search(rf"{re.escape(x)} ones?\b", text))
+    kinds = dict.fromkeys(one.kind for one in parse(sentence, LOOKS).phrases)
+    return " and ".join(filter(None, kinds))
 
 
 def describe(sentence: str, kind: str | None = None) -> Description:
-    """Split a sentence.
+    """Split a sentence as training does, for which "dark" and "round" are the user's own words.
 
     Args:
         kind: the kind that it is known to name; None: its `kind_of`.
     """
-    text, named = plainer(sentence), kind_of(sentence)
-    kind = named if kind is None else kind
-    words, of_kind = tagged(text), {*map(singular, kind.split())}
-    denied = {i for denial in denials(words) for i in denial.span}
-    rest = {i: w.lower for i, w in enumerate(words) if singular(w.lower) not in of_kind}
-    placing = {word for word in rest.values() if PLACING.fullmatch(word)}
-    moving = {word for word in rest.values() if MOVING.fullmatch(word)}
-    own = {i: w for i, w in rest.items() if w not in placing | moving | _IDLE and w[0].isalpha()}
-    if found := _LANDMARK.search(text):  # "below the red circle" names no colour of the subject
-        start, end = (text.count(" ", 0, at) for at in found.span("name"))
-        if others := {i for i in own if start <= i <= end}:
-            own = {i: word for i, word in own.items() if i not in others}
-            placing.add(found[0].split()[0])
-    ordinals = placing & lists.ORDINALS
-    where = (*places_of(text), *sorted(ordinals), *sorted(moving)) or tuple(sorted(placing))
-    lower = [word.lower for word in words]
-    heads = {name.rpartition(" ")[2] for name in named.split(" and ")}
-    is_plural = "ones" in lower or any(word != singular(word) in heads for word in lower)
-    is_every = not {"all", "every", "each"}.isdisjoint(lower[:2])
-    several = is_plural or is_every or len(heads) > 1 or count_of(text) > 0
-    is_one_of = re.search(r"\b(?:\w+est|\w+most|one|first|second|third|last) of\b", text)
-    return Description(
-        kind,
-        tuple(dict.fromkeys(word for i, word in own.items() if i not in denied)),
-        tuple(dict.fromkeys(word for i, word in own.items() if i in denied)),
-        where and (*where, denies_place(text) or bool(denied - {*own}), heading_of(text)),
-        several and not is_one_of,
+    read = parse(sentence, LOOKS)
+    return described(read.phrases, kind_of(sentence) if kind is None else kind, read.unread)
+
+
+def described(phrases: Sequence[Phrase], kind: str, unread: tuple[str, ...] = ()) -> Description:
+    """Return what phrases say of a kind. The rest of a longer name counts as own words."""
+    of_kind = {*map(singular, kind.split())}
+    named = ([*one.words, *one.kind.split()] for one in phrases)
+    first, *others = dict.fromkeys(
+        tuple(dict.fromkeys(word for word in words if singular(word) not in of_kind))
+        for words in named
     )
+    if others:  # "the red wire and the blue wire"
+        options = [" ".join(words) for words in (first, *others)]
+        first = (" and ".join(options),) if all(options) else ()
+    where = tuple(one.geometry for one in phrases if one.geometry)
+    several = len(phrases) > 1 or phrases[0].several
+    return Description(kind, first, phrases[0].denied, (*where, *unread), several)
 
 
 def is_ranking(sentence: str) -> bool:
     """Whether a sentence ranks its object among many: "the largest", "the second from the left"."""
-    words = re.findall(r"[\w-]+", sentence.lower())
-    extremes = (plainer(word) for word in words if word.endswith(("est", "most")))
-    is_extreme = any(PLACING.fullmatch(word) or MOVING.fullmatch(word) for word in extremes)
-    return is_extreme or not lists.ORDINALS.isdisjoint(words)
+    return any(one.is_ranked for one in parse(sentence, LOOKS).phrases)
+
+
+def with_aliases(sentence: str, aliases: Mapping[str, str]) -> str:
+    """Return a sentence with the trained name in place of each alias, also in the plural."""
+    names = {_bare(alias): _bare(name) for alias, name in aliases.items()}
+    if not (names := {alias: name for alias, name in names.items() if alias and name}):
+        return sentence
+    names = {a: b for x, y in names.items() for a in _plurals(x) for b in _plurals(y)[:1]} | names
+    pattern = "|".join(map(re.escape, sorted({*names, *names.values()}, key=len, reverse=True)))
+    return re.sub(
+        rf"(?i)(?<![\w-])(?:{pattern})(?![\w-])", lambda x: names.get(x[0].lower(), x[0]), sentence
+    )
+
+
+def _bare(name: str) -> str:
+    *first, last = re.sub(r"^(?:the|an?) ", "", name.lower().strip()).split() or [""]
+    return " ".join([*first, singular(last)])
+
+
+def _plurals(name: str) -> list[str]:
+    """Return the forms whose `singular` is a name's last word."""
+    last = name.rpartition(" ")[2]
+    forms = [*SINGULARS, *(last + end for end in ("s", "es", "e")), f"{last[:-1]}ies"]
+    found = (one for one in (*forms, f"{last[:-1]}ves") if one != singular(one) == last)
+    return [name.removesuffix(last) + one for one in found]
 
 
 def kinds_of(rows: Iterable[tuple[object, str]]) -> dict[str, str]:
     """Return the kind of each training sentence.
 
-    Beside "the tomato", "the ripe tomato" is a tomato. "The ripe one" is what another sentence
-    calls its object, or else the only kind there is.
+    Beside "the tomato", "the ripe tomato" and "tomato 7" are tomatoes. "The ripe one" is what
+    another sentence calls its object, or else the only kind there is.
 
     Args:
         rows: what identifies an object, and a sentence about it.
@@ -161,7 +130,7 @@ def kinds_of(rows: Iterable[tuple[object, str]]) -> dict[str, str]:
     named = {text: kind_of(text) for _, text in rows}
     names = {*named.values()} - {""}
     kinds = {
-        text: min((other for other in names if f" {name}".endswith(f" {other}")), key=len)
+        text: min((other for other in names if _is_a(name, other)), key=len)
         for text, name in named.items()
         if name
     }
@@ -170,37 +139,49 @@ def kinds_of(rows: Iterable[tuple[object, str]]) -> dict[str, str]:
     return {text: kinds.get(text) or of_object.get(key, only) for key, text in rows}
 
 
-def kinds_meant(sentence: str, known: Mapping[str, Collection[str]]) -> list[str]:
-    """Return the trained kinds that a sentence names; "the tube" names every kind of tube.
+def _is_a(name: str, kind: str) -> bool:
+    """Whether a name is a kind, or that with words before it or with a number after it."""
+    return any(f" {one}".endswith(f" {kind}") for one in (name, re.sub(r" \d.*", "", name)))
 
-    "The suction tube" names no "tube" unless training has said "suction" of one. A participle makes
-    no other thing: "the dividing cell" is a cell.
+
+def kinds_meant(sentence: str, known: Mapping[str, Collection[str]]) -> list[str]:
+    """Return the trained kinds that a sentence names; none if it also names another.
 
     Args:
         known: kind -> all own words of its training sentences.
     """
-    said = describe(sentence)
-    if not said.kind:
-        fitting = [kind for kind, words in known.items() if said.words & {*words}]
-        return fitting if said.own else [*known] * (len(known) == 1)
-    if said.kind in known:
-        return [said.kind]
-    meant = []
-    for name in said.kind.split(" and "):
-        words = {word for word in name.split() if not word.endswith(("ing", "ed"))}
-        wider = [
-            k for k in known if f" {name}".endswith(f" {k}") and words <= {*k.split(), *known[k]}
-        ]
-        if not (found := wider[:1] or [kind for kind in known if kind.endswith(f" {name}")]):
-            return []
-        meant += found
-    return meant
+    if (whole := kind_of(sentence)) in known:
+        return [whole]
+    found = [kinds_named(one, known) for one in parse(sentence, LOOKS).phrases]
+    return [*dict.fromkeys(kind for kinds in found for kind in kinds)] * all(found)
+
+
+def kinds_named(phrase: Phrase, known: Mapping[str, Collection[str]]) -> list[str]:
+    """Return the trained kinds of one phrase; "the tube" names every kind of tube.
+
+    "The suction tube" names no "tube" unless training has said "suction" of one. A participle makes
+    no other thing: "the dividing cell" is a cell.
+    """
+    if not (name := phrase.kind):
+        own = _single([*phrase.words, *phrase.denied]) - LOOKS
+        fitting = [kind for kind, words in known.items() if _single(phrase.words) & _single(words)]
+        return fitting or [*known] * (len(known) == 1 and not (phrase.words and own))
+    if name in known:
+        return [name]
+    words = {word for word in name.split() if not word.endswith(("ing", "ed")) and word.isalpha()}
+    wider = [k for k in known if _is_a(name, k) and words <= _single([k, *known[k]])]
+    return wider[:1] or [kind for kind in known if _is_a(kind, name)]
+
+
+def _single(entries: Iterable[str]) -> set[str]:
+    """Return the words of own words: "red" and "blue" of "red and blue"."""
+    return {word for entry in entries for word in entry.split()} - {"and", "not"}
 
 
 def synonym_of(
     name: str, known: Collection[str], encoders: Iterable[tuple[Embed, float]]
 ) -> str | None:
-    """Return the known kind that a new name means, such as "vocal fold" for "vocal cord".
+    """Return the known kind that a new name may mean, such as "vocal fold" for "vocal cord".
 
     A name with the same last noun and other words before it names another thing, however near its
     embedding is.
@@ -223,17 +204,46 @@ def phrases_for(said: Description, taught: Sequence[Description]) -> tuple[list[
     """Return the taught phrases whose masks together hold what is described, and those it denies.
 
     That is the phrase with the same own words. Else "the blue wire" is the dark blue one and the
-    light blue one, and "the thick red wire" is the red one. Words that no phrase has do not count.
+    light blue one, "the thick red wire" is the red one, and "the red and blue wires" are both.
+    Words that no phrase has do not count.
     """
-    plain = {i: one.words for i, one in enumerate(taught) if not one.where}
-    plain = plain or {i: one.words for i, one in enumerate(taught)}
-    if same := [i for i, words in plain.items() if words == said.words]:
+    plain = {i: one for i, one in enumerate(taught) if not one.where} or dict(enumerate(taught))
+    if same := [i for i, one in plain.items() if one.words == said.words]:
         return same, []
-    wanted = {*said.own} & set().union(*plain.values())
-    holding = [i for i, words in plain.items() if wanted <= words]
-    exact = [i for i in holding if plain[i] == wanted]
-    most = max(plain, key=lambda i: (len(plain[i] & wanted), -len(plain[i])))
-    denied = {*said.denied}
-    barred = [i for i, words in plain.items() if words and denied and words == denied]
-    barred = barred or [i for i, words in plain.items() if denied and denied <= words]
-    return exact or holding or [most], barred
+    bare = {i: one for i, one in plain.items() if not one.denied}
+    has = {i: _single(one.own) for i, one in (bare or plain).items()}
+    simple = {i: words for i, words in has.items() if len(_options(plain[i].own)) == 1}
+
+    def holding(wanted: set[str]) -> list[int]:
+        exact = [i for i, words in has.items() if words == wanted]
+        wider = ([i for i in some if wanted <= has[i]] for some in (simple, has))
+        return exact or next(filter(None, wider), [])
+
+    def nearest(wanted: set[str]) -> list[int]:
+        most = max(has, key=lambda i: (len(has[i] & wanted), -len(has[i])))
+        return holding(wanted & set().union(*has.values())) or [most]
+
+    def of(entries: Sequence[str], find: Callable[[set[str]], list[int]]) -> list[int]:
+        both = [
+            i for i, words in has.items() if words == _single(entries)
+        ]  # a thing of two colours
+        return both or [*dict.fromkeys(i for one in _options(entries) for i in find(one))]
+
+    return of(said.own, nearest), of(said.denied, holding) if said.denied else []
+
+
+def unseen(said: Description, asked: Sequence[Description]) -> tuple[str, ...]:
+    """Return the own words that the phrases of `phrases_for` do not stand for."""
+    wholes = [_single(entries) for entries in (said.own, said.denied)]
+    entries = [some for one in asked for some in (one.own, one.denied)]
+    read = _single(
+        x for some in entries if len(_options(some)) == 1 or _single(some) in wholes for x in some
+    )
+    return tuple(w for w in " ".join([*said.own, *said.denied]).split() if w in _single([w]) - read)
+
+
+def _options(entries: Sequence[str]) -> list[set[str]]:
+    """Return the words of each alternative: thick red, and thick blue, of "thick, red and blue"."""
+    shared = _single(entry for entry in entries if " and " not in entry)
+    options = [one for entry in entries if " and " in entry for one in entry.split(" and ")]
+    return [shared | {*one.split()} for one in options] or [shared]

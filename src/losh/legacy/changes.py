@@ -1,8 +1,4 @@
-"""Measure along a track what the chooser has not learnt to compare: growth, height, speed (ours).
-
-It learnt motion from things that go left, go right or stand. Among like things, a sentence often
-means the one that grows most or moves least.
-"""
+"""How release 0.5.0 read motion for the trained head. Only users' programs call this."""
 
 import re
 from collections.abc import Sequence

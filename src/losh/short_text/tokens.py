@@ -1,0 +1,167 @@
+"""Reduce a sentence's words to the few that the grammar knows.
+
+"The second-biggest" gives "the 2th most large". Each token keeps the word that was typed.
+"""
+
+import re
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
+
+from losh.short_text import words as lists
+from losh.short_text.openings import opening
+from losh.short_text.things import COUNTS, tagged
+from losh.short_text.words import word_set
+
+ADJECTIVES = {
+    "large": ("size", 1, "big huge giant great"),
+    "small": ("size", -1, "little tiny"),
+    "fast": ("speed", 1, "quick quickly rapid rapidly speedy swift swiftly"),
+    "slow": ("speed", -1, "slowly"),
+    "bright": ("brightness", 1, "light intense luminous"),
+    "dark": ("brightness", -1, "dim faint"),
+    "round": ("roundness", 1, "circular spherical"),
+    "elongated": ("roundness", -1, "oval elliptical oblong stretched eccentric"),
+    "long": ("length", 1, ""),
+    "short": ("length", -1, ""),
+    "tall": ("height", 1, ""),
+    "wide": ("width", 1, "broad"),
+    "narrow": ("width", -1, ""),
+    "thick": ("thickness", 1, "fat"),
+    "thin": ("thickness", -1, "slim skinny"),
+}
+"""Adjective -> its measure, its sign and its synonyms."""
+_GRADED = {word: synonyms for word, (_, _, synonyms) in ADJECTIVES.items()}
+_GRADED |= {"near": "close", "far": "distant", "top": "high", "bottom": "low"}
+_SYNONYMS = {
+    "top": "upper",
+    "middle": "center centre central mid midline midpoint",
+    "most left": "leftmost leftest",
+    "most right": "rightmost rightest",
+    "most top": "topmost uppermost",
+    "most bottom": "bottommost lowermost",
+    "most middle": "centermost centremost middlemost innermost",
+    "most outer": "outermost",
+    "most far": "furthest farthest",
+    "more far": "further farther",
+    "most large": "maximum",
+    "most small": "minimum",
+    "edge": "edges border borders boundary margin periphery",
+    "up": "upward upwards",
+    "down": "downward downwards",
+    "leftward": "leftwards",
+    "rightward": "rightwards",
+    "towards": "toward",
+    "directly": "immediately straight",
+    "left hand": "lefthand",
+    "right hand": "righthand",
+    "and": "& plus",
+    "-1th": "last final",
+    "-2th": "penultimate",
+    "4th": "forth",
+    "12": "dozen",
+}
+_TEENS = "thirteen fourteen fifteen sixteen seventeen eighteen nineteen"
+_TENS = "twenty thirty forty fifty sixty seventy eighty ninety"
+_CARDINALS = COUNTS | {word: n for n, word in enumerate(_TEENS.split(), 13)}
+_CARDINALS |= {word: 10 * n for n, word in enumerate(_TENS.split(), 2)}
+_IRREGULAR = {1: "first", 2: "second", 3: "third", 5: "fifth", 8: "eighth", 9: "ninth"}
+_IRREGULAR |= {12: "twelfth"}
+_REQUEST = lists.COMMANDS | lists.COMMANDS_OR_NOUNS | lists.AUXILIARIES | lists.PRONOUNS
+_REQUEST |= lists.RELATIVES | word_set(
+    "can may want need like to let look looking for at the a of only just now ok okay hey hi "
+    "kindly masks segmentation out"
+)
+
+
+def _forms(word: str) -> Iterator[tuple[str, str]]:
+    stem = re.sub("y$", "i", word.removesuffix("e")) + word[-1] * (word in _DOUBLING)
+    if word not in {"light", "fat", "great"}:  # mostly nouns, or praise
+        yield word, ""
+    yield from ((f"{stem}er", "more "), (f"{stem}est", "most "))
+
+
+_DOUBLING = word_set("big thin dim fat slim")
+_PLAIN = {
+    form: grade + plain
+    for plain, synonyms in _GRADED.items()
+    for word in (plain, *synonyms.split())
+    for form, grade in _forms(word)
+}
+LOOKS = frozenset(
+    word
+    for word, plain in _PLAIN.items()
+    if ADJECTIVES.get(plain.split()[-1], ["size"])[0] not in ("size", "speed")
+)
+"""Words of shape and brightness. They can be measured, but labels may give them another sense."""
+_PLAIN |= {word: plain for plain, words in _SYNONYMS.items() for word in words.split()}
+_PLAIN |= {word: str(n) for word, n in _CARDINALS.items() if n > 1}
+_PLAIN |= {
+    _IRREGULAR.get(n, re.sub("y$", "ie", word) + "th"): f"{n}th" for word, n in _CARDINALS.items()
+}
+_JOINED = {*_PLAIN, *_CARDINALS, *lists.PLACES} | word_set(
+    "most to from the next non moving growing shrinking up down hand sized size medium row column "
+    "half quarter above below than average"
+)
+
+
+class Token(NamedTuple):
+    """A word for the grammar. One in upper case is a describing word, whatever it may mean."""
+
+    plain: str
+    typed: str
+
+
+def tokens_of(sentence: str, own: Collection[str] = ()) -> list[Token]:
+    """Return the tokens of a sentence without its request; an opening phrase comes last.
+
+    Args:
+        own: words that only describe, unless they rank or compare: "the second darkest".
+    """
+    words = tagged(re.sub(r"(?<=[a-z])([,;])(?=\w)", r"\1 ", sentence))
+    start = opening(words) if words else 0
+    first = next((i for i in range(start) if words[i].lower not in _REQUEST), start)
+    while 0 < first < start and words[first - 1].lower in {"of", "the", "at", "to", "out"}:
+        first -= 1
+    typed: list[str] = []
+    for word in (*words[start:], *words[first:start]):
+        typed += [","] * (first < start and word is words[first])
+        typed += [*_split(word.lower), *[","] * word.text.endswith((",", ";"))]
+    tokens: list[Token] = []
+    for word, after in zip(typed, [*typed, ""][1:], strict=True):
+        before = tokens[-1].plain if tokens else ""
+        plain = _PLAIN.get(word) or re.sub(r"^#?(\d+)(?:(st|nd|rd|th)|)$", _number, word)
+        if word == "lower" and after not in ("than", "of", "down"):
+            plain = "bottom"
+        ranks = " " in plain and re.fullmatch(r"-?\d+(th)?", before)
+        compares = ranks or after == "than" or before in ("most", "least", "more", "less", "as")
+        if (word in own and not compares) or (word in LOOKS and after in lists.COLOURS - LOOKS):
+            is_shade = word in own or plain.endswith(("bright", "dark"))
+            plain = word.upper() if is_shade else plain
+        if re.fullmatch(r"[2-9]0 ([1-9](th)?)", f"{before} {plain}"):  # "twenty first"
+            plain, word = before[0] + plain, f"{tokens.pop().typed} {word}"
+        tokens += [Token(part, word * (i == 0)) for i, part in enumerate(plain.split())]
+    return _with_landmark(tokens)
+
+
+def _number(match: re.Match[str]) -> str:
+    return match[1] + "th" * bool(match[2])
+
+
+def _split(word: str) -> list[str]:
+    """Split "top-left" and "non-red", but not "go-kart"."""
+    parts = re.sub(r"^(left|right)(?=-moving)", r"\1ward", word).split("-")
+    known = (part in _JOINED or re.fullmatch(r"\d+(st|nd|rd|th)", part) for part in parts)
+    is_denied_colour = parts[0] == "non" and parts[-1] in lists.COLOURS
+    if all(known) or is_denied_colour:
+        return parts
+    return [word] if any(map(str.isalnum, word)) or word == "&" else [","] * (word in ",;-–—")
+
+
+def _with_landmark(tokens: list[Token]) -> list[Token]:
+    """Turn "the nearest cell to the needle" into "the cell nearest to the needle"."""
+    text = "".join(f"{token.plain} " for token in tokens)
+    between = r"(?:(?!(?:to|from|the|of|in|on|that|and|left|right|away) )\S+ ){1,4}?"
+    for found in re.finditer(rf"\b((?:most|more) (?:near|far) ){between}(?=(?:to|from) )", text):
+        start, cut, end = (text.count(" ", 0, at) for at in (*found.span(1), found.end()))
+        tokens[start:end] = tokens[cut:end] + tokens[start:cut]
+    return tokens
