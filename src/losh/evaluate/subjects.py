@@ -1,4 +1,4 @@
-"""Did training help? Each subject's scores before and after it, with pictures, and what to label."""
+"""Each subject's scores before and after training, with pictures, and what to label next."""
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
@@ -111,7 +111,10 @@ def write_subjects(
 def _choice(subject: Subject | None) -> dict[str, Any] | None:
     if subject is None:
         return None
-    return {key: getattr(subject, key) for key in ("pays", "trained", "untrained", "held_out")}
+    keys = "trained", "untrained", "held_out", "gain", "paired_clips", "unpaired_clips"
+    # "pays" is the key of earlier releases.
+    choice = dict.fromkeys(("uses_head", "pays"), subject.uses_head)
+    return choice | {key: getattr(subject, key) for key in keys}
 
 
 def _grouped(

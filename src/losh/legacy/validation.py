@@ -1,11 +1,14 @@
 """Names under which releases 0.4.0 and 0.5.0 compared the head with the untrained model."""
 
+from statistics import fmean
 from typing import Any
 
-from losh.masking.trained_head.subjects import Baseline
+from losh.masking.trained_head.selection import ASSUMED
+from losh.masking.trained_head.subjects import MARGIN, Baseline
 from losh.masking.trained_head.validation import Validation
 
 Groundwork = Baseline
+UNCHECKED = ASSUMED
 
 
 class Study(Validation):
@@ -22,3 +25,14 @@ class Study(Validation):
     def grounds(self) -> dict[str, Baseline]:
         """See `baselines`."""
         return self.baselines
+
+
+def estimate_for_others(trained: dict[str, float], untrained: dict[str, float]) -> float:
+    """Return the J&F that those releases assumed of the head where no held-out clip has a subject.
+
+    It is the mean over the held-out subjects, `trained`, or 0 if the head was better on none.
+    """
+    if not trained:
+        return UNCHECKED
+    is_better = any(score > untrained[name] + MARGIN for name, score in trained.items())
+    return fmean(trained.values()) if is_better else 0.0

@@ -56,7 +56,7 @@ def test_another_name_needs_a_near_embedding_and_another_last_noun():
     assert found == ["intubation tube", None, "tumor", None]
 
 
-def test_a_tie_goes_to_the_untrained_model():
+def test_a_tie_in_an_earlier_file_stays_with_the_untrained_model():
     assert [Subject([], 1, score, 0.5, True).pays for score in (0.51, 0.6)] == [False, True]
 
 

@@ -21,15 +21,18 @@ from losh.commands.summary import print_summary
 from losh.core.media.j_and_f import j_and_f
 from losh.core.media.masks import encode
 from losh.core.media.resizing import InputSize
+from losh.core.runtime.files import write_json
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipDataset
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.report.dataset import Workspace, dataset_section
 from losh.legacy.fallback import with_foreign
+from losh.legacy.validation import Study, estimate_for_others
 from losh.masking.candidates.candidate import Candidate, Ranking
 from losh.masking.tracking.follower import Follower
+from losh.masking.trained_head import untrained
 from losh.masking.trained_head.subjects import Baseline
-from losh.masking.trained_head.validation import estimate_for_others
+from losh.masking.trained_head.validation import Validation
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
@@ -94,9 +97,9 @@ def score(masks, number):
     return np.mean([j_and_f(*pair) for pair in zip(masks, TEST.objects == number, strict=True)])
 
 
-def test_each_subject_goes_to_the_model_that_won_on_valid(study):
+def test_each_subject_goes_to_the_model_that_is_better_on_valid(study):
     square, disc = (subjects_of(study[0])[name] for name in ("square", "disc"))
-    assert square["choice"]["pays"] and not disc["choice"]["pays"]
+    assert square["choice"]["uses_head"] and not disc["choice"]["uses_head"]
     assert square["labelled_frames"] == 4
     assert square["splits"]["test"]["trained"] > 0.8 > 0.4 > square["splits"]["test"]["untrained"]
     assert disc["splits"]["test"]["trained"] == disc["splits"]["test"]["untrained"] > 0.9
@@ -154,7 +157,7 @@ def test_a_second_evaluation_runs_neither_encoders_nor_the_untrained_model(study
     assert score_study(*study[:2]) == study[2] and scored == [NAME]
 
 
-def test_summary_and_report_say_where_training_paid(study, capsys):
+def test_summary_and_report_say_where_training_helped(study, capsys):
     with chdir(study[0]):
         print_summary()
     said = capsys.readouterr().out
@@ -162,6 +165,7 @@ def test_summary_and_report_say_where_training_paid(study, capsys):
     assert "Training did not help for disc: the untrained answer stands" in said
     section = dataset_section(NAME, Workspace(study[0]), {})
     assert [row[-1] for row in section.subjects.rows] == ["untrained", "trained"]
+    assert [row[-2] for row in section.subjects.rows] == ["1 + 0"] * 2
     assert [len(case.tiles) for case in section.subject_cases] == [3, 3]
 
 
@@ -173,13 +177,37 @@ def test_a_subject_that_valid_lacks_is_tried_on_training_frames(study, tmp_path)
     short = params.train.model_copy(update={"steps_per_epoch": 1})
     run_study(root, params.model_copy(update={"train": short}))
     disc = subjects_of(root)["disc"]["choice"]
-    assert not disc["held_out"] and not disc["pays"] and disc["untrained"] > 0.9
+    assert not disc["held_out"] and not disc["uses_head"] and disc["untrained"] > 0.9
 
 
-def test_a_network_that_won_no_held_out_subject_is_trusted_with_no_other():
-    untrained = {"person": 0.8, "tube": 0.1, "tool": 0.0}
-    assert estimate_for_others({"person": 0.4}, untrained) == 0
-    assert estimate_for_others({"person": 0.4, "tube": 0.6}, untrained) == 0.5
+def test_training_frames_add_evidence_if_the_stage_has_time_to_spare(
+    study, model, tmp_path, monkeypatch
+):
+    root = shutil.copytree(study[0], tmp_path / "copy")
+    monkeypatch.setattr(untrained, "SPARE", 0.2)
+    untrained.find_for(NAME, study[1], root / "data", root / "scratch")
+    before, after = (Baseline.read(one / "data", NAME) for one in (study[0], root))
+    assert [*before.clips] == ["v"] and sorted(after.clips) == ["a", "b", "v"]
+    assert after.scores == before.scores and after.clips["a"]["the green disc"] > 0.9
+    record = Validation(study[1], root / "data").run(model.tracker.network.predictor)[0]
+    for name, one in record["subjects"].items():
+        assert (one["paired_clips"], one["unpaired_clips"]) == (1, 2)
+        assert one["trusted"] == (name == "square")
+
+
+def test_the_names_and_stored_scores_of_release_0_5_serve(study, model, tmp_path):
+    root = shutil.copytree(study[0], tmp_path / "copy")
+    path = root / "data/candidates" / NAME / "untrained.json"
+    earlier = {key: value for key, value in json.loads(path.read_text()).items() if key != "clips"}
+    write_json(path, earlier)
+    old = Study(study[1], root / "data")
+    record = json.loads(json.dumps(old.judge(model.tracker.network.predictor)[0]))
+    assert record["subjects"] == model.tracker.record["subjects"]
+    assert old.syllabus.samples() and old.grounds[NAME].scores == earlier["scores"]
+    assert model.tracker.subjects["square"].pays and subjects_of(root)["square"]["choice"]["pays"]
+    scores = {"person": 0.8, "tube": 0.1, "tool": 0.0}
+    assert estimate_for_others({"person": 0.4}, scores) == 0
+    assert estimate_for_others({"person": 0.4, "tube": 0.6}, scores) == 0.5
 
 
 def test_void_pixels_and_padding_get_no_gradient(study):

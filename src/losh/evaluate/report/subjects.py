@@ -6,6 +6,9 @@ from typing import Any
 
 from losh.core.runtime.files import read_json
 
+FEW, CLOSE = 3, 0.1
+"""A choice is close if it rests on fewer paired clips, and on a smaller gain or loss in J&F."""
+
 
 @dataclass(frozen=True)
 class SubjectTable:
@@ -22,17 +25,20 @@ def subject_table(evaluated: Path) -> SubjectTable | None:
         return None
     record = read_json(evaluated / "subjects.json", f"dvc repro evaluate@{evaluated.name}")
     subjects = record["subjects"]
+    for choice in (one["choice"] for one in subjects if one["choice"]):
+        choice.setdefault("uses_head", choice["pays"])  # files of earlier releases
     splits = sorted({split for one in subjects for split in one["splits"]}, reverse=True)
     rows = [
         [
             one["name"],
             str(one["labelled_frames"]),
             *(_change(one["splits"].get(split)) for split in splits),
+            _clips(one["choice"]),
             _answer(one["choice"]),
         ]
         for one in subjects
     ]
-    header = ["J&F by subject", "labelled", *splits, "answered by"]
+    header = ["J&F by subject", "labelled", *splits, "clips", "answered by"]
     notes = _notes(subjects)
     if counts := record.get("compared_videos"):
         notes.append(
@@ -46,22 +52,37 @@ def _change(scores: dict[str, float] | None) -> str:
     return f"{scores['untrained']:.2f} -> {scores['trained']:.2f}" if scores else "-"
 
 
+def _clips(choice: dict[str, Any] | None) -> str:
+    if choice is None or choice.get("paired_clips") is None:
+        return "-"
+    return f"{choice['paired_clips']} + {choice['unpaired_clips']}"
+
+
 def _answer(choice: dict[str, Any] | None) -> str:
     if choice is None:
         return "untrained (not in training)"
-    return ("trained" if choice["pays"] else "untrained") + " *" * (not choice["held_out"])
+    return ("trained" if choice["uses_head"] else "untrained") + " *" * (not choice["held_out"])
 
 
 def _notes(subjects: list[dict[str, Any]]) -> list[str]:
     choices = {one["name"]: one["choice"] for one in subjects if one["choice"]}
-    lost = [name for name, choice in choices.items() if not choice["pays"]]
     notes = ["Untrained -> trained, on the same frames. Labelled: training frames that show it."]
+    if any(choice.get("paired_clips") is not None for choice in choices.values()):
+        notes.append("Clips: the choice rests on those that both models masked + that one masked.")
     if not all(choice["held_out"] for choice in choices.values()):
         notes.append("* No held-out clip has it, so the choice rests on an estimate.")
-    if lost:
-        which = "any subject" if len(lost) == len(choices) else ", ".join(lost)
+    if worse := [name for name, choice in choices.items() if not choice["uses_head"]]:
+        which = "any subject" if len(worse) == len(choices) else ", ".join(worse)
         notes.append(f"Training did not help for {which}: the untrained answer stands.")
+    if close := [name for name, choice in choices.items() if _is_close(choice)]:
+        notes.append(f"The choice is close for {', '.join(close)}: add clips to the split valid.")
     return notes
+
+
+def _is_close(choice: dict[str, Any]) -> bool:
+    """Whether a few more held-out clips could well turn the choice."""
+    clips = choice.get("paired_clips") or 0
+    return 0 < clips < FEW and abs(choice["gain"]) < CLOSE
 
 
 def _advice(label: dict[str, list[dict[str, Any]]]) -> list[str]:

@@ -23,7 +23,7 @@ class Footage:
     scenes: Sequence[Sequence[float]]
     """`scene_of` some of them."""
     least: float
-    """The `likeness` below which the network is not trusted."""
+    """The threshold of `likeness`, below which the untrained model answers."""
 
     def has(self, scene: np.ndarray) -> bool:
         """Whether `scene_of` a frame is like one of them."""

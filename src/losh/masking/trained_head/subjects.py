@@ -12,25 +12,27 @@ Pair = tuple[str, str]
 UNTRAINED = "untrained.json"
 """The file of `Baseline` in data/candidates/<name>."""
 MARGIN = 0.02
-"""J&F by which training must win; less is within the noise between seeds."""
+"""A smaller difference in J&F is a tie: it is within the noise between seeds."""
 CORES: Pair = ("the inside of an object", "the inside of an object")
 """Asks the head for all objects less their rims, whatever their kind."""
 
 
 @dataclass(frozen=True)
 class Baseline:
-    """What find_candidates prepares for a training with a fallback; nothing in it is of `test`."""
+    """The untrained model's scores, with which validation compares the head; none is of `test`."""
 
     subjects: dict[str, str]
     """Sentence -> its kind."""
     places: dict[str, list[str]] = field(default_factory=dict)
     """Only earlier releases wrote them."""
     scores: dict[str, list[float]] = field(default_factory=dict)
-    """Subject -> the fallback's J&F for each of its sentences that was tried."""
+    """Subject -> the J&F of its sentences in held-out clips, or else in training frames."""
     compared: list[str] | None = None
     """The held-out videos in which they were tried; None: all."""
     zero_shot: dict[str, Any] = field(default_factory=dict)
     """That section of params.yaml."""
+    clips: dict[str, dict[str, float]] = field(default_factory=dict)
+    """Video -> sentence -> J&F, of held-out and training clips. Earlier releases wrote none."""
 
     @classmethod
     def read(cls, root: Path, name: str) -> "Baseline":
@@ -47,21 +49,29 @@ class Subject:
     frames: int
     """Labelled training frames that show it."""
     trained: float | None
-    """None if no held-out clip has it. Files of format 5 have an estimate there."""
+    """In the paired clips; None without any. Files of format 5 have an estimate there."""
     untrained: float
-    """Of training frames, if no held-out clip has it."""
+    """In the paired clips, or else in training frames."""
     held_out: bool
     trusted: bool = False
-    """Whether the head answers for it without a score."""
+    """Whether the head answers for it; see `uses_head`."""
     whole: Sequence[str] | None = None
     """The long ones of `sentences` that were taught as one object, in however many pieces; None:
     all."""
     several: bool = False
     """Whether its sentences tell objects of one video apart."""
+    gain: float | None = None
+    """The head's estimated gain in J&F, from all evidence; None if there is no estimate."""
+    paired_clips: int | None = None
+    """Held-out clips that both models masked. None in files of releases up to 0.5.0."""
+    unpaired_clips: int | None = None
+    """Further clips that only one model masked."""
 
     @property
     def uses_head(self) -> bool:
-        """Whether the trained network answers for it."""
-        return self.trusted if self.trained is None else self.trained > self.untrained + MARGIN
+        """Whether the head answers for it. An earlier file keeps the choice of its release."""
+        if self.paired_clips is None and self.trained is not None:
+            return self.trained > self.untrained + MARGIN
+        return self.trusted
 
     pays = uses_head  # its name in earlier releases

@@ -34,14 +34,20 @@ if TYPE_CHECKING:
 
 PROBED = 2
 """Frames and sentences on which a subject is tried that no held-out clip has."""
+ENOUGH = 3
+"""Clips for each subject up to which single training frames are added."""
+SPARE = 0.08
+"""Share of the stage's estimated time that those frames may add."""
+TRACKING = 0.1
+"""Time to track through a frame, as a share of the time to search one."""
 
 
 def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path = SCRATCH) -> None:
     """Write data/candidates/<name> for `train.start_from` or `train.fallback`.
 
     A fallback masks the clips that are not trained on, up to `train.fallback_clips` of a split for
-    each subject. Subjects that no held-out clip has are tried in a few training frames. Their
-    scores go into the `Baseline`.
+    each subject. Subjects with few held-out clips, or none, are tried in some training frames too.
+    The scores go into the `Baseline`.
 
     Raises:
         UserError: see `find_candidates`.
@@ -58,15 +64,20 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
     held_out = table["video"].isin(held_out_videos(name, table, params, store.index, subjects))
     is_whole = held_out | (table["split"] != "train")
     searches = _sample(table[is_whole], params.train.fallback_clips)
-    probes = {}
-    if name in params.train.datasets:
-        probes = _probes(store, table[~is_whole], {*table["subject"][held_out]}, subjects)
-    find_candidates(name, params.fallback_model, params.zero_shot, root, scratch, searches | probes)
     out, compared = root / "candidates" / name, sorted({*table["video"][held_out]} & {*searches})
+    tried, covered = {video: searches[video] for video in compared}, {*table["subject"][held_out]}
+    if name in params.train.datasets:
+        tried |= _probes(store, table[~is_whole], covered, subjects)
+        costs = (_cost(store, *item, params.zero_shot) for item in (searches | tried).items())
+        tried |= _single_frames(store, table[~is_whole], tried, int(SPARE * sum(costs)))
+    find_candidates(name, params.fallback_model, params.zero_shot, root, scratch, searches | tried)
+    clips = {video: _scores(store, out, video, search) for video, search in tried.items()}
     scores: dict[str, list[float]] = {}
-    for text, score in _scores(store, out, {video: searches[video] for video in compared} | probes):
-        scores.setdefault(subjects[text], []).append(score)
-    baseline = Baseline(subjects, {}, scores, compared, params.zero_shot.model_dump())
+    for video, by_text in clips.items():
+        for text, score in by_text.items():
+            if video in compared or subjects[text] not in covered:
+                scores.setdefault(subjects[text], []).append(score)
+    baseline = Baseline(subjects, {}, scores, compared, params.zero_shot.model_dump(), clips)
     write_json(out / UNTRAINED, asdict(baseline))
 
 
@@ -151,14 +162,45 @@ def _probes(
     return {video: Search(table.loc[rows[video]], sorted(frames[video])) for video in sorted(rows)}
 
 
-def _scores(
-    store: FrameStore, out: Path, searches: dict[str, Search]
-) -> Iterator[tuple[str, float]]:
-    """Yield each sentence with its mean J&F over the annotated frames that were searched."""
+def _cost(store: FrameStore, video: str, search: Search, params: ZeroShotParams) -> float:
+    """Estimate the time of a search, in searches of one frame."""
+    frames = len(search.frames or store.videos[video]["stored"])
+    return min(frames, params.key_frames) + TRACKING * (frames - 1)
+
+
+def _single_frames(
+    store: FrameStore, table: pd.DataFrame, tried: Mapping[str, Search], most: int
+) -> dict[str, Search]:
+    """Choose a frame each of at most `most` more clips, for the subjects with the fewest clips."""
+    counts = Counter(name for search in tried.values() for name in {*search.rows["subject"]})
+    waiting, chosen = dict[str, Search](), dict[str, Search]()
+    for video, rows in sorted(table.groupby("video"), key=lambda group: draw(group[0])):
+        seen, named = store.videos[video]["instances"], {*rows["instance"]}
+        shown = {int(t): named.intersection(seen[t]) for t in sorted(seen, key=int)}
+        fullest = max(map(len, shown.values()), default=0)
+        if fullest and video not in tried:
+            frames = [t for t in shown if len(shown[t]) == fullest]
+            t = frames[len(frames) // 2]
+            waiting[video] = Search(rows[rows["instance"].isin(shown[t])], [t])
+
+    def need(video: str) -> int:
+        return sum(max(0, ENOUGH - counts[name]) ** 2 for name in {*waiting[video].rows["subject"]})
+
+    while waiting and len(chosen) < most and need(video := max(waiting, key=need)):
+        search = waiting.pop(video)
+        rows = search.rows[[counts[name] < ENOUGH for name in search.rows["subject"]]]
+        chosen[video] = Search(rows.groupby("subject").head(PROBED), search.frames)
+        counts.update({*rows["subject"]})
+    return dict(sorted(chosen.items()))
+
+
+def _scores(store: FrameStore, out: Path, video: str, search: Search) -> dict[str, float]:
+    """Return each sentence's mean J&F over the annotated frames that were searched."""
     from losh.masking.candidates.stored import read_candidates
 
-    for video, search in searches.items():
-        found, stored = read_candidates(answers_file(out, video)), StoredVideo(store, video)
-        for row in search.rows.itertuples():
-            frames = compared_masks(stored, found[row.text], row.instance, search.frames or ())
-            yield row.text, fmean(fmean(j_and_f(*masks)) for _, *masks in frames)
+    found, stored = read_candidates(answers_file(out, video)), StoredVideo(store, video)
+    scores: dict[str, list[float]] = {}
+    for row in search.rows.itertuples():
+        frames = compared_masks(stored, found[row.text], row.instance, search.frames or ())
+        scores.setdefault(row.text, []).extend(fmean(j_and_f(*masks)) for _, *masks in frames)
+    return {text: fmean(values) for text, values in scores.items()}

@@ -1,11 +1,10 @@
-"""After training: for each subject, did the head beat the untrained model? (ours)
+"""Validate the head on held-out clips, and record which model answers for each subject (ours).
 
-Held-out clips are masked by the very model that `losh predict` will load. The answer goes into the
-model file.
+The clips are masked by the very model that `losh predict` will load.
 """
 
-from collections import ChainMap
-from collections.abc import Iterator, Mapping
+from collections import ChainMap, defaultdict
+from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from statistics import fmean, median
@@ -28,15 +27,15 @@ from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.footage import FAMILIAR, Footage, likeness, scene_of
 from losh.masking.trained_head.lessons import Syllabus
 from losh.masking.trained_head.model import CHUNK, TrainedFirst
+from losh.masking.trained_head.selection import ASSUMED, Evidence, select
 from losh.masking.trained_head.subjects import MARGIN, Baseline, Subject
 from losh.masking.trained_head.untrained import compared_masks
 from losh.masking.trained_head.words import describe
 
-UNCHECKED = 0.5
-"""Where no clip is held out, the head answers for subjects on which the untrained model is worse
-than this."""
 SCENES = 48
-"""Training frames whose look the model file keeps."""
+"""Training frames whose mean features the model file keeps."""
+SLACK = 0.05
+"""By how much footage may be less like the training clips than the held-out clips are."""
 Key = tuple[str, str]
 """A dataset and one of its videos."""
 
@@ -46,13 +45,14 @@ class _Score:
     """The head's answer to one sentence about a held-out clip."""
 
     subject: str
+    sentence: str
     clip: Key
     j_and_f: float
     overlap: Overlap
 
 
 class Validation:
-    """A training with a fallback: what the head is taught, and how it is judged.
+    """The split of a training with a fallback: the head's targets, and its held-out clips.
 
     Args:
         root: the folder data/.
@@ -79,26 +79,13 @@ class Validation:
         """Return the model file's entry `fallback`, and the head's IoUs in the held-out clips."""
         with torch.random.fork_rng(devices=[]):  # loading the chooser draws random numbers
             subjects, scores = self._best_readings(predictor)
-        untrained = {
-            name: fmean([x for g in self.baselines.values() for x in g.scores.get(name, ())] or [0])
-            for name in subjects
-        }
-        compared = [one for one in scores if self._is_compared(one.clip)]
-        won = {name for name, x in _means(compared).items() if x > untrained[name] + MARGIN}
-        footage, strange = self._footage(predictor, {s.clip for s in scores if s.subject in won})
-        # The untrained model answers in a clip that the footage check turns away.
-        trained = _means(
-            [replace(s, j_and_f=untrained[s.subject]) if s.clip in strange else s for s in compared]
-        )
-        estimate, overlap = estimate_for_others(trained, untrained), Overlap()
-        for name, one in subjects.items():
-            subjects[name] = replace(
-                one,
-                trained=round(trained[name], 4) if name in trained else None,
-                untrained=round(untrained[name], 4),
-                held_out=name in trained,
-                trusted=name not in trained and estimate > untrained[name] + MARGIN,
-            )
+        evidence = {name: self._evidence(name, scores) for name in subjects}
+        scenes, alike = self._likeness(predictor)
+        threshold = _footage_threshold(select(subjects, evidence), evidence, alike)
+        unfamiliar = {clip for clip, value in alike.items() if value < threshold}
+        subjects = select(subjects, {n: _without(one, unfamiliar) for n, one in evidence.items()})
+        footage = Footage(scenes.astype(float).round(3).tolist(), round(threshold, 3))
+        overlap = Overlap()
         for score in scores:
             overlap.merge(score.overlap)
         record = _record(subjects) | {
@@ -152,18 +139,28 @@ class Validation:
                     scores.append(fmean(j_and_f(mask, truth, void)))
                     if truth.any():
                         overlap.add(f"{name}/{video}/{row.Index}/{t}", mask & ~void, truth & ~void)
-                yield _Score(self.kinds[row.text], (name, video), fmean(scores), overlap)
+                yield _Score(self.kinds[row.text], row.text, (name, video), fmean(scores), overlap)
 
-    def _is_compared(self, clip: Key) -> bool:
-        compared = self.baselines[clip[0]].compared
-        return compared is None or clip[1] in compared
+    def _evidence(self, subject: str, scores: list[_Score]) -> Evidence:
+        """Return both models' J&F by clip; in a held-out clip, of the same sentences."""
+        own: dict[Key, list[_Score]] = defaultdict(list)
+        for score in (one for one in scores if one.subject == subject):
+            own[score.clip].append(score)
+        untrained: dict[Hashable, float] = {}
+        for name, baseline in self.baselines.items():
+            for video, by_text in baseline.clips.items():
+                texts = [one.sentence for one in own.get((name, video), ())] or by_text
+                if found := [by_text[text] for text in texts if self.kinds[text] == subject]:
+                    untrained[name, video] = fmean(found)
+            if not baseline.clips and (found := baseline.scores.get(subject, [])):  # not by clip
+                held_out = [video for dataset, video in own if dataset == name]
+                videos = [v for v in held_out if v in (baseline.compared or held_out)] or [""]
+                untrained |= {(name, video): fmean(found) for video in videos}
+        return Evidence({c: fmean(one.j_and_f for one in own[c]) for c in own}, untrained)
 
     @torch.no_grad()
-    def _footage(self, predictor: Predictor, won: set[Key]) -> tuple[Footage, set[Key]]:
-        """Return how the training frames look, and the held-out clips that look different.
-
-        Footage as strange as most clips on which training `won` is still worth trying.
-        """
+    def _likeness(self, predictor: Predictor) -> tuple[np.ndarray, dict[Hashable, float]]:
+        """Return `scene_of` some training frames, and each held-out clip's `likeness` to them."""
         caches = open_features(predictor.model, predictor.input_size, self.root, self.stores)
 
         def scenes_of(frames: list[tuple[str, str, int]]) -> np.ndarray:
@@ -178,13 +175,11 @@ class Validation:
 
         windows = self.targets.windows
         scenes = scenes_of(sorted((s.dataset, s.video, s.window[s.annotated[0]]) for s in windows))
-        alike = {}
+        alike: dict[Hashable, float] = {}
         for name, video in self.held_out:
             frames = [(name, video, t) for t in self.stores[name].videos[video]["annotated"]]
             alike[name, video] = float(np.median(likeness(scenes, scenes_of(frames))))
-        least = min(FAMILIAR, median([alike[clip] for clip in won] or [1]) - 0.05)
-        footage = Footage(scenes.astype(float).round(3).tolist(), round(least, 3))
-        return footage, {clip for clip, value in alike.items() if value < least}
+        return scenes, alike
 
 
 def compare_with_fallback(params: Params, predictor: Predictor, root: Path) -> dict[str, Any]:
@@ -192,16 +187,33 @@ def compare_with_fallback(params: Params, predictor: Predictor, root: Path) -> d
     return Validation(params, root).run(predictor)[0]
 
 
-def estimate_for_others(trained: dict[str, float], untrained: dict[str, float]) -> float:
-    """Return the J&F that the untrained model must fall below where no held-out clip has a subject.
+def _footage_threshold(
+    subjects: Mapping[str, Subject],
+    evidence: Mapping[str, Evidence],
+    alike: Mapping[Hashable, float],
+) -> float:
+    """Return `FAMILIAR`, or less if the head did well in held-out clips that are less alike.
 
-    It is the mean over the held-out subjects, `trained`. If the network won none of them, nothing
-    shows that it carries over to other clips, and the estimate is 0.
+    It did well where it beat the untrained model or reached `ASSUMED`, but not where both failed.
     """
-    if not trained:
-        return UNCHECKED
-    has_won = any(score > untrained[name] + MARGIN for name, score in trained.items())
-    return fmean(trained.values()) if has_won else 0.0
+    good = {
+        clip
+        for name, one in subjects.items()
+        for clip, score in evidence[name].head.items()
+        if one.uses_head and score > min(ASSUMED, one.untrained + MARGIN)
+    }
+    return min(FAMILIAR, median([alike[clip] for clip in good] or [1]) - SLACK)
+
+
+def _without(evidence: Evidence, unfamiliar: set[Hashable]) -> Evidence:
+    """Drop the clips in which the head will not answer, unless no other compares the models."""
+    if evidence.paired <= unfamiliar:
+        return evidence
+    head, untrained = (
+        {clip: score for clip, score in scores.items() if clip not in unfamiliar}
+        for scores in (evidence.head, evidence.untrained)
+    )
+    return Evidence(head, untrained)
 
 
 def _record(subjects: Mapping[str, Subject]) -> dict[str, Any]:

@@ -1,0 +1,26 @@
+"""What the summary and the report say of each subject's choice of a model."""
+
+from losh.core.runtime.files import write_json
+from losh.evaluate.report.subjects import subject_table
+
+
+def table_of(folder, **choices):
+    subjects = [
+        {"name": name, "labelled_frames": 9, "splits": {}, "choice": {"held_out": True} | choice}
+        for name, choice in choices.items()
+    ]
+    label = {"subjects": [], "clips": []}
+    write_json(folder / "subjects.json", {"subjects": subjects, "label": label})
+    return subject_table(folder)
+
+
+def test_the_evidence_is_counted_and_a_close_choice_is_named(tmp_path):
+    tie = {"uses_head": True, "pays": True, "gain": 0.01, "paired_clips": 1, "unpaired_clips": 2}
+    table = table_of(tmp_path, boat=tie, buoy=tie | {"gain": 0.4}, gull=tie | {"paired_clips": 8})
+    assert [row[-2] for row in table.rows] == ["1 + 2", "1 + 2", "8 + 2"]
+    assert "close for boat:" in table.notes[-1]
+
+
+def test_a_file_of_an_earlier_release_is_shown_without_counts(tmp_path):
+    table = table_of(tmp_path, boat={"pays": True}, buoy={"pays": False})
+    assert [row[-2:] for row in table.rows] == [["-", "trained"], ["-", "untrained"]]
