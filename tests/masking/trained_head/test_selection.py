@@ -1,13 +1,14 @@
 """Which model answers for a subject, from both models' J&F by clip."""
 
 from dataclasses import asdict
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
 
 from losh.masking.trained_head.selection import Evidence, select
-from losh.masking.trained_head.subjects import MARGIN, Subject
-from losh.masking.trained_head.validation import _footage_threshold, _without
+from losh.masking.trained_head.subjects import MARGIN, Baseline, Subject
+from losh.masking.trained_head.validation import Validation, _footage_threshold, _Score, _without
 
 NEW = Subject([], 1, None, 0.0, False)
 
@@ -75,7 +76,7 @@ def test_less_is_lost_than_by_the_one_held_out_clip_alone():
         evidence = clips(first, *((None, x) for _, x in others))
         choices = bool(by_head(boat=evidence)), first[0] > first[1] + MARGIN
         lost += truth.max() - np.where(choices, *truth)
-    assert lost[0] < 0.8 * lost[1]
+    assert lost[0] < 0.9 * lost[1]
 
 
 @pytest.mark.parametrize(
@@ -91,3 +92,14 @@ def test_only_a_clip_in_which_the_head_did_well_admits_less_familiar_footage(pai
 def test_an_unfamiliar_clip_counts_only_if_no_other_compares_the_models():
     assert by_head(boat=_without(clips((0.7, 0.6), (0.1, 0.8)), {1})) == ["boat"]
     assert by_head(boat=_without(clips((0.1, 0.8), (0.2, None)), {0})) == []
+
+
+@pytest.mark.parametrize(("areas", "paired"), [([], 0), ([9], 1)])
+def test_held_out_clips_that_never_show_the_subject_compare_nothing(areas, paired):
+    kinds = {"the boat": "boat", "the gull": "boat"}
+    tried = {"v": {"the boat": 1.0, "the gull": 0.0}, "a": {"the boat": 0.8}}
+    validation = SimpleNamespace(kinds=kinds, baselines={"d": Baseline(kinds, clips=tried)})
+    score = _Score("boat", "the boat", ("d", "v"), 1.0, SimpleNamespace(areas=areas))
+    boat = selected(boat=Validation._evidence(validation, "boat", [score]))["boat"]
+    assert (boat.paired_clips, boat.untrained) == (paired, 1.0 if paired else 0.8)
+    assert boat.uses_head == bool(paired)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from losh.core.media.decoding import NOTHING
 from losh.core.media.j_and_f import j_and_f
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
@@ -65,7 +66,8 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
     is_whole = held_out | (table["split"] != "train")
     searches = _sample(table[is_whole], params.train.fallback_clips)
     out, compared = root / "candidates" / name, sorted({*table["video"][held_out]} & {*searches})
-    tried, covered = {video: searches[video] for video in compared}, {*table["subject"][held_out]}
+    tried = {video: searches[video] for video in compared}
+    covered = {*table["subject"][held_out & (table["instance"] != NOTHING)]}
     if name in params.train.datasets:
         tried |= _probes(store, table[~is_whole], covered, subjects)
         costs = (_cost(store, *item, params.zero_shot) for item in (searches | tried).items())
@@ -118,12 +120,9 @@ def compared_masks(
     """Yield `frames`, or else each annotated one, with the objects' mask, the true one and void."""
     store, index = video.store, video.store.videos[video.name]
     for t in frames or index["annotated"]:
-        masks, void = store.masks(video.name, t), store.void(video.name, t)
-        if void is None:
-            sizes = [mask.shape for mask in masks.values()] or [(index["height"], index["width"])]
-            void = np.zeros(sizes[0], bool)
-        mask = FoundObject.in_frame(objects, video.indices.index(t)).mask(void.shape)
-        yield t, mask, masks.get(instance, np.zeros_like(void)), void
+        truth = store.annotation(video.name, t)
+        mask = FoundObject.in_frame(objects, video.indices.index(t)).mask(truth.size)
+        yield t, mask, truth.mask(instance), truth.void()
 
 
 def _sample(table: pd.DataFrame, most: int | None) -> dict[str, Search]:

@@ -66,12 +66,10 @@ class Validation:
         self.held_out: dict[Key, pd.DataFrame] = {}
         for name, store in self.stores.items():
             table = read_expressions(root / "short_text" / f"{name}.csv")
-            videos = held_out_videos(
-                name, table, params, store.index, self.baselines[name].subjects
-            )
-            training += build_samples(store, table[~table["video"].isin(videos)], True, dense=True)[
-                0
-            ]
+            subjects = self.baselines[name].subjects
+            videos = held_out_videos(name, table, params, store.index, subjects)
+            rows = table[~table["video"].isin(videos)]
+            training += build_samples(store, rows, True, dense=True)[0]
             self.held_out |= {(name, v): table[table["video"] == v] for v in sorted(videos)}
         self.targets = Syllabus(training, self.kinds, self.stores)
 
@@ -150,12 +148,16 @@ class Validation:
         for name, baseline in self.baselines.items():
             for video, by_text in baseline.clips.items():
                 texts = [one.sentence for one in own.get((name, video), ())] or by_text
-                if found := [by_text[text] for text in texts if self.kinds[text] == subject]:
+                found = [by_text[x] for x in texts if x in by_text and self.kinds[x] == subject]
+                if found:
                     untrained[name, video] = fmean(found)
             if not baseline.clips and (found := baseline.scores.get(subject, [])):  # not by clip
                 held_out = [video for dataset, video in own if dataset == name]
                 videos = [v for v in held_out if v in (baseline.compared or held_out)] or [""]
                 untrained |= {(name, video): fmean(found) for video in videos}
+        if not any(one.overlap.areas for some in own.values() for one in some):
+            # An empty mask is right in all these clips, which says nothing of finding the thing.
+            return Evidence({}, {clip: x for clip, x in untrained.items() if clip not in own})
         return Evidence({c: fmean(one.j_and_f for one in own[c]) for c in own}, untrained)
 
     @torch.no_grad()
@@ -167,7 +169,7 @@ class Validation:
             spread = dict.fromkeys(frames[i * len(frames) // SCENES] for i in range(SCENES))
             pictures = (
                 caches[name].window(video, [t])[0][0]
-                if name in caches
+                if name in caches and caches[name].has(video)
                 else self.stores[name].frame(video, t)
                 for name, video, t in spread
             )
