@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 
 from losh.short_text.colours import COLOURS
 from losh.short_text.meaning import (
+    Both,
     Comparison,
     Condition,
     Degree,
@@ -66,6 +67,8 @@ class Draft:
     """Whether the noun, or a word such as "one", has been read."""
     is_past_noun: bool = False
     """Also after "in" or "from", where the noun was left out."""
+    has_tail: bool = False
+    """Whether describing words have followed the noun."""
     denies: bool = False
     """Whether a "not" waits for what it denies."""
     joint: str = ""
@@ -74,6 +77,7 @@ class Draft:
     """What an adverb would now describe: "moving", "growing" or "shrinking"."""
     was_denied: bool = False
     last_words: list[str] = field(default_factory=list)
+    doubts: list[str] = field(default_factory=list)
     _undo: tuple[list[Clause], bool, str] | None = None
 
     @property
@@ -113,6 +117,8 @@ class Draft:
                 self.picks.append(Pick(order))
                 return
             condition, order = Either(self.clauses.pop().condition, condition), None
+        elif last and joint == "and" and _are_places(last.condition, condition):
+            self.doubts.append('"and" is taken for what lies in both places; "or" gives either')
         self.clauses.append(Clause(condition, order, self.is_past_noun))
         self._undo = undo if is_open else None
 
@@ -164,6 +170,7 @@ class Draft:
 
     def phrases(self, doubts: list[str]) -> list[Phrase]:
         """Return the finished phrases, and add to `doubts`."""
+        doubts += self.doubts
         return [self._phrase(pick, doubts) for pick in self.picks]
 
     def _phrase(self, pick: Pick, doubts: list[str]) -> Phrase:
@@ -177,6 +184,7 @@ class Draft:
             places = [one for one in loose if not isinstance(one.condition, Degree | State)]
             order = (last := (places or loose)[-1]).order
             clauses.remove(last)
+            ranks = tuple(map(abs, ranks))  # "the last on the right" is the rightmost
         conditions = [one.condition for one in clauses]
         lines = [one.name for one in conditions if isinstance(one, Line)] or [self.per]
         is_beside = any(isinstance(one, Comparison) for one in conditions)
@@ -211,6 +219,10 @@ class Draft:
         )
 
 
+def _are_places(*conditions: Condition) -> bool:
+    return all(isinstance(one, Line | Region) for one in conditions)
+
+
 def _denied(condition: Condition) -> Condition:
     return condition.condition if isinstance(condition, Not) else Not(condition)
 
@@ -220,6 +232,8 @@ def _exclude(first: Condition, second: Condition) -> bool:
     match first, second:
         case Either(), _:
             return _exclude(first.second, second)
+        case Both(), Both():
+            return _exclude(first.first, second.first)
         case Line(), Line():
             return first.name == second.name
         case Region(), Region():

@@ -14,9 +14,9 @@ from typing import Any
 from losh.short_text import words as lists
 from losh.short_text.drafts import Draft, Pick
 from losh.short_text.meaning import (
+    Both,
     Comparison,
     Degree,
-    Either,
     Line,
     Not,
     Order,
@@ -29,7 +29,7 @@ from losh.short_text.meaning import (
 )
 from losh.short_text.negation import EXCEPT
 from losh.short_text.sides import GOING
-from losh.short_text.things import NAMING, PORTIONS, noun_phrase, singular, tagged
+from losh.short_text.things import NAMING, PORTIONS, noun_phrase, singular, tagged, things_of
 from losh.short_text.tokens import ADJECTIVES, Token, tokens_of
 from losh.short_text.words import any_of, word_set
 
@@ -40,14 +40,19 @@ SIDES |= {"up": SIDES["top"], "down": SIDES["bottom"]}
 MOVING = State("moving")
 _HEADINGS = {"top": "up", "bottom": "down", "leftward": "left", "rightward": "right"}
 _QUANTITIES = {"area": "size", "diameter": "size", "radius": "size", "velocity": "speed"}
-_QUANTITIES |= {"intensity": "brightness", "displacement": "travel", "distance": "travel"}
+_QUANTITIES |= {
+    "intensity": "brightness",
+    "displacement": "travel",
+    "movement": "travel",
+    "distance": "travel",
+}
 _QUANTITIES |= {name: name for name in word_set("size speed brightness length width height growth")}
 _SHARES = {"half": 1 / 2, "halves": 1 / 2, "quadrant": 1 / 2, "quadrants": 1 / 2, "3th": 1 / 3}
 _SHARES |= {"thirds": 1 / 3, "quarter": 1 / 4, "quarters": 1 / 4}
 _IDLE = lists.AUXILIARIES | word_set(
     "the a an this his her its their my your our some it very really also only just please thanks "
     "clearly visible located situated positioned placed found shown seen currently exactly overall "
-    "in on at of with to by for from as quite relatively single individual sized shaped"
+    "in on at of with to by for from as quite relatively single individual sized shape shaped"
 )
 _PLURAL = word_set("are were do have move grow shrink stay remain go fall rise lie touch get drift")
 _FUNCTION = (
@@ -63,7 +68,8 @@ _FUNCTION = (
 _S = "(?:left|right|top|bottom|middle)"
 _SPOT = (
     r"(?:(?:top|bottom) (?:left|right|middle)|(?:left|right) (?:top|bottom|middle)"
-    rf"|middle (?:of the )?(?:left|right|top|bottom)|{_S}) (?!rows? |columns? )(?:hand )?"
+    rf"|middle (?:of the )?(?:left|right|top|bottom)|{_S}) (?!rows? |columns? )"
+    r"(?:hand (?=side|corner|edge|half|one))?"
 )
 _PART = rf"(?:{any_of(_SHARES)}|sides?|edge|corners?|part|portion|region|area|section|end)"
 _AT = r"(?:(?:in|on|at|to|towards|within|inside|from|of|along) )?(?:the )?"
@@ -103,7 +109,7 @@ def parse(sentence: str, own: Collection[str] = ()) -> Sentence:
 
 @lru_cache(maxsize=2**12)
 def _parse(sentence: str, own: frozenset[str]) -> Sentence:
-    reader = _Reader(tokens_of(sentence, own))
+    reader = _Reader(tokens_of(sentence, own), len(things_of(sentence)))
     phrases = reader.joined(None, "subject")
     kind = next((one.kind for one in phrases if one.kind), "")
     return Sentence(
@@ -142,7 +148,8 @@ def _region(spot: Spot, share: float, is_vague: bool = False) -> Region:
 class _Reader:
     """The tokens of one sentence, how far they have been read, and the rules."""
 
-    def __init__(self, tokens: list[Token]) -> None:
+    def __init__(self, tokens: list[Token], things: int) -> None:
+        self.things = things
         self.tokens, self.text = tokens, "".join(f"{token.plain} " for token in tokens)
         self.at, self.depth, self.when = 0, 0, ""
         self.unread: list[str] = []
@@ -208,10 +215,16 @@ class _Reader:
         is_place = re.match(rf"the (?:{_SPOT}(?:{_PART} |$)|(?:\S+ ){{1,2}}(?:row|column) )", rest)
         if is_place and draft.is_past_noun and draft.clauses and draft.role != "exception":
             return False
+        noun = draft.kind.rpartition(" ")[2]
+        is_like = re.match(
+            rf"(?:the |all )+(?:most |-?\d|(?:\S+ ){{0,3}}(?:ones?|{re.escape(noun)}s?) )", rest
+        )
+        if draft.has_tail and self.things < 2 and not is_like:  # "a man with a hat and a coat"
+            return False
         if re.match(_DET, rest):
             return joint[0] != ", " or bool(re.search(r"\b(?:and|or) ", rest))
         words = re.split(r"\b(?:in|on|at|to|of|that|which|than|and|or|the|with) ", rest)[0].split()
-        nouns = {draft.kind.rpartition(" ")[2], "one"}
+        nouns = {noun, "one"}
         if draft.has_noun and any(singular(word) in nouns for word in words):
             return True
         follows_noun = draft.kind and singular(self.text[: self.at].split()[-1]) in nouns
@@ -263,7 +276,7 @@ class _Reader:
             is_name = word in NAMING and not draft.has_noun
             if word.isdigit():  # "player 7", but not "cell 3 from the left"
                 is_name = bool(run) and not re.match(r"\d+ (?:from|most) ", self.text[start:])
-                is_name = is_name and run[-1].typed not in lists.COLOURS
+                is_name = is_name and singular(last := run[-1].typed) == last not in lists.COLOURS
             found = (pattern.match(self.text, start) for pattern, _ in _RULES)
             is_known = word in _IDLE or word in _FUNCTION or any(x and x[0] for x in found)
             if is_known and not is_name:
@@ -280,12 +293,14 @@ class _Reader:
             word = self.text[start:].partition(" ")[0]
             self.at += len(word) + 1
             self.unread += self.typed(start) * (word not in _IDLE)
+            draft.has_noun |= word in ("in", "on", "at", "with", "by")  # what follows is no subject
             return
         words = [token.plain if token.plain.isdigit() else token.typed for token in run]
         if not draft.has_noun and not self.sees("ones? "):
             words = self._name(draft, words)
         if words := [*filter(None, words)]:
             draft.describe(words)
+            draft.has_tail = draft.has_noun
         draft.verb = ""
 
     def _name(self, draft: Draft, words: list[str]) -> list[str]:
@@ -299,17 +314,14 @@ class _Reader:
         name = [*words[first : last - 1], thing.split()[-1], *number]
         is_plural = singular(words[last - 1]) != words[last - 1]
         pick = draft.picks[-1]
-        if pick.count > 1 and not is_plural and self._counts_unit(name[0]):  # "the 5 mm screw"
-            name, pick.count = [str(pick.count), *name], 0
+        unit = self.text.rfind(f"{pick.count} {' '.join(name)} ", 0, self.at)
+        if unit >= 0 and name[1:] and not is_plural:  # "the 5 mm screw"
+            name, pick.count = [self.tokens[self.text.count(" ", 0, unit)].typed, *name], 0
         if words[:first]:
             draft.describe(words[:first])
         draft.kind, draft.has_noun, draft.is_past_noun = " ".join(name), True, True
         draft.several, draft.last_words = draft.several or is_plural, []
         return words[last + len(number) :]
-
-    def _counts_unit(self, word: str) -> bool:
-        found = re.search(rf"(?<!\S)\d+ {re.escape(word)} (\S+) $", self.text[: self.at])
-        return bool(found)
 
     def graded(self, draft: Draft, order: Order, said: re.Match[str], plain: Any = None) -> None:
         """Add "large", "larger than X" or "largest"; `plain` is the condition of the first."""
@@ -357,10 +369,11 @@ class _Reader:
 
     @_rule(
         rf"(?:in|of|on|within|throughout|during|across|over) {_FRAME}|over time |at all "
-        r"|of (?:them all|them|all(?= $| in | that )) |top (?=\d+ most )|(?:counting"
+        r"|of (?:them all|them|all(?= $| in | that )) |(?:the )?top (?=\d+ most )|(?:counting"
         r"|counted) (?=from )"
         r"|(?:sit|sits|sitting|lies?|lying|stands?|standing|appears?|stays?|remains?) "
-        rf"(?=(?:in|on|at|to) the (?!same)|most |near |above |below |between )|still (?={_MOVES})"
+        r"(?=(?:in|on|at|to) the (?!same)|most |near |above |below |between )"
+        rf"|still (?={_MOVES}|\w+ing )"
     )
     def _nothing(self, draft: Draft, said: re.Match[str]) -> None:
         pass
@@ -373,6 +386,14 @@ class _Reader:
             pick.order = Order(measure)
         elif not any(order and order.measure == measure for order in orders):
             self.unread += self.typed(said.start())
+
+    @_rule(r"but one |next (?=most (?!near ))")
+    def _second(self, draft: Draft, said: re.Match[str]) -> bool | None:
+        pick = draft.picks[-1]
+        if said[0] == "but one " and not (pick.order or pick.ranks):  # "all but one"
+            return False
+        pick.ranks = (-2,) if pick.ranks == (-1,) else (2,)
+        return None
 
     # Exceptions, denials and joints.
 
@@ -401,16 +422,19 @@ class _Reader:
 
     @_rule(r"(and|or|nor|but|while|,|either) ")
     def _joint(self, draft: Draft, said: re.Match[str]) -> None:
-        if said[1] != "either":
+        if said[1] == "and" and draft.is_past_noun and draft.clauses and self.sees("the "):
+            draft.joint = "or"  # "in the top row and the left column"
+        elif said[1] != "either":
             draft.joint = {"or": "or", "nor": "or", ",": draft.joint or ","}.get(said[1], "and")
 
     # Motion and growth.
 
     @_rule(
         rf"(?P<shrinking>{_BECOMES}more small|shrink\w*|shr[au]nk|contract(?:s|ing)"
-        r"|decreas\w+ in (?:size|area)) "
+        r"|decreas\w+ in (?:size|area)|whose (?:size|area) (?:is )?decreas\w+) "
         rf"|(?P<growing>{_BECOMES}more large|grow(?:s|ing|n)?|grew|expand(?:s|ing|ed)?"
-        r"|swell(?:s|ing)?|enlarg(?:es?|ing)|increas\w+ in (?:size|area)) "
+        r"|swell(?:s|ing)?|enlarg(?:es?|ing)|increas\w+ in (?:size|area)"
+        r"|whose (?:size|area) (?:is )?increas\w+) "
     )
     def _growth(self, draft: Draft, said: re.Match[str]) -> None:
         draft.verb = said.lastgroup or ""
@@ -423,8 +447,9 @@ class _Reader:
         self._pace(draft, said)
 
     @_rule(
-        r"(?P<resizing>chang\w+ (?:in |its |their )?(?:size|area)) "
-        r"|(?P<steady>(?:stay|remain|keep)\w* (?:the same|its|their|a constant) size"
+        r"(?P<resizing>chang\w+ (?:in |its |their )?(?:size|area)|whose size changes) "
+        r"|(?P<steady>whose size (?:does not change|(?:stays|remains|is) (?:the same|constant))"
+        r"|(?:stay|remain|keep)\w* (?:the same|its|their|a constant) size"
         r"|constant size) "
         r"|(?P<still>(?:(?:stay|remain|stand|sit|keep|hold)\w* )?(?:still|stationary|static|"
         r"motionless|immobile|unmoving|nonmoving|resting|at rest|parked|in place)"
@@ -463,7 +488,8 @@ class _Reader:
             self.doubt(start, "as not denied")
 
     @_rule(
-        rf"(?:directly )?(?:from (?:the )?{_S} )?(?:(?:to|towards) (?:the )?(?P<to>"
+        rf"(?:directly )?(?:(?:from (?:the )?)?{_S} (?=to (?:the )?{_S} ))?(?:"
+        r"(?:to|towards) (?:the )?(?P<to>"
         rf"(?!middle ){_SPOT})"
         r"(?:side |edge |corner )?|(?P<way>(?:(?:left|right|up|down)"
         rf"(?:ward)? ){{1,2}})){_NO_THING}"
@@ -484,7 +510,7 @@ class _Reader:
         ways = (said["to"] or said["way"] or opposite[said["origin"]]).split()
         names = [_HEADINGS.get(way, way) for way in ways]
         first, *more = (State(f"moving {name}") for name in names if name in SIDES)
-        draft.add(Not(Either(Not(first), Not(more[0]))) if more else first)
+        draft.add(Both(first, more[0]) if more else first)
         return None
 
     @_rule(
@@ -532,12 +558,14 @@ class _Reader:
         r"(?:(?:and|or|,) (?:the )?)?)+)rows? "
         rf"|(?P<columns>(?:(?:(?:most |far )?(?:left|right|middle) (?:hand |most )?|{_NTH}"
         r"|\d+ (?=.*columns ))(?:(?:and|or|,) (?:the )?)?)+)columns? "
-        r"|(?P<name>row|column) (?:number )?(?P<number>\d+|one) )"
+        r"|(?P<outer>outer )?(?P<name>row|column)s? (?(outer)|(?:number )?"
+        r"(?P<number>(?:\d+|one) (?:(?:(?:and|or|,) )+\d+ )*)))"
         r"(?:from the (?P<side>left|right|top|bottom) )?"
     )
     def _line(self, draft: Draft, said: re.Match[str]) -> None:
         name = said["name"] or ("row" if said["rows"] else "column")
-        named = (said["rows"] or said["columns"] or f"{said['number']}th").replace("one", "1")
+        numbers = re.sub(r"(\d) ", r"\1th ", (said["number"] or "1 and -1 ").replace("one", "1"))
+        named = said["rows"] or said["columns"] or numbers
         ranks = [-SIDES[word][1] for word in named.split() if word in SIDES]
         ranks += [int(n) for n in re.findall(r"(-?\d+)th", named)] + [0] * ("middle" in named)
         if (count := re.search(r"\b(\d{1,4}) ", named)) and ranks in ([1], [-1]):
@@ -556,6 +584,8 @@ class _Reader:
     )
     def _counted_from(self, draft: Draft, said: re.Match[str]) -> bool | None:
         pick = draft.picks[-1]
+        if pick.order:
+            self.doubt(said.start(), "for a place, since another order comes first")
         if pick.order or not (pick.ranks or pick.count):
             return False
         pick.order, draft.joint = _nearest(_spot(said["spot"] or said["first"])), ""
@@ -566,7 +596,7 @@ class _Reader:
         r"(?:directly |immediate )?"
         rf"(?P<side>left|right) (?:hand )?(?:side )?of (?!{_FRAME}|{_LINES}(?<=row ))"
         r"|(?P<top>above|over|on top of) |(?:below|under|beneath|underneath) )"
-        r"(?=\S)(?!average |median )"
+        r"(?=\S)(?!average |median |\d+ (?:pixels?|px) )"
     )
     def _beside(self, draft: Draft, said: re.Match[str]) -> bool | None:
         if said["side"] and not (said["at"] or draft.is_past_noun):  # "the left of the two"
@@ -629,7 +659,7 @@ class _Reader:
             if is_centre:
                 self.doubt(said.start(), "across the frame's width")
         elif part == "corners":  # "the top corners"
-            draft.add(Not(Either(Not(State("in a corner")), Not(_region(spot, 1 / 2)))))
+            draft.add(Both(_region(spot, 1 / 2), State("in a corner")))
         else:
             order = Order("middle", -1) if is_centre and not said["frame"] else _nearest(spot)
             is_narrow = said["far"] or part in ("edge", "corner", "end")
@@ -640,6 +670,11 @@ class _Reader:
         draft.add(State("in a corner"))
         draft.several = True if re.search("each|every|corners", said[0]) else draft.several
 
+    @_rule(r"(?:on|along|in) the (?:main )?diagonal ")
+    def _diagonal(self, draft: Draft, said: re.Match[str]) -> None:
+        draft.add(State("on the diagonal"))
+        self.doubt(said.start(), "from the top left to the bottom right")
+
     @_rule(rf"{_GRADE}(?:outer|peripheral) |(?:on|at|along|around) (?:the|an) (?:edge|outside) ")
     def _outer(self, draft: Draft, said: re.Match[str]) -> None:
         is_far = said["grade"] == "most "
@@ -649,7 +684,7 @@ class _Reader:
 
     @_rule(
         rf"(?:right |directly |just )?(?:{_GRADE}(?P<word>near|far) (?:away )?(?:to |from |by )?"
-        r"|(?:next to|beside|adjacent to|neighbou?ring|surrounding|around|(?P<away>away from)) "
+        r"|(?:next to|by|beside|adjacent to|neighbou?ring|surrounding|around|(?P<away>away from)) "
         rf"(?={_DET})|neighbou?r(?P<s>s)? (?:of|to) )"
     )
     def _near(self, draft: Draft, said: re.Match[str]) -> None:
@@ -690,6 +725,8 @@ class _Reader:
         is_mutual = said["touching"] and not self.sees(f"{_DET}|one another |others? ")
         other = Phrase(several=True) if is_mutual else self.target(draft)
         name = f"in the {said['line']} of" if said["line"] else said.lastgroup
+        if said["line"]:
+            self.doubt(said.start(), "without the landmark itself")
         draft.add(Relation(name, (other,)) if name else Not(Relation("inside", (other,))))
         draft.verb = ""
 
@@ -752,11 +789,9 @@ class _Reader:
         if not (order and draft.reopen()):
             return False
         than: Phrase | str | float
-        if usual := self.take(r"(?:the )?(average|mean|median) (?:size |speed |one )?"):
+        noun = re.escape(draft.kind)
+        if usual := self.take(rf"(?:the )?(average|mean|median) (?:size |speed |one |{noun} )?"):
             than = usual[1].replace("average", "mean")
-            self.at += sum(len(token.plain) + 1 for token in self._run(self.at, draft)) * (
-                draft.has_noun
-            )
         elif number := self.take(r"(\d+) (?:square )?(?:pixels?|px) "):
             than = float(number[1])
             if order.measure == "size":
@@ -770,7 +805,8 @@ class _Reader:
 
     @_rule(
         rf"(?:(?P<back>\d{{1,4}})th |next )(?:to |from (?:the )?)?-1th "
-        rf"|(?P<first>\d{{1,4}})th (?:to|through) (?:the )?(?P<last>\d{{1,4}})th |(?P<rank>{_NTH})"
+        r"|(?P<first>\d{1,4})(?:th)? (?:to|through) (?:the )?(?P<last>\d{1,4})(?:th)? "
+        rf"|(?P<rank>{_NTH})"
         r"|(?:number )?(?P<number>\d{1,4}) (?=from )"
     )
     def _ordinal(self, draft: Draft, said: re.Match[str]) -> bool | None:
@@ -790,7 +826,7 @@ class _Reader:
 
     @_rule(r"(\d{1,6}|both|pair of) |(?<!\S )one (?=\S)(?!that |in |on )|(?<=but )one $")
     def _count(self, draft: Draft, said: re.Match[str]) -> bool | None:
-        if said[1] == "both" and draft.has_noun:  # "that are both large and round"
+        if said[1] == "both" and (draft.has_noun or self.sees(r".*\band (?:the|most) ")):
             return None
         count = int(said[1]) if (said[1] or "").isdigit() else 2 if said[1] else 1
         if not count or draft.pick.count or draft.denies:
@@ -824,6 +860,6 @@ class _Reader:
         ):
             draft.several = False  # "which of the cells is the largest"
 
-    @_rule(rf"{any_of(PORTIONS - {'half'})}s? of ")
+    @_rule(rf"{any_of(PORTIONS - {'half'})}(?:e?s)? of ")
     def _portion(self, draft: Draft, said: re.Match[str]) -> None:
         draft.describe(self.typed(said.start())[:1])

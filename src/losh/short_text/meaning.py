@@ -81,7 +81,7 @@ class Line:
     ranks: tuple[int, ...]
 
     def __str__(self) -> str:
-        return f"in {self.name} {_ranks(self.ranks)}"
+        return f"in {self.name} number {_ranks(self.ranks)}".replace("number in the ", "at the ")
 
 
 @dataclass(frozen=True)
@@ -152,7 +152,18 @@ class Either:
         return f"{self.first} or {self.second}"
 
 
-Condition = Region | Line | State | Degree | Comparison | Relation | Not | Either
+@dataclass(frozen=True)
+class Both:
+    """Two conditions that are denied or joined as one: "moving to the top left"."""
+
+    first: Condition
+    second: Condition
+
+    def __str__(self) -> str:
+        return f"({self.first} and {self.second})"
+
+
+Condition = Region | Line | State | Degree | Comparison | Relation | Not | Either | Both
 
 
 @dataclass(frozen=True)

@@ -52,8 +52,8 @@ _SYNONYMS = {
     "rightward": "rightwards",
     "towards": "toward",
     "directly": "immediately straight",
-    "left hand": "lefthand",
-    "right hand": "righthand",
+    "left": "lefthand left-hand",
+    "right": "righthand right-hand",
     "and": "& plus",
     "-1th": "last final",
     "-2th": "penultimate",
@@ -100,7 +100,7 @@ _PLAIN |= {
 }
 _JOINED = {*_PLAIN, *_CARDINALS, *lists.PLACES} | word_set(
     "most to from the next non moving growing shrinking up down hand sized size medium row column "
-    "half quarter above below than average"
+    "half quarter above below than average median"
 )
 
 
@@ -149,10 +149,12 @@ def _number(match: re.Match[str]) -> str:
 
 def _split(word: str) -> list[str]:
     """Split "top-left" and "non-red", but not "go-kart"."""
+    if word in _PLAIN:
+        return [word]
     parts = re.sub(r"^(left|right)(?=-moving)", r"\1ward", word).split("-")
-    known = (part in _JOINED or re.fullmatch(r"\d+(st|nd|rd|th)", part) for part in parts)
+    known = (part in _JOINED or re.fullmatch(r"\d+(st|nd|rd|th)?", part) for part in parts)
     is_denied_colour = parts[0] == "non" and parts[-1] in lists.COLOURS
-    if all(known) or is_denied_colour:
+    if (all(known) and not word.replace("-", "").isdigit()) or is_denied_colour:
         return parts
     return [word] if any(map(str.isalnum, word)) or word == "&" else [","] * (word in ",;-–—")
 

@@ -26,6 +26,15 @@ the most elongated disc | 8
 the darkest disc | 3
 the discs that are neither moving nor growing | 1 3 6 7 8
 the tenth disc from the left |
+the last disc on the right | 6
+the top 3 largest discs | 3 5 7
+the last but one disc from the left | 9
+both the largest and the smallest disc | 3 6
+the discs on the left | 1 4 7
+the discs in the top left and bottom right corners | 1 9
+the discs in the top row and the left column | 1 2 3 4 7
+the disc that moves right to left | 9
+the discs that are still growing | 5
 """
 WIRES = {
     "the wire": {

@@ -10,6 +10,7 @@ from scipy.spatial import KDTree
 from losh.core.media.masks import share_within
 from losh.masking.candidates.measures import Measures, pixels_of
 from losh.short_text.meaning import (
+    Both,
     Comparison,
     Condition,
     Degree,
@@ -73,9 +74,9 @@ class Judge(ABC):
             case Not():
                 holds, strength = self.test(condition.condition, own, fits)
                 return ~holds, None if strength is None else -strength
-            case Either():
+            case Either() | Both():
                 first, second = (self.test(one, own, fits)[0] for one in vars(condition).values())
-                return first | second, None
+                return first & second if isinstance(condition, Both) else first | second, None
             case Line():
                 lines = self.lines(condition.name, own)
                 return np.isin(lines, self.places(condition.ranks, lines.max() + 1)), None
@@ -102,7 +103,13 @@ class Judge(ABC):
 
     def lines(self, name: str, own: Measures) -> np.ndarray:
         """Return each object's row or column, from 0. Wide gaps between the centres part them."""
-        axis, sure = int(name == "row"), self.sure(own)
+        lines, are_clear = self._lines(int(name == "row"), own)
+        if not are_clear:
+            self.notes.append(f"the objects form no clear {name}s")
+        return lines
+
+    def _lines(self, axis: int, own: Measures) -> tuple[np.ndarray, bool]:
+        sure = self.sure(own)
         along = own.at(own.centres, self.when)[:, axis]
         extent = np.median(own.at(own.boxes, self.when)[sure, 2 + axis])
         ordered = np.sort(along[sure])
@@ -110,9 +117,8 @@ class Judge(ABC):
         is_cut = gaps > max(extent / 2, min(gaps.max(initial=0) / 2, 1.5 * extent))
         spread = max(np.ptp(line) for line in np.split(ordered, np.flatnonzero(is_cut) + 1))
         is_sparse = (is_cut.sum() + 1) * 1.5 > len(ordered) > 3 and not is_cut.all()
-        if spread > 0.75 * min(gaps[is_cut], default=2 * extent) or is_sparse:
-            self.notes.append(f"the objects form no clear {name}s")
-        return np.searchsorted((ordered[:-1] + gaps / 2)[is_cut], along)
+        are_clear = spread <= 0.75 * min(gaps[is_cut], default=2 * extent) and not is_sparse
+        return np.searchsorted((ordered[:-1] + gaps / 2)[is_cut], along), are_clear
 
     def moves(self, own: Measures) -> np.ndarray:
         """Return which objects move. Raises Unknown in a picture."""
@@ -199,13 +205,23 @@ class Judge(ABC):
             return inside.min(1) > TIE / 2, inside.min(1), abs(depth) < 0.15
         # "In the middle" and "at the edge" name no line, so more is a close call.
         is_half = {*low, *high} <= {0, 0.5, 1}
-        return depth > 0.25, inside.min(1), abs(depth - 0.125) < (0.375 if is_half else 1)
+        holds, is_close = depth > 0.25, abs(depth - 0.125) < (0.375 if is_half else 1)
+        for axis in np.flatnonzero(high - low == 0.5):
+            lines, are_clear = self._lines(axis, own)
+            if are_clear and lines.max() > 1:  # a grid's middle column is on neither side
+                off = (centres[:, axis] - own.frame[axis] / 2) / extents[:, axis]
+                is_across = np.isin(lines, lines[off < 0.25]) & np.isin(lines, lines[off > -0.25])
+                holds &= ~is_across
+        return holds, inside.min(1), is_close
 
     def _state(self, name: str, own: Measures) -> tuple[np.ndarray, ...]:
         none = np.zeros(len(own.objects), bool)
         if name == "round":
             roundness = own.shapes["roundness"]
             return roundness > ROUND, roundness, abs(roundness - ROUND) < 0.07
+        if name == "on the diagonal":
+            off = abs(np.subtract(*(own.at(own.centres, self.when) / own.frame).T))
+            return off < 0.12, -off, abs(off - 0.12) < 0.05
         if name == "in a corner":
             ways = np.where(self.sure(own), self._to_corners(own), np.inf)
             offsets = abs(own.at(own.centres, self.when) / own.frame - 0.5).min(1)

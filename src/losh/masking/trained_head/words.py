@@ -13,7 +13,7 @@ import numpy as np
 from losh.short_text.colours import COLOURS
 from losh.short_text.grammar import parse
 from losh.short_text.meaning import Phrase
-from losh.short_text.things import SINGULARS, singular
+from losh.short_text.things import SINGULARS, singular, things_of
 from losh.short_text.tokens import LOOKS
 
 Embed = Callable[[str], np.ndarray]
@@ -153,6 +153,8 @@ def kinds_meant(sentence: str, known: Mapping[str, Collection[str]]) -> list[str
     if (whole := kind_of(sentence)) in known:
         return [whole]
     found = [kinds_named(one, known) for one in parse(sentence, LOOKS).phrases]
+    if found == [[]] and whole:  # files up to release 0.5.0 have the names of `things_of`
+        return [name for name in [" and ".join(things_of(sentence))] if name in known]
     return [*dict.fromkeys(kind for kinds in found for kind in kinds)] * all(found)
 
 
