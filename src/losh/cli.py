@@ -174,7 +174,7 @@ def predict(
         ),
     ] = None,
     rate: Annotated[
-        float | None, Input(help="frames per second of a folder of images (default: 10)")
+        float | None, Input(help="frames per second of a folder of images or a TIFF (default: 10)")
     ] = None,
     candidates: Annotated[
         Path | None, Correct(help="picture of the numbered candidates, .png")
@@ -225,6 +225,15 @@ def predict(
     key_frames: Annotated[
         int | None, Network(metavar="N", help="least number of frames that losh_sam2 searches")
     ] = None,
+    label_images: Annotated[
+        Path | None, Outputs(help="each pixel's track id: a folder for 16-bit PNGs, or one .tif")
+    ] = None,
+    tracks: Annotated[
+        Path | None, Outputs(help="table of each object's frame, track, area and centre, .csv")
+    ] = None,
+    stills: Annotated[
+        bool, Input("--stills", help="the folder's pictures are unrelated: mask each by itself")
+    ] = False,
 ) -> None:
     """Mask what sentences refer to in a video, a picture, or a folder of them.
 
@@ -247,7 +256,10 @@ def predict(
     files = OutputPaths(
         out, masks, rle, scores, overwrite, candidates, matte, cutout, coco, yolo, dataset
     )
-    request = Request(clip, texts, files, shorts, rate, corrections, invert, start, end)
+    files = replace(files, label_images=label_images, tracks=tracks)
+    request = Request(
+        clip, texts, files, shorts, rate, corrections, invert, start, end, stills=stills
+    )
     request = replace(request, classes=[*map(str.strip, _as_typed(classes))], polygons=polygons)
     if not run_predict(request, table, model, chosen):
         raise typer.Exit(1)
@@ -294,7 +306,9 @@ def demo(
 
 @app.command()
 def check_data(
-    folder: Annotated[Path, typer.Argument(help="holds expressions.csv, videos/ and masks/")],
+    folder: Annotated[
+        Path, typer.Argument(help="holds videos/, masks/, and expressions.csv or class.txt")
+    ],
     sheet: Annotated[
         Path | None, typer.Option(help="write a picture of each sentence with its masks")
     ] = None,
@@ -315,19 +329,43 @@ def check_data(
 
 @app.command()
 def import_masks(
-    tool: Annotated[Literal["cvat", "coco", "youtube-vis", "label-studio"], typer.Argument()],
+    tool: Annotated[
+        Literal["cvat", "coco", "youtube-vis", "label-studio", "label-images", "yolo"],
+        typer.Argument(),
+    ],
     source: Annotated[Path, typer.Argument(help="the exported file, or the folder that holds it")],
     folder: Annotated[Path, typer.Argument(help="is created: videos/, masks/, expressions.csv")],
     join_labels: Annotated[
         bool, typer.Option("--join-labels", help="untracked shapes of a label are one object")
     ] = False,
+    stills: Annotated[
+        bool | None,
+        typer.Option(
+            "--stills/--videos",
+            help="each picture stands alone, or they are frames (default: --stills for "
+            "label-images and yolo)",
+        ),
+    ] = None,
+    keep_empty: Annotated[
+        bool, typer.Option("--keep-empty", help="a picture without a shape shows no object")
+    ] = False,
+    class_name: Annotated[
+        str, typer.Option("--class", metavar="NAME", help="what all objects are, such as nucleus")
+    ] = "",
 ) -> None:
-    """Turn an annotation tool's masks into a folder of your own data."""
+    """Turn an annotation tool's masks, or label images, into a folder of your own data."""
     from losh.commands.import_masks import import_masks as run
 
-    for note in run(tool, source, folder, join_labels):
+    (name,) = _as_typed([class_name.strip()])
+    for note in run(
+        tool, source, folder, join_labels, stills=stills, keep_empty=keep_empty, class_name=name
+    ):
         print(f"note: {note}", file=sys.stderr)
-    print(f"wrote {folder}: turn the labels in expressions.csv into sentences, then")
+    is_ready = stills or tool in ("label-images", "yolo")
+    todo = (
+        "to look at it" if is_ready else "turn the labels in expressions.csv into sentences, then"
+    )
+    print(f"wrote {folder}: {todo}")
     print(f"  losh check-data {folder} --sheet sheet.png")
 
 

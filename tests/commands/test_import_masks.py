@@ -139,7 +139,10 @@ def test_an_export_becomes_a_folder_without_faults(tool, export, objects, tmp_pa
     (tmp_path / "export").mkdir()
     folder = tmp_path / "mine"
     notes = ["left out: empty annotation (1)"] if export is label_studio else []
-    assert import_masks(tool, export(tmp_path / "export"), folder) == notes
+    notes += ["--keep-empty"] * (export in (coco, label_studio))
+    notes += ["--stills"] * (export in (cvat_colours, label_studio))
+    said = import_masks(tool, export(tmp_path / "export"), folder)
+    assert [note.rpartition(", add ")[2] for note in said] == notes
     checked = check_folder(folder)
     assert [fault.text() for fault in checked.faults] == []
     with (folder / "expressions.csv").open() as file:

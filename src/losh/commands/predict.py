@@ -6,8 +6,10 @@ from functools import partial
 from pathlib import Path
 
 from losh.core.runtime.machine import keep_freed_memory
+from losh.data.download.folder_media import visible
 from losh.errors import UserError
-from losh.predict.batch import NAME, for_video, predict_folder, videos_in
+from losh.predict.batch import NAME, for_video, is_still, predict_folder, videos_in
+from losh.predict.clips import IMAGES
 from losh.predict.dataset import name_of
 from losh.predict.outputs import SENTENCE
 from losh.predict.predict import Request, Session, Summary, as_entry
@@ -36,9 +38,15 @@ def run_predict(
             f"the numbers of sentences ({len(request.sentences)}) and of --class differ",
             "Give it once for each sentence; a table has the column `class`",
         )
+    if request.stills and is_still(request.path):
+        request = replace(request, stills=False)  # it stands alone anyway
     keep_freed_memory()
     session = Session(model, settings, partial(print, flush=True), request.is_corrected)
-    if table is None and not videos_in(request.path):
+    if table is None and not request.stills and not videos_in(request.path):
+        if (count := sum(path.suffix.lower() in IMAGES for path in visible(request.path))) > 1:
+            print(
+                f"the {count} pictures are read as one video; if they are unrelated, add --stills"
+            )
         request = as_entry(request)
         if any(NAME in str(path) for path in files.requested().values()):
             request = replace(request, files=for_video(request.files, name_of(request.path)))

@@ -15,6 +15,7 @@ from losh.errors import UserError
 from losh.predict.clips import IMAGES
 from losh.predict.dataset import name_of
 from losh.predict.gathering import ENTRIES, gathered
+from losh.predict.objects import join_tracks
 from losh.predict.outputs import KINDS, OutputPaths
 from losh.predict.ownership import is_own
 from losh.predict.predict import Request, Session, Summary
@@ -40,15 +41,19 @@ class Outcome:
     failed: list[str] = field(default_factory=list)
 
 
-def videos_in(folder: Path) -> list[Path]:
+def videos_in(folder: Path, stills: bool = False) -> list[Path]:
     """Return a folder's video files and folders of images, but for earlier outputs.
 
-    A folder with more images than video files is itself a clip, and has none.
+    A folder with more images than video files is itself a clip, and has none; but with
+    `stills` each image is a video.
     """
     paths = visible(folder)
-    files = {path for path in paths if _is_video(path) and not is_own(path)}
-    if sum(map(_is_image, {*paths} - files)) > len(files):
+    files = {path for path in paths if (stills and _is_image(path)) or _is_video(path)}
+    files = {path for path in files if not is_own(path)}
+    if not stills and sum(map(_is_image, {*paths} - files)) > len(files):
         return []
+    if stills:
+        return [path for path in paths if path in files]
     return [p for p in paths if p in files or (any(map(_is_image, visible(p))) and not is_own(p))]
 
 
@@ -56,6 +61,11 @@ def _is_video(path: Path) -> bool:
     with suppress(UserError):  # reading it says what is wrong
         return path.suffix.lower() in VIDEO_ENDINGS or (_is_image(path) and frame_count(path) > 1)
     return False
+
+
+def is_still(path: Path) -> bool:
+    """Whether a path is a picture of one frame."""
+    return _is_image(path) and not _is_video(path)
 
 
 def _is_image(path: Path) -> bool:
@@ -79,6 +89,11 @@ def predict_folder(
     """
     if request.is_corrected:
         raise UserError("candidates and corrections are for one clip", "Name one video")
+    if (joined := request.files.tracks) and NAME not in str(joined):
+        request.files.only(["--tracks"]).check(request.path)
+        # Each video's rows wait in a hidden folder, so that a later run can skip the video.
+        own = joined.with_name(f".{joined.name}.videos") / f"{NAME}.csv"
+        request = replace(request, files=replace(request.files, tracks=own))
     paths = request.files.requested()
     shared = tuple(
         option for option in ENTRIES if option in paths and NAME not in str(paths[option])
@@ -92,7 +107,13 @@ def predict_folder(
     wanted: list[tuple[str, Request | UserError]]
     if table is None:
         check_sentences(request.sentences, request.shorts)
-        wanted = [(path.name, replace(request, path=path)) for path in videos_in(request.path)]
+        wanted = [
+            (path.name, replace(request, path=path))
+            for path in videos_in(request.path, request.stills)
+        ]
+        if request.stills and not wanted:
+            what = f"--stills is for a folder of pictures, and {request.path} holds none"
+            raise UserError(what, "Name the folder that has them, or leave --stills out")
     else:
         wanted = list(_requests_of(table, request))
     outcome, names, receipts = Outcome(), dict[str, str](), Receipts(session)
@@ -104,7 +125,8 @@ def predict_folder(
             if (other := names.setdefault(name.casefold(), label)) != label:
                 raise UserError(f"its outputs would have the names of {other}'s", "Rename it")
             rate = one.rate if one.path.is_dir() or is_raw(one.path) else None
-            one = replace(one, files=for_video(one.files, name), rate=rate)
+            files = _flat(one.files) if one.stills and is_still(one.path) else one.files
+            one = replace(one, files=for_video(files, name), rate=rate)
             one = replace(one, files=receipts.missing(one))
             if not one.files.requested():
                 outcome.skipped.append(label)
@@ -121,11 +143,29 @@ def predict_folder(
             outcome.masked.append(label)
             report(summary)
     done = {name for name, label in names.items() if label not in outcome.failed}
+    if joined and joined != request.files.tracks and done:
+        labels = {*outcome.masked, *outcome.skipped}
+        found = (
+            name_of(one.path)
+            for label, one in wanted
+            if label in labels and isinstance(one, Request)
+        )
+        join_tracks((own.with_name(f"{name}.csv") for name in found), joined)
     for option in shared:
         if old := [name for name in gathered(paths[option]).entries if name.casefold() not in done]:
             what = f"{paths[option]} also has an earlier run's labels of {', '.join(old)}"
             report(Summary(0, [], [f"{what}; delete it to begin anew"]))
     return outcome
+
+
+def _flat(files: OutputPaths) -> OutputPaths:
+    """Have a picture's PNG lie in the output's folder itself, under the picture's name."""
+    paths = {
+        KINDS[option].field: path / f"{NAME}.png"
+        for option, path in files.requested().items()
+        if KINDS[option].or_folder and not path.suffix and NAME not in str(path)
+    }
+    return replace(files, **paths)  # type: ignore[arg-type]
 
 
 def for_video(files: OutputPaths, name: str) -> OutputPaths:

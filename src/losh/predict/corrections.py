@@ -28,6 +28,8 @@ Part = int | Prompt
 """A candidate's number from 1, a box or a point."""
 Correction = Part | tuple[Part, ...] | None
 """All parts describe one mask; None leaves the choice to the model."""
+_LISTED = 8
+"""Candidates that a line names one by one."""
 
 
 def parts_of(correction: Correction) -> tuple[Part, ...]:
@@ -121,9 +123,13 @@ class Choice:
         prompts = _counted([one for one in self._parts if isinstance(one, Prompt)])
         if not chosen:
             return f'"{sentence}": the object of {prompts}'
-        numbers = ", ".join(str(options.index(one) + 1) for one in chosen)
+        numbers = ", ".join(str(options.index(one) + 1) for one in chosen[:_LISTED])
         scores, s = ", ".join(f"{one.score:.2f}" for one in chosen), "s" * (len(chosen) > 1)
         line = f'"{sentence}": candidate{s} {numbers} of {len(options)}, score{s} {scores}'
+        if len(chosen) > _LISTED:
+            low, high = (pick(one.score for one in chosen) for pick in (min, max))
+            line = f'"{sentence}": {len(chosen)} of {len(options)} candidates, scores {low:.2f}'
+            line += f" to {high:.2f}"
         if self.is_close:
             return f"{line}; candidate 2 is close ({options[1].score:.2f})"
         return f"{line}, corrected by {prompts}" if prompts else line

@@ -4,20 +4,22 @@ import json
 import os
 import shutil
 import tempfile
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
 from pathlib import Path
+from typing import Any
 
-import numpy as np
+from pycocotools import mask as coco_mask
 
 from losh.core.media.decoding import NOTHING, natural
-from losh.core.media.masks import encode_mask
+from losh.core.media.masks import Rle
 from losh.core.runtime.files import atomic_write, content_digest, copy_file
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import Table, read_typed_table, tidy
-from losh.data.datasets.folder import MASKS, VIDEOS, read_runs
-from losh.data.datasets.formats import mask_of_code
+from losh.data.datasets.folder import MASKS, VIDEOS, object_name, read_runs
+from losh.data.datasets.formats import checked_code
 from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
 from losh.data.download.folder_media import inspect, visible
 from losh.errors import UserError
@@ -30,6 +32,8 @@ from losh.predict.ownership import is_own, seal_of
 COLUMNS = ("video", "expression", "object", "split", MADE_BY)
 Row = dict[str, str]
 """A row of the table, by its columns."""
+_Frames = dict[str, dict[str, Rle]]
+"""Frame -> object -> mask."""
 
 
 def name_of(video: Path) -> str:
@@ -77,10 +81,13 @@ def check_entry(files: OutputPaths, video: Path) -> None:
 
 @contextmanager
 def write_runs(path: Path, job: Job) -> Iterator[Write]:
-    """Write a dataset's masks/NAME.json, in which the objects are numbered as the sentences."""
+    """Write a dataset's masks/NAME.json, in which the objects are numbered as the tracks."""
 
     def write(t: int, masked: MaskedFrame) -> None:
-        codes = {n: encode_mask(mask) for n, mask in enumerate(masked.masks, 1) if mask.any()}
+        codes = {}
+        for one in masked.boxed:
+            codes[object_name(one.track)] = one.patch.encode(masked.masks.shape[1:])
+            job.tracks.setdefault(one.sentence, set()).add(one.track)
         key = json.dumps(masked.frame.name or str(t))
         file.write(f"{',' if file.tell() else '{'}\n {key}: {json.dumps(codes)}".encode())
 
@@ -111,7 +118,7 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
         old = _read_table(folder)
         others, earlier = _rows_of(old, video)
         is_added = job.is_part and masks.exists()
-        rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(earlier, job)
+        rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(part, earlier, job)
         # What a person drew in the other frames stays protected.
         seal.write_text("" if is_added and not is_own(masks) else content_digest(part))
         split = job.split or next((row.get("split") for row in earlier), "") or "train"
@@ -150,20 +157,44 @@ def _rows_of(table: Table, video: Path) -> tuple[list[list[str]], list[Row]]:
     return others, own
 
 
-def _new_rows(earlier: list[Row], job: Job) -> list[Row]:
+def _objects_of(job: Job, place: int) -> list[str]:
+    return [*map(object_name, sorted(job.tracks.get(place, ())))]
+
+
+def _write_frames(path: Path, frames: _Frames) -> None:
+    lines = (f" {json.dumps(k)}: {json.dumps(frames[k])}" for k in sorted(frames, key=natural))
+    path.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+
+
+def _new_rows(part: Path, earlier: list[Row], job: Job) -> list[Row]:
     """Return the rows of the job's sentences, with the other cells that they had."""
     known, rows = {tidy(row["expression"]): row for row in earlier}, {}
+    has_plural = any(len(some) > 1 for some in job.tracks.values())
+    same = _drop_doubles(part) if has_plural and len(job.tracks) > 1 else {}
     for place, sentence in enumerate(job.sentences):
-        name = str(place + 1) if place in job.seen else NOTHING
-        row = {"expression": sentence, "object": name, MADE_BY: job.made_by}
-        rows[name, sentence] = known.get(tidy(sentence), {}) | row
+        names = dict.fromkeys(same.get(name, name) for name in _objects_of(job, place))
+        row = {"expression": sentence, "object": "+".join(names) or NOTHING, MADE_BY: job.made_by}
+        rows[row["object"], sentence] = known.get(tidy(sentence), {}) | row
     return [*rows.values()]
+
+
+def _drop_doubles(part: Path) -> dict[str, str]:
+    """Keep once an object that two sentences mean; return each name -> the one that stays."""
+    frames, masks = json.loads(part.read_bytes()), defaultdict(list)
+    for key, codes in frames.items():
+        for name, code in codes.items():
+            masks[name].append((key, code["counts"]))
+    first: dict[tuple[Any, ...], str] = {}
+    same = {name: first.setdefault(tuple(some), name) for name, some in masks.items()}
+    kept = {key: {n: c for n, c in codes.items() if same[n] == n} for key, codes in frames.items()}
+    _write_frames(part, kept)
+    return same
 
 
 def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row]:
     """Add a video's earlier masks to the file of a part's, and return all rows of the video.
 
-    A sentence keeps the object that it has in the table, whatever its place in the command.
+    A sentence keeps the objects that it has in the table, whatever its place in the command.
     """
     assert job.source is not None
     new = json.loads(part.read_bytes())
@@ -174,8 +205,8 @@ def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row
     }
     objects = sorted({name for codes in frames.values() for name in codes}, key=natural)
     rows = [(row, members_of(tidy(row.get("object", "")), objects)) for row in earlier]
-    free = (name for name in map(str, count(1)) if name not in objects)
-    asked = {tidy(sentence): (n, sentence) for n, sentence in enumerate(job.sentences, 1)}
+    free = (name for name in map(object_name, count(1)) if name not in objects)
+    asked = {tidy(sentence): (n, sentence) for n, sentence in enumerate(job.sentences)}
     said = {tidy(row["expression"]) for row in earlier}
     rows += [({"expression": text}, []) for key, (_, text) in asked.items() if key not in said]
     outside, fresh = frames.keys() - new.keys(), new.keys() - frames.keys()
@@ -190,24 +221,55 @@ def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row
             )
         if text not in asked:
             continue
-        if len(members) != 1 or members[0] not in objects:  # it gets an object of its own
-            joined = next(free)
-            for codes in frames.values():
-                if masks := [mask_of_code(codes[name]) for name in members if name in codes]:
-                    codes[joined] = encode_mask(np.logical_or.reduce(masks))
-            members[:] = [joined]
+        tracks = _objects_of(job, asked[text][0])
+        is_one = len(members) == 1 and len(tracks) <= 1
+        others = {
+            name
+            for _, some in rows
+            if some is not members and not (is_one and some == members)
+            for name in some
+        }
+        members[:] = [name for name in members if name in objects]
+        for place, name in enumerate(members):
+            if name in others:  # which other sentences keep as it is
+                members[place] = next(free)
+                for codes in (codes for codes in frames.values() if name in codes):
+                    codes[members[place]] = codes[name]
+        names = _continued(frames, members, new, tracks)
+        names |= {track: next(free) for track in tracks if track not in names}
         row[MADE_BY] = job.made_by
         for key, codes in new.items():
-            frames[key].pop(members[0], None)
-            if code := codes.get(str(asked[text][0])):
-                frames[key][members[0]] = code
-    lines = (f" {json.dumps(k)}: {json.dumps(frames[k])}" for k in sorted(frames, key=natural))
-    part.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+            for name in members:
+                frames[key].pop(name, None)
+            frames[key] |= {name: codes[track] for track, name in names.items() if track in codes}
+        members[:] = dict.fromkeys([*members, *names.values()])
+    _write_frames(part, frames)
     shown = {name for codes in frames.values() for name in codes}
     return [
         row | {"object": "+".join(name for name in members if name in shown) or NOTHING}
         for row, members in rows
     ]
+
+
+def _continued(old: _Frames, objects: list[str], new: _Frames, tracks: list[str]) -> dict[str, str]:
+    """Return a part's track -> the earlier object that it overlaps, in the nearest frame."""
+    if len(objects) * len(tracks) <= 1:
+        return dict(zip(tracks, objects, strict=False))
+    from scipy.optimize import linear_sum_assignment  # slow to import
+
+    objects = [name for name in objects if any(name in codes for codes in old.values())]
+    if not objects:
+        return {}
+    order = {key: t for t, key in enumerate(sorted(old, key=natural))}
+    begin = min(order[key] for key in new) - 1 if order[min(new, key=natural)] else len(new)
+    nearest = sorted(order, key=lambda key: abs(order[key] - begin))
+    before, after = (
+        [checked_code(next(some[k][n] for k in nearest if n in some.get(k, ()))) for n in names]
+        for some, names in ((old, objects), (new, tracks))
+    )
+    overlaps = coco_mask.iou(after, before, [0] * len(before))
+    pairs = zip(*linear_sum_assignment(overlaps, maximize=True), strict=True)
+    return {tracks[i]: objects[j] for i, j in pairs if overlaps[i, j] > 0}
 
 
 def _copy(video: Path, target: Path) -> None:

@@ -36,6 +36,8 @@ class Job:
     """What labels call each sentence's objects; none, or an empty one: the sentence itself."""
     polygons: bool = False
     """Whether COCO has polygons in place of run lengths."""
+    tracks: dict[int, set[int]] = field(default_factory=dict)
+    """A sentence's place -> the ids of its objects that a dataset has been given so far."""
 
     @property
     def class_names(self) -> list[str]:

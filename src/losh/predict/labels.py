@@ -4,6 +4,7 @@ import os
 import zlib
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
+from functools import cache
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -12,11 +13,11 @@ import cv2
 import numpy as np
 import yaml
 
-from losh.core.media.masks import areas_of, encode_mask, iou
+from losh.core.media.masks import areas_of, iou, mask_iou
 from losh.core.runtime.files import content_digest
 from losh.predict.clips import IMAGES, Frame
 from losh.predict.job import Job, Write
-from losh.predict.masked import Instance, MaskedFrame
+from losh.predict.masked import Boxed, MaskedFrame
 from losh.predict.outputs import json_lists
 from losh.predict.ownership import MARK, marked_jpeg, seal_of
 from losh.predict.polygons import coco_polygon, polygon_of
@@ -60,21 +61,25 @@ def categories(names: Sequence[str]) -> list[dict[str, Any]]:
     return [{"id": n, "name": name, "supercategory": ""} for n, name in enumerate(names, 1)]
 
 
-def _objects(masked: MaskedFrame, job: Job) -> list[tuple[Instance, list[str]]]:
+def _objects(masked: MaskedFrame, job: Job) -> list[tuple[Boxed, list[str]]]:
     """Return a frame's objects with their sentences. Within a class, each is listed once."""
-    found: list[tuple[Instance, list[str]]] = []
-    classes = job.class_names
-    for one in masked.instances:
+    found: dict[int, list[str]] = {}
+    objects, classes, said = masked.boxed, job.class_names, job.sentences
+    size, boxes = masked.masks.shape[1:], np.array([one.bbox for one in objects]).reshape(-1, 4)
+    starts, ends = boxes[:, :2], boxes[:, :2] + boxes[:, 2:]
+    code = cache(lambda i: objects[i].patch.encode(size))
+    for i, one in enumerate(objects):
+        near = np.flatnonzero(((starts[:i] < ends[i]) & (starts[i] < ends[:i])).all(1)).tolist()
         same = (
-            sentences
-            for other, sentences in found
-            if classes[other.sentence] == classes[one.sentence]
-            and iou(*areas_of(one.mask, other.mask)) >= SAME
+            j
+            for j in near
+            if j in found
+            and classes[objects[j].sentence] == classes[one.sentence]
+            and mask_iou(code(i), code(j)) >= SAME
         )
-        if (sentences := next(same, None)) is None:
-            found.append((one, sentences := []))
-        sentences += {job.sentences[one.sentence]} - {*sentences}
-    return found
+        sentences = found.setdefault(next(same, i), [])
+        sentences += {said[one.sentence]} - {*sentences}
+    return [(objects[i], sentences) for i, sentences in found.items()]
 
 
 @contextmanager
@@ -112,16 +117,22 @@ def write_coco(path: Path, job: Job) -> Iterator[Write]:
                 "track_id": one.track,
                 "attributes": {"track_id": one.track} | tracked,  # where CVAT and Datumaro read it
                 "expressions": sentences,
-                "bbox": cv2.boundingRect(one.mask.astype(np.uint8)),
-                "area": int(one.mask.sum()),
+                "bbox": one.bbox,
+                "area": int(np.count_nonzero(one.patch.pixels)),
                 "iscrowd": 0,
                 "score": round(one.score, 4),
-                "segmentation": [coco_polygon(one.mask)] if job.polygons else encode_mask(one.mask),
+                "segmentation": [_polygon(one)]
+                if job.polygons
+                else one.patch.encode((height, width)),
             }
             add("annotations", row)
 
     with json_lists(path, head, "images", "annotations") as add:
         yield write
+
+
+def _polygon(one: Boxed) -> list[float]:
+    return (np.reshape(coco_polygon(one.patch.pixels), (-1, 2)) + one.bbox[:2]).ravel().tolist()
 
 
 @contextmanager
@@ -143,14 +154,14 @@ def write_yolo(folder: Path, job: Job) -> Iterator[Write]:
         (images / f"{stem}.jpg").write_bytes(marked_jpeg(masked.frame.image))
         polygons, boxes = [], []
         for one, _ in _objects(masked, job):
-            mask, number = one.mask, classes.index(job.class_names[one.sentence])
-            points, size = polygon_of(mask), mask.shape[::-1]
+            mask, number = one.patch.pixels, classes.index(job.class_names[one.sentence])
+            points, size = polygon_of(mask), masked.masks.shape[:0:-1]
+            x, y, width, height = one.bbox
             drawn = cv2.fillPoly(np.zeros(mask.shape, np.uint8), [points], [1]) > 0
             if (overlap := float(iou(*areas_of(drawn, mask)))) < 1:
                 inexact, lowest = inexact + 1, min(lowest, overlap)
             # A quarter pixel in: readers that round and readers that truncate get the same pixel.
-            polygons.append(f"{number} {_shares(points + 0.25, size)}\n")
-            x, y, width, height = cv2.boundingRect(mask.astype(np.uint8))
+            polygons.append(f"{number} {_shares(points + np.array([x, y]) + 0.25, size)}\n")
             box = np.array([(x + width / 2, y + height / 2), (width, height)])
             boxes.append(f"{number} {_shares(box, size)} {one.track}\n")
         (labels / f"{stem}.txt").write_text("".join(polygons))

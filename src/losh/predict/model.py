@@ -9,6 +9,7 @@ from typing import cast, overload
 import numpy as np
 import torch
 
+from losh.core.media.masks import Rle, union
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
@@ -18,7 +19,7 @@ from losh.masking.segmenters.factory import Options, make_segmenter
 from losh.masking.zero_shot.model import CandidateModel
 from losh.predict.clips import ArrayClip, Clip, Frame, open_clip
 from losh.predict.inverse import FOREGROUND, Subjects, rank
-from losh.predict.masked import MaskedFrame
+from losh.predict.masked import MaskedFrame, Parts
 from losh.predict.settings import (
     Expression,
     Settings,
@@ -226,7 +227,7 @@ class Model:
                     np.array([found.score for found in objects], np.float32),
                     np.stack([found.stream_masks(size) for found in objects]) if streams else None,
                     {
-                        place: [(part.mask(size), float(part.score)) for part in found.parts]
+                        place: Parts.of_codes([*map(_code_of, found.parts)], size)
                         for place, found in enumerate(objects)
                         if isinstance(found, FoundObject) and found.parts
                     },
@@ -266,6 +267,10 @@ class Model:
     def is_cut(self, sentence: str) -> bool:
         """Return True if the text encoder reads only the beginning of the sentence."""
         return self.segmenter.is_cut(sentence)
+
+
+def _code_of(part: FoundObject) -> tuple[Rle | None, float]:
+    return union(part.rles) if part.rles else None, float(part.score)
 
 
 def clip_of(frames: Frames | Clip) -> Clip:

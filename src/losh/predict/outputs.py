@@ -6,7 +6,7 @@ import shutil
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -54,6 +54,8 @@ KINDS = {
     "--coco": Kind("coco", (".json",)),
     "--yolo": Kind("yolo"),
     "--dataset": Kind("dataset"),
+    "--label-images": Kind("label_images", (".tif", ".tiff", ".png"), or_folder=True),
+    "--tracks": Kind("tracks", (".csv",)),
     "--rle": Kind("rle", (".json",)),
     "--scores": Kind("scores", (".json",)),
     "--candidates": Kind("candidates", (".png",)),
@@ -88,6 +90,11 @@ class OutputPaths:
     """A folder of own data, to which the clip is added."""
     shared: tuple[str, ...] = ()
     """Of --coco and --yolo, those that gather several videos: the clip is added to them."""
+    # Receipts digest a request's repr, which stays that of earlier releases.
+    label_images: Path | None = field(default=None, repr=False)
+    """Each pixel's track id: a folder of PNGs, or one TIFF."""
+    tracks: Path | None = field(default=None, repr=False)
+    """The area and place of each object in each frame, .csv."""
 
     def requested(self) -> dict[str, Path]:
         """Return the requested outputs by their options."""
@@ -148,7 +155,9 @@ class OutputPaths:
     def check_count(self, frames: int) -> None:
         """Refuse one picture as the output of several frames."""
         for option, path in self.requested().items():
-            is_still = option in ("-o", "--matte", "--cutout") and path.suffix.lower() in STILLS
+            is_still = option != "--candidates" and path.suffix.lower() in {*STILLS} & {
+                *KINDS[option].endings
+            }
             if is_still and frames > 1:
                 folder = ", or a folder for PNGs" if KINDS[option].or_folder else ""
                 raise UserError(

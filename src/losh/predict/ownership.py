@@ -28,11 +28,15 @@ GATHERED = f"{MARK}, several videos"
 """The description of a COCO file to which videos are added."""
 VIDEO_LIST = ".losh-videos.json"
 """In a YOLO folder to which videos are added."""
+TRACKS_HEADER = "video,frame,image,time,track,class,area,x,y,left,top,width,height,score"
+"""Of the table of --tracks, in seconds and px; x and y are the centroid."""
+_TIFF_MARK = re.compile(rb"II[*+]\0.{,1000}losh predict\0", re.DOTALL)
+"""The first page's tag Software."""
 CONTAINERS = {".mp4": "mp4", ".mov": "mov", ".webm": "webm"}
 
 
 def marked_png(image: np.ndarray, chunks: bytes = b"") -> bytes:
-    """Encode uint8 [H, W], BGR or BGRA as a PNG that `is_own` recognises, with further chunks."""
+    """Encode [H, W], BGR or BGRA of 8 or 16 bits as a PNG that `is_own` knows, with more chunks."""
     png = cv2.imencode(".png", image)[1].tobytes()
     return png[:PNG_HEADER] + PNG_MARK + chunks + png[PNG_HEADER:]
 
@@ -78,4 +82,5 @@ def is_own(path: Path) -> bool:
     with path.open("rb") as file:
         head = file.read(8192)
     is_picture = head.startswith(PNG_MARK, PNG_HEADER) or JPEG_MARK in head[:64]
-    return is_picture or JSON_HEAD.match(head) is not None
+    is_table = head.startswith(f"{TRACKS_HEADER}\n".encode())
+    return is_picture or is_table or bool(JSON_HEAD.match(head) or _TIFF_MARK.match(head))

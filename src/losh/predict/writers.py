@@ -20,6 +20,7 @@ from losh.predict.gathering import ENTRIES
 from losh.predict.job import Job, Write
 from losh.predict.labels import write_coco, write_yolo
 from losh.predict.masked import MaskedFrame
+from losh.predict.objects import write_label_images, write_tracks
 from losh.predict.outputs import KINDS, STILLS, OutputPaths, json_lists, mask_folder, write_masks
 from losh.predict.ownership import VIDEO_MARK, marked_jpeg, marked_png
 from losh.predict.video import (
@@ -154,9 +155,9 @@ def _write_overlay(path: Path, job: Job) -> AbstractContextManager[Write]:
 
     def draw(masked: MaskedFrame) -> np.ndarray:
         picture = np.ascontiguousarray(np.concatenate([masked.frame.image, strip]))
-        for one in masked.instances:
+        for one in masked.boxed:
             colour = shade(COLOURS[one.sentence % len(COLOURS)], one.number)
-            paint(picture[: len(one.mask)], one.mask, colour)
+            paint(picture[: masked.masks.shape[1]], one.patch.pixels, colour, corner=one.bbox[:2])
         return picture
 
     return _pictures(path, job, draw, VIDEOS["-o"])
@@ -215,6 +216,8 @@ WRITERS: dict[str, Writer] = {
     "--coco": write_coco,
     "--yolo": write_yolo,
     "--dataset": write_runs,
+    "--label-images": write_label_images,
+    "--tracks": write_tracks,
     "--rle": partial(_frame_rows, values=MaskedFrame.codes),
     "--scores": partial(_frame_rows, values=_scores, about_scores=UNCALIBRATED),
 }

@@ -21,16 +21,25 @@ def overlay(
 
 
 def paint(
-    frame: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int], opacity: float = OPACITY
+    frame: np.ndarray,
+    mask: np.ndarray,
+    colour: tuple[int, int, int],
+    opacity: float = OPACITY,
+    corner: tuple[int, int] = (0, 0),
 ) -> None:
-    """Do what `overlay` does in the frame itself, which must be contiguous."""
+    """Do what `overlay` does in the frame itself, which must be contiguous.
+
+    Args:
+        corner: x and y in the frame of the mask's first pixel, where it covers only a part.
+    """
     pixels = np.ascontiguousarray(mask, bool).view(np.uint8)
     left, top, width, height = cv2.boundingRect(pixels)
     if width:
         box = np.s_[top : top + height, left : left + width]
+        under = frame[corner[1] :, corner[0] :][box]
         levels = (1 - opacity) * np.arange(256)[:, None, None] + opacity * np.array(colour)
-        cv2.copyTo(cv2.LUT(frame[box], levels.astype(np.uint8)), pixels[box], frame[box])
-        _draw_outline(frame, pixels, colour)
+        cv2.copyTo(cv2.LUT(under, levels.astype(np.uint8)), pixels[box], under)
+        _draw_outline(frame, pixels, colour, corner)
 
 
 def shade(colour: tuple[int, int, int], number: int) -> tuple[int, int, int]:
@@ -47,9 +56,16 @@ def outline(frame: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int]) -
     return drawn
 
 
-def _draw_outline(frame: np.ndarray, pixels: np.ndarray, colour: tuple[int, int, int]) -> None:
-    lines, _ = cv2.findContours(pixels, cv2.RETR_EXTERNAL, cv2.CHAIN_APPROX_NONE)
-    cv2.drawContours(frame, lines, -1, colour, max(1, min(frame.shape[:2]) // 200))
+def _draw_outline(
+    frame: np.ndarray,
+    pixels: np.ndarray,
+    colour: tuple[int, int, int],
+    corner: tuple[int, int] = (0, 0),
+) -> None:
+    lines, _ = cv2.findContours(pixels, cv2.RETR_EXTERNAL, cv2.CHAIN_APPROX_NONE, offset=corner)
+    # A small object in a large frame would be all outline.
+    width = min(min(frame.shape[:2]) // 200, max(cv2.boundingRect(pixels)[2:]) // 10)
+    cv2.drawContours(frame, lines, -1, colour, max(1, width))
 
 
 def caption(frame: np.ndarray, text: str) -> np.ndarray:

@@ -43,6 +43,12 @@ def frame_count(path: Path) -> int:
         return tiff.count
 
 
+def picture_size(path: Path) -> tuple[int, int]:
+    """Return a picture's height and width as it is read; it is decoded for that."""
+    height, width = next(_frames_of(path, [0]))[0].shape[:2]
+    return height, width
+
+
 def picture_notes(path: Path) -> list[str]:
     """Return how a file that `is_raw` is changed by reading it; each goes after its name."""
     if not is_tiff(path):

@@ -289,6 +289,12 @@ def _is_renumbered(a: _Numbered, b: _Numbered) -> bool:
     return bool(jumps >= (2 if abs(a.frame - b.frame) == 1 else max(3, len(b.numbers) // 2)))
 
 
+def has_soft_edges(labels: np.ndarray) -> bool:
+    """Say whether one label image is a black and white mask with greys; see `_has_greys`."""
+    values, solid = ({*np.unique(some).tolist()} for some in (labels, labels[_is_inner(labels)]))
+    return labels.itemsize == 1 and _has_greys(values, solid)
+
+
 def _has_greys(values: set[int], solid: set[int]) -> bool:
     """Say whether masks were black and white before they were compressed, scaled or blurred.
 

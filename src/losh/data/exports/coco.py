@@ -5,8 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from losh.core.media.masks import encode_mask
-from losh.data.datasets.formats import mask_of_code
+from losh.data.datasets.formats import checked_code
 from losh.data.download.check_folder import SPLIT_NAMES
 from losh.data.exports.export import Code, Export, Frame, Shape, draw_polygons, track_of
 from losh.data.exports.files import MOVIES, NUMBERED, stem_of
@@ -126,7 +125,7 @@ def _code(export: Export, segmentation: Any, image: dict[str, Any]) -> Code:
     """Return polygons, or run lengths of either form, as compressed run lengths."""
     if isinstance(segmentation, dict):
         size = export.size(*segmentation["size"])
-        return encode_mask(mask_of_code(segmentation | {"size": list(size)}))
+        return checked_code(segmentation | {"size": list(size)})
     if all(not isinstance(part, list) or len(part) == 2 for part in segmentation):
         segmentation = [segmentation]  # one polygon, without the list around it
     return draw_polygons(segmentation, export.size(image["height"], image["width"]))

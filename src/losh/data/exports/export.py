@@ -15,6 +15,7 @@ from pycocotools import mask as coco_mask
 
 from losh.core.media.masks import area, union
 from losh.data.datasets.formats import size_fault
+from losh.data.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
 
 Code = dict[str, Any]
@@ -73,6 +74,8 @@ class Frame:
     """The model that made its shapes, where `losh predict` wrote the export."""
     split: str = ""
     """Where the export names one beside the frame."""
+    image: Path | None = None
+    """Its picture or stack, where the reader has found that itself."""
 
     @property
     def path(self) -> PurePosixPath:
@@ -95,6 +98,8 @@ class Export:
     notes: list[str] = field(default_factory=list)
     mask_files: set[Path] = field(default_factory=set)
     """Pictures that have the names of frames, and must not be taken for them."""
+    is_of_classes: bool = False
+    """Whether the format is one of single pictures, in which all objects of a class are drawn."""
 
     def __iter__(self) -> Iterator[Frame]:
         return iter(self.frames)
@@ -134,14 +139,21 @@ class Export:
         else:
             self.left_out[f"{kind} without area"] += 1
 
-    def files(self, suffix: str) -> list[Path]:
-        """Return the source if it is a file, else its visible files with that suffix."""
+    def picture(self, file: Path, size: Size) -> Frame:
+        """Return a frame without shapes for one of `files`; its folders may name its split."""
+        path = file.relative_to(self.root)
+        words = re.findall("[a-z]+", path.parent.as_posix().lower())
+        split = next((SPLIT_NAMES[word] for word in words if word in SPLIT_NAMES), "")
+        return Frame(path.as_posix(), size=size, split=split, image=file)
+
+    def files(self, suffix: str, *others: str) -> list[Path]:
+        """Return the source if it is a file, else its visible files with such a suffix."""
         if not self.source.is_dir():
             return [self.source]
         return sorted(
             path
             for path in self.source.resolve().rglob("*")
-            if path.suffix.lower() == suffix
+            if path.suffix.lower() in (suffix, *others)
             and not any(part.startswith(".") for part in path.relative_to(self.root).parts)
         )
 

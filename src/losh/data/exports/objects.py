@@ -9,6 +9,7 @@ from scipy.optimize import linear_sum_assignment
 from losh.core.media.decoding import NOTHING, VOID
 from losh.core.media.masks import box_of, encode_mask, union
 from losh.core.tables import tidy
+from losh.data.datasets.folder import object_name
 from losh.data.datasets.formats import mask_of_code
 from losh.data.exports.export import Code, Export, Frame, Shape, is_background
 
@@ -30,12 +31,12 @@ class Object:
 
 
 def find_objects(
-    export: Export, video: str, frames: dict[str, Frame], join_labels: bool
+    export: Export, video: str, frames: dict[str, Frame], join_labels: bool, is_still: bool = False
 ) -> list[Object]:
     """Return a video's objects, with names of their own; guesses go into the export's notes.
 
     A track is one object. Shapes without one are matched from frame to frame within their label,
-    or with `join_labels` form one object per label.
+    or with `join_labels` form one object per label. Where `is_still`, objects are numbered.
     """
     tracked: dict[tuple[str, str], Object] = {}
     loose: dict[str, list[Object]] = {}
@@ -52,15 +53,20 @@ def find_objects(
                 pieces[label].setdefault(group, []).append(shape.code)
         for label, groups in pieces.items():
             _match(loose.setdefault(label, []), label, key, [*map(union, groups.values())])
+    objects = [*tracked.values(), *(one for some in loose.values() for one in some)]
+    if is_still:
+        for number, one in enumerate(objects, start=1):
+            one.name = object_name(number)
+        return objects
     for label, some in loose.items():
         if len(some) > 1:
             for number, one in enumerate(some, start=1):
                 one.name = f"{label}_{number}"
             export.notes.append(
                 f"{video}: {len(some)} objects {label!r} have no track ids and are matched by "
-                "position; see `check-data --sheet`. If they are pieces of one, use --join-labels"
+                "position; see `check-data --sheet`. If they are pieces of one, use --join-labels; "
+                "if the pictures are unrelated, --stills"
             )
-    objects = [*tracked.values(), *(one for some in loose.values() for one in some)]
     annotated = len({key for one in objects for key in one.masks})
     for label, some in loose.items() if tracked else ():
         if (drawn := len({key for one in some for key in one.masks})) < annotated:

@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 
 from losh.core.media.decoding import in_frame_order
 from losh.core.tables import tidy
-from losh.data.download.check_folder import SPLIT_NAMES
+from losh.data.download.check_folder import SPLIT_NAMES, SPLIT_RULE, splits_of
 from losh.data.exports.export import Export, Frame
 from losh.data.exports.files import MOVIES, NUMBERED, STILLS, UPLOAD, Files, stem_of, telling
 from losh.errors import UserError
@@ -42,25 +42,31 @@ class Video:
     """The files of `frames` that were found."""
     counts_on: bool = False
     """Whether its frames' numbers go on from another video's."""
+    is_still: bool = False
+    """Whether it is a picture that stands alone."""
 
 
-def sort_into_videos(export: Export) -> dict[str, Video]:
+def sort_into_videos(export: Export, stills: bool = False) -> dict[str, Video]:
     """Return an export's videos by name; what is guessed goes into its notes.
+
+    Args:
+        stills: each picture is a video of its own.
 
     Raises:
         UserError: frames cannot be told apart.
     """
     frames = _listed_once(export)
     stems = _original_stems(frames)
-    groups = _groups(export, frames, stems)
+    groups = _groups(export, [one for one in frames if one.in_video_file or not stills], stems)
     videos = [Video(_in_order(export, group, stems), names) for names, group in groups]
-    videos = [part for video in videos for part in _parted(export, video)]
+    videos = [part for video in videos for part in _parted(export, video, stems)]
+    videos += [_still(one, stems) for one in frames if stills and not one.in_video_file]
     files = Files(export.root, export.mask_files)
     for video in videos:
         _find_media(export, video, files)
     _refuse_shared_files(export, videos)
     named = _named(videos)
-    export.notes += _may_be_joined(named, stems)
+    export.notes += [] if stills else _may_be_joined(named, stems)
     if len({_split_of(frame) for frame in frames}) > 1 or any(frame.split for frame in frames):
         for name, video in named.items():
             splits = Counter(map(_split_of, video.frames.values()))
@@ -68,6 +74,14 @@ def sort_into_videos(export: Export) -> dict[str, Video]:
             if len(splits) > 1:
                 what = f"{name} has frames in {' and '.join(sorted(splits))}"
                 export.notes.append(f"{what}; a video has one split, so all are in {video.split}")
+    elif export.is_of_classes or all(video.is_still for video in videos):
+        used = [
+            n for n, v in named.items() if any(f.shapes or f.complete for f in v.frames.values())
+        ]
+        for name, split in splits_of(used).items():
+            named[name].split = split
+        if any(video.split != "train" for video in videos):
+            export.notes.append(f"the export has no splits: {SPLIT_RULE}")
     return named
 
 
@@ -180,13 +194,29 @@ def _has_no_end(video: Video) -> bool:
     )
 
 
-def _parted(export: Export, video: Video) -> list[Video]:
-    """Part frames that CVAT numbered where their size changes: there another video begins."""
-    parts = [dict(run) for _, run in groupby(video.frames.items(), lambda item: item[1].size)]
-    if len(parts) == 1 or not _has_no_end(video):
+def _still(frame: Frame, stems: dict[str, str]) -> Video:
+    name = stems[frame.file].lstrip(".") or "frame"
+    return Video({name: frame}, [name, *_longer_names(name, frame)], is_still=True)
+
+
+def _parted(export: Export, video: Video, stems: dict[str, str]) -> list[Video]:
+    """Part frames of different sizes: where CVAT numbered them into videos, else into stills."""
+    if _has_no_end(video):
+        parts = [dict(run) for _, run in groupby(video.frames.items(), lambda item: item[1].size)]
+        if len(parts) == 1:
+            return [video]
+        export.notes.append(f"{len(parts)} videos are told apart by the sizes of their frames")
+        return [Video(part, [*video.names], counts_on=n > 0) for n, part in enumerate(parts)]
+    frames = [*video.frames.values()]
+    sizes = (one.shapes[0].code["size"] if one.shapes else one.size for one in frames)
+    known = {(*map(float, size),) for size in sizes if size and all(size)}
+    if len(known) < 2 or frames[0].in_video_file:
         return [video]
-    export.notes.append(f"{len(parts)} videos are told apart by the sizes of their frames")
-    return [Video(part, [*video.names], counts_on=n > 0) for n, part in enumerate(parts)]
+    export.notes.append(
+        f"{frames[0].file} and the pictures beside it differ in size, so each stands alone, as "
+        "with --stills"
+    )
+    return [_still(frame, stems) for frame in frames]
 
 
 def _may_be_joined(videos: dict[str, Video], stems: dict[str, str]) -> list[str]:
@@ -210,16 +240,20 @@ def _find_media(export: Export, video: Video, files: Files) -> None:
     frames = list(video.frames.values())
     first = frames[0]
     if first.in_video_file and first.video:
-        video.file = files.find(first.origin, first.subset, (*MOVIES, first.origin.suffix.lower()))
+        video.file = first.image or files.find(
+            first.origin, first.subset, (*MOVIES, first.origin.suffix.lower())
+        )
     if not video.file:
         for name, frame in video.frames.items():
             path = _folder(frame) / frame.path.name
-            if file := _named_still(frame, files) or files.find(
-                path, f"{frame.subset}_{frame.video}", STILLS
+            if (
+                file := frame.image
+                or _named_still(frame, files)
+                or files.find(path, f"{frame.subset}_{frame.video}", STILLS)
             ):
                 video.stills[name] = file
     numbers = [_number_in_file(frame) for frame in frames]
-    if video.stills or None in numbers or video.counts_on:
+    if video.stills or None in numbers or video.counts_on or video.is_still:
         return
     is_named = first.origin.suffix.lower() in MOVIES
     if not video.file and not is_named and (file := files.only_video(first.subset)):
