@@ -234,6 +234,12 @@ def predict(
     stills: Annotated[
         bool, Input("--stills", help="the folder's pictures are unrelated: mask each by itself")
     ] = False,
+    alias: Annotated[
+        list[str] | None,
+        Network(
+            metavar="NAME=SUBJECT", help="another name for a subject that the model was trained on"
+        ),
+    ] = None,
 ) -> None:
     """Mask what sentences refer to in a video, a picture, or a folder of them.
 
@@ -241,7 +247,11 @@ def predict(
     """
     given = {"chooser": chooser or None, "key_frames": key_frames}
     zero_shot = {key: value for key, value in given.items() if value is not None}
-    chosen = Settings(rule, threshold, chunk, mode, refine, zero_shot, quality)
+    pairs = [one.partition("=") for one in _as_typed(alias)]
+    if not all(name.strip() and subject.strip() for name, _, subject in pairs):
+        raise UserError("--alias needs two names", 'Write it as --alias "vocal cord=vocal fold"')
+    aliases = {"aliases": {name: subject for name, _, subject in pairs}} if pairs else {}
+    chosen = Settings(rule, threshold, chunk, mode, refine, zero_shot | aliases, quality)
     if zero_shot and model not in (None, settings.READY_MODEL):
         option = "--chooser" if chooser else "--key-frames"
         raise UserError(f"{option} is for losh_sam2, not for {model}", "Leave one of them out")
@@ -395,6 +405,15 @@ def short_text(
 
     short_text_csv(csv, out, mode, overrides)
     print(f"wrote {out}")
+
+
+@app.command()
+def parse(sentences: list[str]) -> None:
+    """Show how a model of your own clips reads sentences."""
+    from losh.short_text import grammar
+
+    for sentence in _as_typed(sentences):
+        print(sentence, *str(grammar.parse(sentence)).splitlines(), sep="\n  ")
 
 
 @app.command()

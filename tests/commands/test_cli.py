@@ -47,3 +47,9 @@ def test_an_accented_file_name_works_in_an_ascii_locale(tmp_path):
     )
     assert "café,the ring" in (tmp_path / "données/expressions.csv").read_text("utf-8")
     assert '"clips/café.mp4"' in (tmp_path / "café.json").read_text("utf-8")
+
+
+def test_parse_shows_a_reading_below_each_sentence(capsys):
+    main(["parse", "the two leftmost nuclei"])
+    sentence, reading = capsys.readouterr().out.split("\n", 1)
+    assert sentence == "the two leftmost nuclei" and "nucleus" in reading

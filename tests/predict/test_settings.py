@@ -78,3 +78,10 @@ def test_a_wrong_section_is_one_line(content, cause):
 
 def test_without_a_trained_model_the_library_takes_losh_sam2():
     assert losh.load().trained_on.startswith("losh_sam2")
+
+
+def test_an_alias_reaches_the_settings(command, scripted, place):
+    words = f"{place}/clip box --masks m --alias"
+    assert "two names" in command(f"{words} cord", 1).err
+    command(f"{words} 'vocal cord=vocal fold'")
+    assert scripted.settings.zero_shot == {"aliases": {"vocal cord": "vocal fold"}}
