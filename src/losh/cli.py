@@ -267,11 +267,9 @@ def predict(
         out, masks, rle, scores, overwrite, candidates, matte, cutout, coco, yolo, dataset
     )
     files = replace(files, label_images=label_images, tracks=tracks)
-    request = Request(
-        clip, texts, files, shorts, rate, corrections, invert, start, end, stills=stills
-    )
+    request = Request(clip, texts, files, shorts, rate, corrections, invert, start, end)
     request = replace(request, classes=[*map(str.strip, _as_typed(classes))], polygons=polygons)
-    if not run_predict(request, table, model, chosen):
+    if not run_predict(request, table, model, chosen, stills):
         raise typer.Exit(1)
 
 

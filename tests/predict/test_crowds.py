@@ -24,7 +24,6 @@ from losh.predict.corrections import Choice
 from losh.predict.masked import Parts
 from losh.predict.model import Model
 from losh.predict.outputs import OutputPaths
-from losh.predict.predict import Request
 
 MOMENTS = np.stack([np.roll(discs(), t, 0) for t in range(5)])
 
@@ -165,5 +164,4 @@ def test_hundreds_of_candidates_are_counted_and_not_listed():
 
 
 def test_new_options_leave_earlier_receipts_valid():
-    assert "stills" not in repr(Request(Path(), [], OutputPaths())) + repr(OutputPaths())
     assert repr(OutputPaths()).endswith("shared=())")

@@ -18,7 +18,11 @@ from losh.predict.settings import Settings, check_sentences
 
 
 def run_predict(
-    request: Request, table: Path | None, model: Path | None, settings: Settings
+    request: Request,
+    table: Path | None,
+    model: Path | None,
+    settings: Settings,
+    stills: bool = False,
 ) -> bool:
     """Return whether every video has its outputs."""
     files = request.files
@@ -38,11 +42,10 @@ def run_predict(
             f"the numbers of sentences ({len(request.sentences)}) and of --class differ",
             "Give it once for each sentence; a table has the column `class`",
         )
-    if request.stills and is_still(request.path):
-        request = replace(request, stills=False)  # it stands alone anyway
+    stills = stills and not is_still(request.path)  # which stands alone anyway
     keep_freed_memory()
     session = Session(model, settings, partial(print, flush=True), request.is_corrected)
-    if table is None and not request.stills and not videos_in(request.path):
+    if table is None and not stills and not videos_in(request.path):
         if (count := sum(path.suffix.lower() in IMAGES for path in visible(request.path))) > 1:
             print(
                 f"the {count} pictures are read as one video; if they are unrelated, add --stills"
@@ -55,7 +58,7 @@ def run_predict(
         written = (str(path) for _, path, _ in request.files.each(request.sentences))
         print(f"wrote {', '.join(written)}")
         return True
-    outcome = predict_folder(session, request, table, _report)
+    outcome = predict_folder(session, request, table, _report, stills)
     print(f"videos: {len(outcome.masked)} masked, {len(outcome.skipped)} done before", end="")
     print(f", {len(outcome.failed)} failed: {', '.join(outcome.failed)}" if outcome.failed else "")
     if files.dataset and (outcome.masked or outcome.skipped):

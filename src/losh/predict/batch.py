@@ -77,12 +77,14 @@ def predict_folder(
     request: Request,
     table: Path | None,
     report: Callable[[Summary | UserError], None],
+    stills: bool = False,
 ) -> Outcome:
     """Mask each video of the folder `request.path`.
 
     Args:
         table: has the sentences of each video; None: all get those of `request`.
         report: receives each video's summary, or the error that names it.
+        stills: each picture is a video.
 
     Raises:
         UserError: the table or an option is wrong, or the disk takes no more.
@@ -108,10 +110,9 @@ def predict_folder(
     if table is None:
         check_sentences(request.sentences, request.shorts)
         wanted = [
-            (path.name, replace(request, path=path))
-            for path in videos_in(request.path, request.stills)
+            (path.name, replace(request, path=path)) for path in videos_in(request.path, stills)
         ]
-        if request.stills and not wanted:
+        if stills and not wanted:
             what = f"--stills is for a folder of pictures, and {request.path} holds none"
             raise UserError(what, "Name the folder that has them, or leave --stills out")
     else:
@@ -125,7 +126,7 @@ def predict_folder(
             if (other := names.setdefault(name.casefold(), label)) != label:
                 raise UserError(f"its outputs would have the names of {other}'s", "Rename it")
             rate = one.rate if one.path.is_dir() or is_raw(one.path) else None
-            files = _flat(one.files) if one.stills and is_still(one.path) else one.files
+            files = _flat(one.files) if stills and is_still(one.path) else one.files
             one = replace(one, files=for_video(files, name), rate=rate)
             one = replace(one, files=receipts.missing(one))
             if not one.files.requested():

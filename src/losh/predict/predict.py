@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import chain, repeat
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -90,8 +90,6 @@ class Request:
     """What labels call each sentence's objects; see Job."""
     polygons: bool = False
     """Give COCO polygons in place of run lengths."""
-    stills: bool = field(default=False, repr=False)  # see OutputPaths
-    """Mask each picture of the folder by itself, as `predict_folder` does with videos."""
 
     @property
     def is_corrected(self) -> bool:
