@@ -89,6 +89,8 @@ def test_a_dataset_keeps_each_object_once(command):
     objects = trained_on("d")
     assert [*objects["all"].values()] == [*encode_labels(labels).values()]
     assert objects["first"].keys() < objects["all"].keys()
+    save(Path("e/masks/a.tif"), labels)
+    assert "holds masks" in command("a.png all --dataset e", 1).err
 
 
 def test_a_part_continues_the_objects_of_a_plural(command, monkeypatch):

@@ -21,7 +21,7 @@ from losh.core.tables import Table, read_typed_table, tidy
 from losh.data.datasets.folder import MASKS, VIDEOS, object_name, read_runs
 from losh.data.datasets.formats import checked_code
 from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
-from losh.data.download.folder_media import inspect, visible
+from losh.data.download.folder_media import inspect, label_files, visible
 from losh.errors import UserError
 from losh.predict.clips import IMAGES, spans
 from losh.predict.job import Job, Write
@@ -61,8 +61,9 @@ def check_entry(files: OutputPaths, video: Path) -> None:
         raise UserError(f"the name {name!a} is not UTF-8, as a dataset's table is", "Rename it")
     _read_table(folder)
     masks = masks_of(folder, video)
-    if (folder / MASKS / name).is_dir():
-        raise UserError(f"{folder / MASKS / name} holds masks of this video", "Move them away")
+    for drawn in (folder / MASKS / name, *label_files(folder, name)):
+        if drawn.exists():
+            raise UserError(f"{drawn} holds masks of this video", "Move them away")
     if masks.exists():
         files.check_replaceable("--dataset", masks)
     for other in visible(folder / VIDEOS):

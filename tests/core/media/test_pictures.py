@@ -30,7 +30,7 @@ def images(path):
         ("a.tif", -900, -100, "i2", {"compression": "zlib"}),
         ("a.tif", 1e-6, 8e-6, "f4", {"bigtiff": True}),
         ("a.tif", 2e5, 3e6, "f8", {}),
-        ("a.tif", 1e6, 1e7, "u4", {"tile": (32, 32)}),
+        ("a.tif", 4e9, 4e9 + 200, "u4", {"tile": (32, 32)}),
         ("a.tif", 15, 190, "u1", {"tile": (32, 32)}),
     ],
 )

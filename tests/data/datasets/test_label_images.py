@@ -7,9 +7,14 @@ import pytest
 from fixtures.crowds import discs, recorded, save
 
 from losh.core.media.masks import encode_mask
+from losh.core.media.stores import FrameStore
+from losh.core.params import FolderParams, FramesParams
 from losh.data.datasets.folder import Reader
 from losh.data.datasets.formats import checked_code
+from losh.data.download import download
 from losh.data.download.check_folder import check_folder, splits_of
+from losh.data.frames import extract_frames
+from losh.predict.clips import open_clip
 
 NINE = discs()
 
@@ -112,6 +117,19 @@ def test_the_class_serves_the_videos_that_no_row_names(tmp_path):
     for name in "class.txt", "expressions.csv":
         (tmp_path / name).unlink()
     assert "class.txt" in check_folder(tmp_path).faults[0].what
+
+
+def test_the_stages_store_what_prediction_sees(tmp_path, monkeypatch):
+    moments = np.stack([np.roll(NINE, t, 1) for t in range(2)]).astype("u2")
+    folder(tmp_path / "own", moments, "a.tif")
+    monkeypatch.setenv("LOSH_OWN", str(tmp_path / "own"))
+    download("own", FolderParams(kind="folder"), tmp_path / "raw")
+    params = FramesParams(window=1, short_side=None, jpeg_quality="lossless", on_error="stop")
+    extract_frames(tmp_path / "raw", tmp_path / "frames", params, tmp_path / "scratch")
+    store = FrameStore(tmp_path / "frames")
+    for t, frame in enumerate(open_clip(tmp_path / "own/videos/a.tif").frames()):
+        assert np.array_equal(store.frame("a", t), frame.image)
+    assert (store.masks("a", 1)["all"] == (moments[1] > 0)).all()
 
 
 def test_names_choose_the_split_or_a_fifth_is_tested():

@@ -47,18 +47,21 @@ def limits_of(frames: Iterable[np.ndarray], is_rgb: bool) -> np.ndarray:
 
 def _sample(channel: np.ndarray) -> tuple[np.ndarray, float]:
     """Return values of a channel without its hot pixels, with both extremes; and its noise."""
-    values = channel.astype(np.float32)
-    if not (known := np.isfinite(values)).all():
-        values[~known] = np.median(values[known]) if known.any() else 0
+    values = channel.astype(np.result_type(channel, np.float32))
     step = math.ceil(math.sqrt(values.size / _SAMPLE))
+    some = values[::step, ::step]
+    middle = np.median(some[known]) if (known := np.isfinite(some)).any() else 0
+    # OpenCV filters float32, which would lose small steps beside a large offset.
+    values = np.where(np.isfinite(values), values - middle, 0).clip(-1e37, 1e37).astype(np.float32)
     smooth = cv2.medianBlur(np.ascontiguousarray(values), 3)
     steps = np.abs(np.diff(values[::step], axis=1))
     noise = 1.05 * float(np.median(steps)) if steps.size else 0.0  # a Gaussian's deviation
-    return np.append(smooth[::step, ::step], (smooth.min(), smooth.max())), noise
+    sample = np.append(smooth[::step, ::step], (smooth.min(), smooth.max()))
+    return sample.astype(np.float64) + middle, noise
 
 
 def _limits(samples: tuple[tuple[np.ndarray, float], ...]) -> tuple[float, float]:
-    values = np.concatenate([values for values, _ in samples]).astype(np.float64)
+    values = np.concatenate([values for values, _ in samples])
     noise = float(np.median([noise for _, noise in samples]))
     low, high = -_top(-values, noise), _top(values, noise)
     # An empty picture stays dark: noise alone does not fill the range.
@@ -78,10 +81,10 @@ def _top(values: np.ndarray, noise: float) -> float:
 
 def stretched(frame: np.ndarray, limits: np.ndarray) -> np.ndarray:
     """Return [H, W, C] as uint8 between `limits_of`; what is not a number is black."""
-    low, high = limits.astype(np.float32)
+    low, high = limits.astype(np.result_type(frame, np.float32))
     scale = np.divide(256, high - low, out=np.zeros_like(low), where=high > low)
     with np.errstate(over="ignore", invalid="ignore"):
-        values = (frame.astype(np.float32) - low) * scale
+        values = (frame - low) * scale
     return np.nan_to_num(values, copy=False).clip(0, 255).astype(np.uint8)
 
 
