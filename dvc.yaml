@@ -161,14 +161,17 @@ stages:
         - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/masks.py
+        - src/losh/core/media/patches.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
+        - src/losh/core/media/tiles.py
         - src/losh/core/media/videos.py
         - src/losh/core/media/windows.py
         - src/losh/core/params/model.py
         - src/losh/core/params/zero_shot.py
         - src/losh/core/runtime/precision.py
         - src/losh/data/clips/samples.py
+        - src/losh/data/clips/scale.py
         - src/losh/masking/candidates/association.py
         - src/losh/masking/candidates/close_ups.py
         - src/losh/masking/candidates/key_frames.py
@@ -339,8 +342,10 @@ stages:
       - src/losh/core/media/containers.py
       - src/losh/core/media/decoding.py
       - src/losh/core/media/masks.py
+      - src/losh/core/media/patches.py
       - src/losh/core/media/resizing.py
       - src/losh/core/media/stores.py
+      - src/losh/core/media/tiles.py
       - src/losh/core/media/windows.py
       - src/losh/core/params/model.py
       - src/losh/core/params/start.py
@@ -405,6 +410,7 @@ stages:
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
+        - src/losh/core/media/tiles.py
         - src/losh/core/media/videos.py
         - src/losh/core/media/windows.py
         - src/losh/core/params/evaluate.py
@@ -429,6 +435,7 @@ stages:
         - src/losh/evaluate/davis.py
         - src/losh/evaluate/diagnostics.py
         - src/losh/evaluate/evaluation.py
+        - src/losh/evaluate/instances.py
         - src/losh/evaluate/main_scores.py
         - src/losh/evaluate/oracles.py
         - src/losh/evaluate/protocols.py

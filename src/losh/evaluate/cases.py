@@ -106,7 +106,7 @@ def write_comparison(
         frame = _small(setup.store.frame(row.video, row.shown.frame))
         size = size_of(frame.shape[:2])
         grey = np.repeat(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)[:, :, None], 3, axis=2)
-        truth = setup.store.masks(row.video, row.shown.frame).get(row.instance)
+        truth = setup.store.annotation(row.video, row.shown.frame).get(row.instance)
         pictures = {f"frame {row.shown.frame}": frame} | {
             label: _outline_truth(overlay(grey, resize_mask(mask, size), opacity=TINT), truth)
             for label, mask in (
@@ -156,7 +156,7 @@ def draw_overlay(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> np.
     frame = store.frame(row.video, shown.frame)
     height, width = frame.shape[:2]
     picture = overlay(frame, resize_mask(decode(shown.scored), (height, width)))
-    picture = _outline_truth(picture, store.masks(row.video, shown.frame).get(row.instance))
+    picture = _outline_truth(picture, store.annotation(row.video, shown.frame).get(row.instance))
     scale = max(1, round(CAPTION_HEIGHT / height))
     picture = cv2.resize(picture, (width * scale, height * scale), interpolation=cv2.INTER_CUBIC)
     return caption(picture, f"{row.quality:.2f}  {row.text}")
@@ -180,7 +180,7 @@ def draw_strip(
     frame = _small(store.frame(row.video, t))
     size = size_of(frame.shape[:2])
     grey = np.repeat(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)[:, :, None], 3, axis=2)
-    truth = store.masks(row.video, t).get(row.instance)
+    truth = store.annotation(row.video, t).get(row.instance)
     if truth is not None:
         picture = overlay(grey, resize_mask(truth, size), TRUTH, TINT)
         yield {"name": "truth", "label": "truth"}, picture

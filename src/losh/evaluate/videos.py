@@ -25,6 +25,7 @@ from losh.core.runtime.files import add_to_zip, atomic_write
 from losh.core.runtime.progress import Progress
 from losh.errors import UserError
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
+from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import (
     EvaluationSetup,
@@ -168,16 +169,20 @@ def evaluate_own_videos(setup: EvaluationSetup, expressions: pd.DataFrame) -> Re
     """Score a user's own videos in the frames that have masks.
 
     J and F are means over expressions; the IoUs and precisions of A2D-Sentences are over all
-    frames that show the object, of the same masks.
+    frames that show the object, of the same masks. Sentences that mean several objects are also
+    scored object by object, if the model keeps them apart.
     """
     overlap, pooled = Overlap(), Overlap()
-    result = VideoScorer(setup, overlap=overlap, explains=True).score(expressions)
+    instances = InstanceCounts.for_plurals(setup.store, expressions)
+    scorer = VideoScorer(setup, overlap=overlap, explains=True, instances=instances)
+    result = scorer.score(expressions)
     for part in setup.processes.gather(overlap):
         pooled.merge(part)
     if scored := _scores(result.rows):
         result.metrics = mean_scores(jf for _, jf in scored) | _by_kind(result.rows)
     if pooled.areas:
         result.metrics |= pooled.scores()
+    result.metrics |= InstanceCounts.scores(setup.processes.gather(instances))
     return result
 
 
@@ -199,14 +204,8 @@ class _Annotation:
     """The stored masks of an annotated frame."""
 
     def __init__(self, store: FrameStore, video: str, t: int) -> None:
-        self.masks, void, index = store.masks(video, t), store.void(video, t), store.videos[video]
-        sizes = [mask.shape for mask in self.masks.values()] or [(index["height"], index["width"])]
-        self.void = np.zeros(sizes[0], bool) if void is None else void
-        """Pixels that do not count, bool [H, W]."""
-
-    def mask(self, instance: str) -> np.ndarray:
-        """Return the mask of an instance; empty where the frame does not show it."""
-        return self.masks.get(instance, np.zeros_like(self.void))
+        self.stored = store.annotation(video, t)
+        self.mask, self.void = self.stored.mask, self.stored.void()
 
 
 @dataclass
@@ -241,6 +240,8 @@ class VideoScorer:
     """Gets the scores of DAVIS's objects, each with its expression set."""
     explains: bool = False
     """Whether rows get their video's number of objects and, from stored candidates, their kind."""
+    instances: InstanceCounts | None = None
+    """Gets each annotated frame."""
 
     def score(self, expressions: pd.DataFrame) -> Result:
         """Score videos, shared out over the processes; without metrics yet.
@@ -259,7 +260,7 @@ class VideoScorer:
             try:
                 if skips:  # find damage before anything of the video is scored
                     for t in store.videos[video]["annotated"]:
-                        store.masks(video, t)
+                        store.annotation(video, t)
                 scored = self._score_video(video, rows)
                 result.rows += [replace(row, objects=objects.get(video)) for row in scored]
             except UserError as error:
@@ -320,6 +321,9 @@ class VideoScorer:
             predicted = found.mask(size_of(void.shape))
             track.jfs.append(j_and_f(predicted, true, void))
             track.moments.append((bool(true.any()), bool(predicted.any())))
+            if self.instances is not None:
+                members = index.get("unions", {}).get(row.instance, [row.instance])
+                self.instances.add(row.text, found, truth.stored, members)
             if self.overlap is not None and true.any():
                 name = f"{video}/{row.expression_id}/{t}"
                 self.overlap.add(name, predicted & ~void, true & ~void)

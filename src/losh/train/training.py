@@ -30,6 +30,8 @@ from losh.data.clips.samples import (
     read_expressions,
     without_copies,
 )
+from losh.data.clips.scale import scale_note, video_scales
+from losh.data.clips.tiled import TiledClips
 from losh.data.identity import name_training_data
 from losh.data.validation import VALID, valid_videos
 from losh.errors import UserError, memory_advice
@@ -37,7 +39,7 @@ from losh.masking.inference.cached import open_features
 from losh.masking.inference.overlap import Overlap
 from losh.masking.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import build_model, save_model
-from losh.networks.losh.header import FALLBACK, FINE_TUNED
+from losh.networks.losh.header import FALLBACK, FINE_TUNED, SCALES
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.curves import draw_curves, write_curves
 from losh.train.inputs import (
@@ -185,9 +187,10 @@ def _train(
     cached = open_features(model, size, root, options.datasets)
     texts = read_sentences(model, params, samples + validation, root, work, processes)
     has_flow = options.losses.consistency > 0
-    dataset = AugmentedClips(
-        root, groups, size, options.flip, options.augmentation, has_flow, cached
-    )
+    scales = _scales(params, size, root, processes) if study else {}
+    clips = partial(TiledClips, scales=scales) if any(scales.values()) else AugmentedClips
+    dataset = clips(root, groups, size, options.flip, options.augmentation, has_flow, cached)
+    frame_scales = _frame_scales(dataset, scales) if study else []
     batches = _batches([group[0].dataset for group in groups], options, processes)
     trainer = Trainer(model, texts, dataset, batches, options, processes, work / STATE, live=live)
     config = {
@@ -197,8 +200,9 @@ def _train(
         "datasets": {name: params.datasets[name].kind for name in options.datasets},
         **asdict(size),
         **({FINE_TUNED: True} if start_file(params) else {}),
+        **({SCALES: frame_scales} if study else {}),
     }
-    predictor = Predictor(model, texts, size, trainer.dtype)
+    predictor = Predictor(model, texts, size, trainer.dtype, scales=frame_scales)
 
     @cache
     def judged(epoch: int) -> tuple[dict[str, Any], dict[str, float]]:
@@ -217,6 +221,30 @@ def _train(
     with trainer.stop.noted():
         _run_epochs(trainer, work, scored if validation else None, save)
     return trainer, named
+
+
+def _scales(
+    params: Params, size: InputSize, root: Path, processes: Processes
+) -> dict[str, dict[str, float]]:
+    """Return each dataset's `video_scales`, and say what the user should know of them."""
+    scales = {}
+    for name in params.train.datasets:
+        store = FrameStore(root / "frames" / name)
+        scales[name] = video_scales(store, size, params.train.scale)
+        if processes.is_main and (note := scale_note(store, size, scales[name])):
+            print(f"train: {note}")
+    return scales
+
+
+def _frame_scales(
+    dataset: AugmentedClips, scales: dict[str, dict[str, float]]
+) -> list[tuple[int, int, float | None]]:
+    """Return `Predictor.scales`. Of two datasets with frames of one size, the finer one leads."""
+    found = set()
+    for name, video in {(group[0].dataset, group[0].video) for group in dataset.groups}:
+        row = dataset.frames[name].videos[video]
+        found.add((row["height"], row["width"], scales[name].get(video)))
+    return sorted(found, key=lambda one: (*one[:2], -(one[2] or 0)))
 
 
 def _by_split(videos: set[tuple[str, str]], root: Path) -> HeldOut:

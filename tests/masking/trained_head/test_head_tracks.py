@@ -1,9 +1,12 @@
 """The head's objects keep their identity from frame to frame."""
 
+import tracemalloc
+
 import numpy as np
 import pytest
 
 from losh.core.media.masks import decode
+from losh.masking.trained_head.pieces import parted
 from losh.masking.trained_head.tracks import FLOW_SIDE, Tracks
 
 
@@ -37,3 +40,17 @@ def test_flow_keeps_things_apart_that_take_each_others_place():
 def test_a_merger_is_cut_if_its_parts_were_long_apart(apart, last):
     tracks = tracked([[(10, 20), (22, 32)]] * apart + [[(10, 32)]])
     assert [one[-1] for one in tracks if one[-1]] == last
+
+
+def test_a_crowd_is_parted_and_tracked_without_a_whole_frame_for_each_object():
+    mask = np.tile(np.pad(np.ones((12, 12), bool), (0, 8)), (16, 16))
+    mask[5::20], mask[:, 5] = True, True  # all touch
+    cores = np.tile(np.pad(np.ones((8, 8)), (2, 10)), (16, 16))
+    tracks = Tracks(2)
+    tracemalloc.start()
+    for t in range(2):
+        tracks.add(t, parted(mask, cores, None, 0), cores, np.zeros((8, 8, 2)))
+    peak = tracemalloc.get_traced_memory()[1]
+    tracemalloc.stop()
+    assert [all(one.masks) for one in tracks.candidates] == [True] * 256
+    assert peak < 256 * mask.size / 3

@@ -52,6 +52,22 @@ JpegQuality = Annotated[
 ]
 
 
+def _check_scale(value: object) -> float | str:
+    if value == "auto":
+        return "auto"
+    if isinstance(value, int | float) and not isinstance(value, bool) and 0 < value <= 8:
+        return float(value)
+    raise ValueError(f"takes a number above 0 and at most 8, auto or null, not {value!r}")
+
+
+Scale = Annotated[
+    float | Literal["auto"],
+    PlainValidator(
+        _check_scale, json_schema_input_type=Annotated[float, Field(gt=0, le=8)] | Literal["auto"]
+    ),
+]
+
+
 def explain(error: ValidationError, section: str = "") -> str:
     """Describe the first fault in one line: the key, what it takes, what it was given.
 

@@ -14,6 +14,7 @@ from losh.core.params.section import (
     OnError,
     Positive,
     Precision,
+    Scale,
     Section,
     Seed,
     Side,
@@ -188,6 +189,10 @@ class TrainParams(Section):
     """Short side in px of the network's input. Published: 320"""
     long_side: Side
     """Largest long side in px; at least short_side. Published: 576"""
+    scale: Scale | None = None
+    """Least pixels of the input per pixel of a frame; frames that are then too large are cut into
+    tiles (ours). auto: by the size of the labelled objects; null: whole frames. Counts only with
+    train.fallback."""
     resize_filter: Literal["area", "pil_bilinear"]
     """How frames are resized in training and evaluation; area is faster (ours). Published:
     pil_bilinear"""

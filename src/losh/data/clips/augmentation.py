@@ -101,7 +101,8 @@ class AugmentedClips(ClipDataset):
         box = None
         if params.crop.probability and params.crop.keeps == "whole":
             box = box_of({sample.instance for sample in group}, targets)
-        transform = draw_transform(frames[0].shape[:2], self.input_size, params, rng, mirrored, box)
+        usual = self._usual_size(frames[0])
+        transform = draw_transform(frames[0].shape[:2], usual, params, rng, mirrored, box)
         if params.colour.is_on:
             transform = replace(transform, colour=params.colour, seed=(*seed, COLOUR))
         with_boxes = params.boxes == "transformed" and not group[0].dense

@@ -92,7 +92,7 @@ class ClipDataset(Dataset):
         group = self.groups[request.index if isinstance(request, ClipRequest) else request]
         try:
             frames, targets = self._read_window(group[0])
-            size = self.input_size.size_of(*frames[0].shape[:2])
+            size = self._usual_size(frames[0]).size_of(*frames[0].shape[:2])
             transform = Transform(size, resize_filter=self.input_size.resize_filter)
             clip = self._load(group, frames, targets, transform)
         except UserError as error:
@@ -105,20 +105,34 @@ class ClipDataset(Dataset):
 
         T times uint8 [H, W, 3] (or one that stands for all), and K times bool [H, W] by instance.
         """
-        store = self.frames[sample.dataset]
-        window = sample.window
-        if self._cache_of(sample) and len(sample.annotated) == 1:
-            window = (window[sample.annotated[0]],)  # nothing reads the neighbours' pixels
-        decoded = {t: store.frame(sample.video, t) for t in sorted(set(window))}
+        store, frames = self.frames[sample.dataset], self._frames(sample)
         masks = [store.masks(sample.video, sample.window[p]) for p in sample.annotated]
         for position, of_frame in zip(sample.annotated, masks, strict=True) if sample.dense else ():
             if (void := store.void(sample.video, sample.window[position])) is not None:
                 of_frame[str(VOID)] = void
-        return [decoded[t] for t in window], masks
+        return frames, masks
+
+    def _frames(self, sample: Sample) -> list[np.ndarray]:
+        store, window = self.frames[sample.dataset], sample.window
+        if self._cache_of(sample) and len(sample.annotated) == 1:
+            window = (window[sample.annotated[0]],)  # nothing reads the neighbours' pixels
+        decoded = {t: store.frame(sample.video, t) for t in sorted(set(window))}
+        return [decoded[t] for t in window]
+
+    def _usual_size(self, frame: np.ndarray) -> InputSize:
+        """Return what a frame of `_read_window` is resized to without augmentation."""
+        return self.input_size
 
     def _cache_of(self, sample: Sample) -> FeatureStore | None:
         store = self.features.get(sample.dataset)
         return store if store and store.has(sample.video) else None
+
+    def _features(self, sample: Sample) -> tuple[torch.Tensor, ...]:
+        cache = self._cache_of(sample)
+        return cache.window(sample.video, sample.window) if cache else ()
+
+    def _field(self, sample: Sample, source: int, target: int) -> np.ndarray:
+        return self.flows[sample.dataset].flow(sample.video, source, target)
 
     def _load(
         self,
@@ -154,6 +168,8 @@ class ClipDataset(Dataset):
             visible[name] = [False] * len(targets)
         voids = [_void(sample, masks, void) for sample in group]
         visible |= {one.instance: [bool(masks[one.instance].any())] for one in group if one.lesson}
+        if all(sample.lesson for sample in group):  # no loss reads the single objects
+            masks = {name: masks[name] for name in wanted}
         names = sorted(name for name in masks if any(visible[name]) or name in wanted)
         samples = [sample for sample in group if sample.instance in names]
         if len(samples) < len(group) and not may_be_absent:
@@ -167,10 +183,9 @@ class ClipDataset(Dataset):
         images = [transform.frame(frame, position) for position, frame in enumerate(frames)]
         words = mirror_words if transform.mirrored else str
         video = self.frames[group[0].dataset].videos[group[0].video]
-        cache, window = self._cache_of(group[0]), group[0].window
         return LoadedClip(
             samples,
-            torch.from_numpy(np.stack(images)).expand(len(window), -1, -1, -1),
+            torch.from_numpy(np.stack(images)).expand(len(group[0].window), -1, -1, -1),
             torch.from_numpy(np.stack([masks[name] for name in names])),
             [names.index(sample.instance) for sample in samples],
             torch.tensor([visible[sample.instance] for sample in samples]),
@@ -179,7 +194,7 @@ class ClipDataset(Dataset):
             [words(sample.short) for sample in samples],
             target_rows(names, [sample.instance for sample in samples], video.get("unions", {})),
             [[names.index(name) for name in s.alike if name in names] for s in samples],
-            cache.window(group[0].video, window) if cache else (),
+            self._features(group[0]),
             [x for x, sample in zip(voids, group, strict=True) if sample in samples],
             [torch.from_numpy(boxes[sample.instance]) for sample in samples if with_boxes],
         )
@@ -206,7 +221,7 @@ class ClipDataset(Dataset):
                 if abs(u - t) != 1 or not store.has(sample.video, t, u):
                     continue
                 for way, pair in (("forward", (t, u)), ("backward", (u, t))):
-                    field = store.flow(sample.video, *pair)
+                    field = self._field(sample, *pair)
                     fields[way][k, side] = transform.flow(field, FLOW_STRIDE)
                 neighbour[k, side], valid[k, side] = other, True
         return {**fields, "neighbour": neighbour, "valid": valid}
@@ -231,7 +246,7 @@ def _transform_masks(
 def _void(
     sample: Sample, masks: dict[str, np.ndarray], void: np.ndarray | None
 ) -> torch.Tensor | None:
-    """Return the annotation's `void`, with the doubt of a lesson, whose mask joins `masks`."""
+    """Return the annotation's `void`, with the weights of a made target, which joins `masks`."""
     if sample.lesson is not None:
         mask, weights = sample.lesson({name: x[0] for name, x in masks.items()})
         masks[sample.instance] = mask[None]

@@ -45,6 +45,8 @@ class Sample:
     lesson: Callable[[Mapping[str, np.ndarray]], tuple[np.ndarray, np.ndarray]] | None = None
     """Of a dense sample whose target is no stored instance: makes it from a frame's masks by
     instance, together with each pixel's weight."""
+    tile: int = 0
+    """Which tile of its frames `TiledClips` has drawn."""
 
 
 def fold_text(sentence: str) -> str:

@@ -5,6 +5,7 @@ Shape letters: E expressions, K annotated frames, N queries, h w cells of the ma
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -16,6 +17,7 @@ import torch
 from torch import Tensor
 
 from losh.core.media.resizing import InputSize
+from losh.core.media.tiles import TOLERANCE, at_least, whole_scale
 from losh.data.clips.batches import Batch, load_batches, make_batch
 from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import Sample, group_samples
@@ -35,6 +37,8 @@ from losh.networks.losh.structures import (
 Rule = Literal["long", "product", "intersection", "mean"]
 """How the probabilities of the two streams become one. `long`: the long stream alone (released
 behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
+_MOST_ENLARGED = 3
+"""No larger scale is tried for a frame that is smaller than those of the training."""
 
 
 @dataclass(frozen=True)
@@ -71,6 +75,27 @@ class Predictor:
     """Encode a window once for all its samples (ours). False: each sample is a clip of its own, in
     the given order, as published; then a clip's padding depends on the others in its batch.
     """
+    scales: Sequence[tuple[int, int, float | None]] = ()
+    """Height and width of the training's frames, each with its scale (`losh.core.media.tiles`).
+    Empty where the model file does not say."""
+
+    def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
+        """Return the scales at which things in a frame of this size may be as large as in training.
+
+        A frame of another size than the training's has two: for pixels of the same size, and for
+        the same field of view. The more likely one comes first.
+        """
+        if not self.scales:
+            return [None]
+        usual, area = self.input_size, math.prod(frame)
+        height, width, scale = min(self.scales, key=lambda x: abs(math.log(x[0] * x[1] / area)))
+        if scale is None:
+            wider = at_least(whole_scale((height, width), usual), frame, usual)
+            return [None, wider] if wider else [None]
+        same_view, whole = scale * math.sqrt(height * width / area), whole_scale(frame, usual)
+        has_both = not _are_alike(scale, same_view) and same_view <= _MOST_ENLARGED
+        scales = (scale, same_view) if has_both else (scale,)
+        return [*dict.fromkeys(None if _are_alike(one, whole) else one for one in scales)]
 
     @torch.no_grad()
     def run(
@@ -224,6 +249,10 @@ class Predictor:
 def best_query(scores: Tensor) -> int:
     """Return the query of the highest mean score over the frames, from [K, N]."""
     return int(scores.mean(0).argmax())
+
+
+def _are_alike(scale: float, other: float) -> bool:
+    return 1 / TOLERANCE <= scale / other <= TOLERANCE
 
 
 def _batches(groups: list[list[Sample]], size: int) -> list[list[int]]:

@@ -6,6 +6,7 @@ Each kind but the trained network is imported where it is made: scoring a networ
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Literal
 
 import torch
 
@@ -15,6 +16,7 @@ from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.files import read_json, resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.machine import pick_precision
+from losh.errors import UserError
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.predictor import Predictor, Rule
 from losh.masking.inference.text_cache import TextCache
@@ -23,7 +25,7 @@ from losh.masking.segmenters.network import NetworkSegmenter
 from losh.masking.segmenters.segmenter import Segmenter
 from losh.masking.zero_shot import MODELS
 from losh.networks.losh.checkpoint import load_model, read_model_file
-from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, zero_shot_name
+from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, SCALES, zero_shot_name
 
 
 @dataclass(frozen=True)
@@ -50,6 +52,8 @@ class Options:
     """data/candidates/D. If a zero-shot model has left candidates there, they are the model."""
     zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
     """Returns the section `zero_shot`; called only if the model needs it."""
+    scale: float | Literal["whole"] | None = None
+    """Of a model of `train.fallback`: see `WholeVideoTracker.scale`."""
 
 
 def make_segmenter(model: str | Path, device: torch.device, options: Options) -> Segmenter:
@@ -62,6 +66,9 @@ def make_segmenter(model: str | Path, device: torch.device, options: Options) ->
         UserError: the file is missing, or is not a model file.
     """
     segmenter = _unrefined(model, device, options)
+    if options.scale and not hasattr(segmenter.tracker, "untrained"):
+        what = f"{model} cannot read frames at a scale; only models of the recipe my_videos can"
+        raise UserError(what, "Leave the scale out")
     if options.refine is None or "sam2" in getattr(segmenter.tracker, "weights", ()):
         return segmenter
     from losh.masking.segmenters.refined import RefinedSegmenter
@@ -111,7 +118,7 @@ def _trained_first(network: NetworkSegmenter, device: torch.device, options: Opt
         features = open_features(predictor.model, size, root, [stored.name]).get(stored.name)
     else:
         stored = None
-    tracker = WholeVideoTracker(predictor, options.protocol, CHUNK, features)
+    tracker = WholeVideoTracker(predictor, options.protocol, CHUNK, features, options.scale)
     record = network.config[FALLBACK]
     model = TrainedFirst(options.zero_shot(), device, network=tracker, record=record, stored=stored)
     return Segmenter(model, model.description)
@@ -130,5 +137,6 @@ def _network(path: Path, device: torch.device, options: Options) -> NetworkSegme
         options.threshold,
         options.batch_size,
         options.order == "window",
+        tuple(map(tuple, config.get(SCALES, ()))),
     )
     return NetworkSegmenter(predictor, config, options.protocol, options.chunk)

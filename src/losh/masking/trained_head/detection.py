@@ -9,17 +9,20 @@ from typing import Any
 import numpy as np
 
 from losh.core.media.resizing import resize_frame
+from losh.core.media.tiles import whole_scale
 from losh.core.media.videos import Video
 from losh.core.runtime.progress import Progress
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.pieces import confirmed, parted, sharpened, steadied
 from losh.masking.trained_head.requests import Drawing, Request
+from losh.masking.trained_head.scaling import at_scale
 from losh.masking.trained_head.subjects import CORES
 from losh.masking.trained_head.tracks import Flow, Tracks, add_mask, empty_track
 
 GAP = 0.02
-"""Half the width of a thing that may lie across another, as a share of the frame's height."""
+"""Half the width of a thing that may lie across another, as a share of the height of a frame
+that is read whole."""
 
 
 def detect(
@@ -33,7 +36,9 @@ def detect(
     pairs = sorted({pair for one in wholes for pair in (*one.shown, *one.barred)})
     has_cores = record.get("cores")
     pairs += [CORES] * bool(parts and has_cores)
-    frames, size, flow = steadied(network.start(video, pairs)), video.size, Flow()
+    network, size = at_scale(network, record, video), video.size
+    zoom = max((network.tile_scale or 0) / whole_scale(size, network.predictor.input_size), 1)
+    frames, flow = steadied(network.start(video, pairs)), Flow(zoom)
     bar = Progress(frames, "mask frames", video.count, unit="frame", leave=False)
     for t, (image, objects) in enumerate(bar):
         image = resize_frame(image, size)  # pictures of a folder may differ by a pixel
@@ -49,6 +54,6 @@ def detect(
         cores = maps[CORES] if CORES in maps else np.ones(size)
         for drawing, like in likes.items():
             kind = masks[like] if like else None
-            labels = parted(masks[drawing], cores, kind, round(GAP * size[0]))
+            labels = parted(masks[drawing], cores, kind, round(GAP * size[0] / zoom))
             parts[drawing].add(t, labels, probabilities[drawing], moves)
     return wholes, parts

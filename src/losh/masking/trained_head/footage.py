@@ -2,11 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 import numpy as np
 import torch.nn.functional as F
 from torch import Tensor
 
+from losh.core.media.tiles import Tiling
 from losh.masking.inference.predictor import Predictor
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.pretrained.frozen.vision import normalised
@@ -14,6 +16,8 @@ from losh.networks.pretrained.frozen.vision import normalised
 FAMILIAR = 0.7
 """`likeness` from which a frame is of the training's kind. Clips of one kind of surgery reach 0.87
 with each other, and unrelated clips at most 0.68."""
+SAMPLED = 4
+"""Tiles that stand for a frame."""
 
 
 @dataclass(frozen=True)
@@ -30,17 +34,23 @@ class Footage:
         return bool(likeness(np.array(self.scenes), scene[None])[0] >= self.least)
 
 
-def scene_of(predictor: Predictor, frame: np.ndarray | Tensor) -> np.ndarray:
+def scene_of(
+    predictor: Predictor, frame: np.ndarray | Tensor, scale: float | Literal["whole"] | None = None
+) -> np.ndarray:
     """Return the mean of a frame's patch features in the deepest layer, as a unit vector.
 
     Args:
         frame: uint8 [H, W, 3] RGB, or its cached features [h, w, C].
+        scale: at which a picture is read; None: the predictor's likeliest.
     """
     backbone, size = predictor.model.base.backbone, predictor.input_size
     assert isinstance(backbone, FrozenBackbone)
     if isinstance(frame, np.ndarray):
-        image = size.resize(frame, size.size_of(*frame.shape[:2]))
-        frame = backbone.encoders.encode(normalised(image, predictor.texts.device), False)[0]
+        scale = scale or predictor.likely_scales((frame.shape[0], frame.shape[1]))[0]
+        tiling = Tiling.of(frame.shape, size, None if isinstance(scale, str) else scale)
+        some = np.random.default_rng(0).permutation(len(tiling))[:SAMPLED].tolist()
+        tiles = normalised(tiling.cut(frame, size, some), predictor.texts.device)
+        frame = backbone.encoders.encode(tiles, False)[0].flatten(0, 1)
     layers = backbone.recipe.layers or [0]
     deepest = frame.float().mean((0, 1)).chunk(len(layers))[layers.index(max(layers))]
     return F.normalize(deepest, dim=0).cpu().numpy()

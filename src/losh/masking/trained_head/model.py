@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.media.masks import share_within
-from losh.core.media.videos import StoredVideo, Video, frames_from
+from losh.core.media.videos import StoredVideo, Video
 from losh.core.runtime.files import read_json
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
 from losh.masking.candidates.selection import select
@@ -22,8 +22,8 @@ from losh.masking.candidates.trained import TrainedChooser
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.choosing import choose
 from losh.masking.trained_head.detection import detect
-from losh.masking.trained_head.footage import Footage, scene_of
 from losh.masking.trained_head.requests import Request, Vocabulary
+from losh.masking.trained_head.scaling import is_familiar
 from losh.masking.trained_head.subjects import Subject
 from losh.masking.trained_head.untrained import stored_answers
 from losh.masking.trained_head.words import Embed, kind_of, synonym_of, with_aliases
@@ -125,15 +125,8 @@ class TrainedFirst(LoshSam2):
 
     def is_familiar(self, video: Video) -> bool:
         """Whether any of three frames resembles a training frame; True while that is not known."""
-        if "footage" not in self.record:
-            return True
         assert self.network is not None
-        footage, predictor = Footage(**self.record["footage"]), self.network.predictor
-        numbers = dict.fromkeys(video.count * part // 6 for part in (1, 3, 5))
-        frames: Iterator[Any] = (next(frames_from(video, t)).image for t in numbers)
-        if (features := self.network.features) and isinstance(video, StoredVideo):
-            frames = (features.window(video.name, [video.indices[t]])[0][0] for t in numbers)
-        return any(footage.has(scene_of(predictor, frame)) for frame in frames)
+        return is_familiar(self.network, self.record, video)
 
     def by_head(self, video: Video, requests: dict[str, Request]) -> dict[str, Ranking]:
         """Return each sentence's ranking of the head's objects."""

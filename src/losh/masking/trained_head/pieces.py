@@ -125,7 +125,10 @@ def parted(mask: np.ndarray, cores: np.ndarray, kind: np.ndarray | None, gap: in
         inside = (pieces[box] == number) & mask[box]
         own = np.setdiff1d(seeds[box][inside], [0])
         own = own[sizes[own] >= SPECK * sizes[own].max(initial=0)]
-        places = nearest([seeds[box] == one for one in own])[inside] if len(own) > 1 else 0
+        places: Any = 0
+        if len(own) > 1:
+            numbered = np.where(np.isin(seeds[box], own), np.searchsorted(own, seeds[box]), -1)
+            places = nearest_number(numbered)[inside]
         labels[box][inside] = count + 1 + places
         count += max(len(own), 1)
     return labels
@@ -150,5 +153,9 @@ def is_thin(depth: np.ndarray) -> bool:
 
 def nearest(seeds: Sequence[np.ndarray]) -> np.ndarray:
     """Return for each pixel the index of the nearest of some masks, bool [H, W] each."""
-    numbered = np.select(seeds, range(len(seeds)), -1)
+    return nearest_number(np.select(seeds, range(len(seeds)), -1))
+
+
+def nearest_number(numbered: np.ndarray) -> np.ndarray:
+    """Give each pixel of [H, W] that is below 0 the value of the nearest that is not."""
     return numbered[tuple(distance_transform_edt(numbered < 0, None, False, True))]

@@ -7,17 +7,17 @@ from dataclasses import dataclass
 
 import cv2
 import numpy as np
-from scipy.ndimage import find_objects
 from scipy.optimize import linear_sum_assignment
 
-from losh.core.media.masks import encode
+from losh.core.media.masks import Rle, encode
+from losh.core.media.patches import patches_of
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.tracking.pictures import quick_flow
 from losh.masking.tracking.thresholds import HIDDEN, ON_OTHERS
-from losh.masking.trained_head.pieces import nearest
+from losh.masking.trained_head.pieces import nearest_number
 
 FLOW_SIDE = 192
-"""Pixels of both sides at which flow is estimated."""
+"""Pixels of both sides at which flow is estimated, in a frame that is read whole."""
 PATIENCE = 15
 """Frames for which a lost object is waited for."""
 SETTLED = 3
@@ -25,18 +25,23 @@ SETTLED = 3
 
 
 class Flow:
-    """The optical flow from each frame that is added to the next."""
+    """The optical flow from each frame that is added to the next.
 
-    def __init__(self) -> None:
+    Args:
+        zoom: how many times larger the head sees a frame in its tiles than it would as a whole.
+    """
+
+    def __init__(self, zoom: float = 1.0) -> None:
+        self._side = round(FLOW_SIDE * zoom)
         self._last: np.ndarray | None = None
 
     def add(self, image: np.ndarray) -> np.ndarray:
         """Take a frame, uint8 [H, W, 3]; return the way down and right in its pixels, [h, w, 2]."""
         grey = cv2.cvtColor(image, cv2.COLOR_RGB2GRAY)
-        grey = cv2.resize(grey, (FLOW_SIDE, FLOW_SIDE), interpolation=cv2.INTER_AREA)
+        grey = cv2.resize(grey, (self._side, self._side), interpolation=cv2.INTER_AREA)
         last, self._last = self._last, grey
         flow = np.zeros((*grey.shape, 2)) if last is None else quick_flow(last, grey)[..., ::-1]
-        return flow * image.shape[:2] / FLOW_SIDE
+        return flow * image.shape[:2] / self._side
 
 
 @dataclass
@@ -67,23 +72,20 @@ class Tracks:
         """
         size = np.array(labels.shape)
         for one in self._live:
-            cells = (one.pixels * FLOW_SIDE // size).astype(int)
+            cells = (one.pixels * flow.shape[:2] // size).astype(int)
             moved = one.pixels + np.median(flow[cells[:, 0], cells[:, 1]], 0)
             one.pixels, one.missed = moved.clip(0, size - 1), one.missed + 1
         self._cut_mergers(labels)
-        objects = [
-            np.argwhere(labels[box] == number) + np.array([side.start for side in box])
-            for number, box in enumerate(find_objects(labels), 1)
-            if box
-        ]
+        patches = [*patches_of(labels).values()]
+        objects = [np.argwhere(x.pixels) + [side.start for side in x.box] for x in patches]
         tracks = self._matched(labels, objects)
-        for i, pixels in enumerate(objects):
+        for i, (patch, pixels) in enumerate(zip(patches, objects, strict=True)):
             if i not in tracks:
                 self.candidates.append(empty_track(self.count))
                 self._live.append(tracks.setdefault(i, _Track(self.candidates[-1], pixels)))
             one = tracks[i]
             one.pixels, one.missed, one.apart = pixels, 0, one.apart + 1
-            add_mask(one.candidate, t, labels == labels[*pixels[0]], probability)
+            _add(one.candidate, t, patch.encode(labels.shape), probability[patch.box][patch.pixels])
         self._live = [one for one in self._live if one.missed < PATIENCE]
 
     def _cut_mergers(self, labels: np.ndarray) -> None:
@@ -93,22 +95,28 @@ class Tracks:
             shares = _shares(labels, one)
             if (number := int(shares.argmax())) and shares[number] > ON_OTHERS:
                 within.setdefault(number, []).append(one)
-        for number, tracks in ((n, tracks) for n, tracks in within.items() if len(tracks) > 1):
-            seeds = np.zeros((len(tracks), *labels.shape), bool)
-            for seed, one in zip(seeds, tracks, strict=True):
-                seed[*one.pixels.round().astype(int).T], one.apart = True, one.apart - 2
-            merger = labels == number
-            labels[merger] = labels.max() + 1 + nearest([*seeds])[merger]
+        mergers = {number: tracks for number, tracks in within.items() if len(tracks) > 1}
+        patches, free = patches_of(labels) if mergers else {}, labels.max() + 1
+        for number, tracks in mergers.items():
+            merger, seeds = patches[number], [one.pixels.round().astype(int) for one in tracks]
+            pixels = np.argwhere(merger.pixels) + [side.start for side in merger.box]
+            around = np.concatenate([pixels, *seeds])
+            corner, numbered = around.min(0), np.full(np.ptp(around, 0) + 1, -1)
+            for i in reversed(range(len(tracks))):
+                numbered[*(seeds[i] - corner).T] = i
+                tracks[i].apart -= 2
+            labels[*pixels.T] = free + nearest_number(numbered)[*(pixels - corner).T]
+            free += len(tracks)
 
     def _matched(self, labels: np.ndarray, objects: list[np.ndarray]) -> dict[int, _Track]:
         """Pair objects and tracks by their overlap, or else by nearness and like size."""
         if not (objects and self._live):
             return {}
-        numbers = [labels[*pixels[0]] for pixels in objects]
+        numbers = np.array([labels[*pixels[0]] for pixels in objects])
         areas, centres = np.array([*map(len, objects)]), np.array([x.mean(0) for x in objects])
         gains = []
         for one in self._live:
-            shared = _shares(labels, one)[numbers] * len(one.pixels)
+            shared = _shares(labels, one, numbers.max() + 1)[numbers] * len(one.pixels)
             smaller, larger = (f(areas, len(one.pixels)) for f in (np.minimum, np.maximum))
             away = np.linalg.norm(centres - one.pixels.mean(0), axis=1) / (HIDDEN * smaller**0.5)
             near = (1 - away).clip(0) * smaller / larger / one.missed
@@ -117,10 +125,10 @@ class Tracks:
         return {j: self._live[i] for i, j in pairs if gains[i][j] > 0}
 
 
-def _shares(labels: np.ndarray, track: _Track) -> np.ndarray:
-    """Return the share of a track's pixels that lie on each label."""
+def _shares(labels: np.ndarray, track: _Track, count: int = 0) -> np.ndarray:
+    """Return the share of a track's pixels that lie on each label, for at least `count` labels."""
     under = labels[*track.pixels.round().astype(int).T]
-    return np.bincount(under, minlength=labels.max() + 1) / len(under)
+    return np.bincount(under, minlength=count) / len(under)
 
 
 def empty_track(count: int) -> Candidate:
@@ -131,5 +139,9 @@ def empty_track(count: int) -> Candidate:
 def add_mask(candidate: Candidate, t: int, mask: np.ndarray, probability: np.ndarray) -> None:
     """Set an object's mask in frame `t`. Its score is the highest of its mean probabilities."""
     if code := encode(mask):
-        candidate.masks[t], candidate.confidences[t] = code, float(probability[mask].mean())
-        candidate.score = max(candidate.score, candidate.confidences[t])
+        _add(candidate, t, code, probability[mask])
+
+
+def _add(candidate: Candidate, t: int, mask: Rle, probabilities: np.ndarray) -> None:
+    candidate.masks[t], candidate.confidences[t] = mask, float(probabilities.mean())
+    candidate.score = max(candidate.score, candidate.confidences[t])

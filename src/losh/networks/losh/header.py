@@ -14,6 +14,8 @@ FINE_TUNED = "fine_tuned"
 """True in the file of a training that started from another file."""
 FALLBACK = "fallback"
 """Only a file of `train.fallback` has this key: the subjects, and the model for all others."""
+SCALES = "scales"
+"""Beside FALLBACK: `Predictor.scales`. Files of earlier releases lack it."""
 
 
 def config_in(file: safe_open) -> dict[str, Any]:

@@ -19,6 +19,7 @@ import numpy as np
 
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
+from losh.core.media.tiles import Tiling
 from losh.core.params import BackboneParams, Params, ZeroShotParams
 from losh.core.runtime.code import imported_code
 from losh.core.runtime.files import (
@@ -36,6 +37,7 @@ from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest, library_versions
 from losh.data.clips.samples import fold_text, read_expressions
+from losh.data.clips.scale import video_scales
 from losh.errors import UserError, full_disk_error
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import Weights, text_weights
@@ -59,6 +61,9 @@ LIBRARIES = (
 """Distributions whose versions can change an item."""
 BATCH = 16
 """Frames that are sent to the device, and fetched from it, at once."""
+MOST_BYTES = 3e9
+"""Of a video in tiles that is cached: its file is written at once. A larger one is encoded when it
+is read."""
 Task = tuple[str, Wanted, Path]
 """A video, its frames, and its file in scratch."""
 
@@ -83,8 +88,11 @@ def compute_features(
         print(f"features {name}: train.cache_precision auto is {index['cache_precision']} here")
     if "frames" in wanted:
         recipe = wanted["frames"], params.train.cache_precision
+        frames = FrameStore(root / "frames" / name)
+        scales = video_scales(frames, input_size(params), wanted.get("tiles", {}).get("scale"))
         with _items_folder(items / "frames", recipe, _frozen_code("vision.py")) as videos:
-            index["videos"] = _videos(FrameStore(root / "frames" / name), params, videos, out)
+            index["videos"] = _videos(frames, params, scales, videos, out)
+        index |= {"scales": scales} if scales else {}
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
         index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
@@ -143,7 +151,9 @@ def _items_folder(parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
         yield folder
 
 
-def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[str, str]:
+def _videos(
+    frames: FrameStore, params: Params, scales: dict[str, float], items: Path, out: Path
+) -> dict[str, str]:
     """Encode the videos that `items` lacks and link all into `out`; return their digests."""
     from losh.networks.pretrained.frozen.store import video_file
 
@@ -151,12 +161,20 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
     finished, needed = set(items.iterdir()), 0
     targets, missing = {}, list[Task]()
     for video, wanted in wanted_frames(frames.index, bool(params.fallback_model)).items():
-        images = (_resized(frames, video, t, size) for t in wanted)
+        row, scale = frames.videos[video], scales.get(video)
+        if scale and row["split"] == "train" and not params.train.losses.consistency:
+            wanted = {t: True for t in wanted if wanted[t]}
+        tiling = Tiling.of((row["height"], row["width"]), size, scale)
+        cached = len(tiling) * video_bytes(recipe, tiling.tile, wanted)
+        if scale and cached > MOST_BYTES:
+            print(f"features {out.name}: {video} has too many tiles to cache, so it will be slow")
+            continue
+        images = (_tiles(frames, video, t, size, scale) for t in wanted)
         pixels = [(image.shape, hashlib.sha256(image.tobytes()).hexdigest()) for image in images]
         targets[video] = items / f"{fingerprint(wanted, pixels)}.safetensors"
         if not (targets[video] in finished and _is_whole(targets[video])):
             missing.append((video, wanted, targets[video]))
-            needed += video_bytes(recipe, pixels[0][0][:2], wanted)
+            needed += cached
     if needed > (free := shutil.disk_usage(items).free):
         raise UserError(
             f"the features of {out.name} need {needed / 1e9:.1f} GB more, and the disk has "
@@ -164,7 +182,7 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
             "Make room, or set train.cache_features to false; finished videos are kept",
         )
     backbone, precision = params.model.backbone.model_dump_json(), params.train.cache_precision
-    work = partial(_encode_videos, frames.root.absolute(), backbone, precision, size)
+    work = partial(_encode_videos, frames.root.absolute(), backbone, precision, size, scales)
     with map_parts(work, missing, REQUIREMENTS) as done:
         list(Progress(done, f"features {out.name}", len(missing), unit="video"))
     for video, target in targets.items():
@@ -172,33 +190,42 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
     return {video: sha256_of(target) for video, target in targets.items()}
 
 
-def _resized(frames: FrameStore, video: str, t: int, size: InputSize) -> np.ndarray:
+def _tiles(
+    frames: FrameStore, video: str, t: int, size: InputSize, scale: float | None
+) -> np.ndarray:
+    """Return uint8 [n, h, w, 3]; without a scale the whole frame is the one tile."""
     row = frames.videos[video]
-    return size.resize(frames.frame(video, t), size.size_of(row["height"], row["width"]))
+    return Tiling.of((row["height"], row["width"]), size, scale).cut(frames.frame(video, t), size)
 
 
 def _encode_videos(
-    root: Path, backbone: str, precision: str, size: InputSize, tasks: Sequence[Task]
+    root: Path,
+    backbone: str,
+    precision: str,
+    size: InputSize,
+    scales: dict[str, float],
+    tasks: Sequence[Task],
 ) -> list[None]:
     from losh.networks.pretrained.frozen.vision import normalised
 
     frames, device = FrameStore(root), pick_device()
     for video, wanted, target in tasks:
         encoders, tensors = _frame_encoders(backbone, precision, target.parent), dict[str, Any]()
-        for annotated, batch in _batches(wanted):
-            images = np.stack([_resized(frames, video, t, size) for t in batch])
+        for annotated, batch in _batches(wanted, 1 if video in scales else BATCH):
+            images = np.stack([_tiles(frames, video, t, size, scales.get(video)) for t in batch])
             for i, part in enumerate(encoders.encode(normalised(images, device), annotated)):
-                tensors |= {f"{i}/{t}": x.clone() for t, x in zip(batch, part.cpu(), strict=True)}
+                sheets = zip(batch, part.cpu().flatten(1, 2), strict=True)
+                tensors |= {f"{i}/{t}": x.clone() for t, x in sheets}
         _save(target, tensors)
     return [None] * len(tasks)
 
 
-def _batches(wanted: Wanted) -> Iterator[tuple[bool, list[int]]]:
+def _batches(wanted: Wanted, most: int) -> Iterator[tuple[bool, list[int]]]:
     """Yield a video's frames in batches, each with whether its frames are annotated."""
     for annotated in (True, False):
         frames = [t for t in wanted if wanted[t] == annotated]
-        for start in range(0, len(frames), BATCH):
-            yield annotated, frames[start : start + BATCH]
+        for start in range(0, len(frames), most):
+            yield annotated, frames[start : start + most]
 
 
 def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -> str:

@@ -39,6 +39,9 @@ def recipes(params: Params) -> dict[str, Any]:
         found["frames"] = VisionRecipe(params.model.backbone).as_json(input_size(params))
         if params.fallback_model:
             found["whole_videos"] = True
+        if params.fallback_model and params.train.scale:
+            neighbours = params.train.losses.consistency > 0
+            found["tiles"] = {"scale": params.train.scale, "neighbours": neighbours}
         # Beside the recipe that a model asks for: a cache of either precision serves it.
         if params.train.cache_precision != "fp32":
             found["precision"] = params.train.cache_precision

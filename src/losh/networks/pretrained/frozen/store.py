@@ -22,6 +22,13 @@ def video_file(root: Path, video: str) -> Path:
     return root / "videos" / f"{quoted(video)}.safetensors"
 
 
+def _tile(file: Any, key: str, index: int, count: int) -> Tensor:
+    if count == 1:
+        return file.get_tensor(key)
+    rows = file.get_slice(key).get_shape()[0] // count
+    return file.get_slice(key)[index * rows : (index + 1) * rows]
+
+
 class FeatureStore:
     """One dataset's features in data/features/<name>; empty where the stage has not run."""
 
@@ -43,14 +50,20 @@ class FeatureStore:
             raise UserError(what, "Run `dvc repro`")
         return stored is not None
 
-    def has(self, video: str) -> bool:
-        """Whether a video's features are stored."""
-        return video in self.index["videos"]
+    def has(self, video: str, scale: float | None = None) -> bool:
+        """Whether a video's features are stored: of its tiles at a scale, or of whole frames."""
+        return video in self.index["videos"] and self.index.get("scales", {}).get(video) == scale
 
-    def window(self, video: str, frames: Sequence[int]) -> tuple[Tensor, ...]:
+    def window(
+        self, video: str, frames: Sequence[int], tile: tuple[int, int] = (0, 1)
+    ) -> tuple[Tensor, ...]:
         """Return the results of `FrameEncoders.encode` for T frames, each float16 [T, h, w, C].
 
-        What no loss and no prediction reads is not stored, and is zero here.
+        What no loss and no prediction reads is not stored, and is zero here. The tiles of a
+        frame lie one below the other.
+
+        Args:
+            tile: read only this one of so many.
 
         Raises:
             UserError: the file is missing or damaged.
@@ -61,7 +74,7 @@ class FeatureStore:
                 names = set(file.keys())
                 for part in sorted({name.partition("/")[0] for name in names}):
                     keys = [f"{part}/{t}" for t in frames]
-                    found = {key: file.get_tensor(key) for key in names.intersection(keys)}
+                    found = {key: _tile(file, key, *tile) for key in names.intersection(keys)}
                     zero = torch.zeros_like(found[min(found)])
                     parts.append(torch.stack([found.get(key, zero) for key in keys]))
         except (OSError, SafetensorError, ValueError) as error:
