@@ -8,8 +8,8 @@ import cv2
 import numpy as np
 
 from losh.data.clips.samples import Sample, group_samples
-from losh.masking.trained_head.lessons import Ids, Lesson
 from losh.masking.trained_head.subjects import Pair
+from losh.masking.trained_head.targets import Ids, PhraseTarget
 from losh.masking.trained_head.words import Embed
 
 FOREIGN = ""
@@ -88,7 +88,7 @@ def with_foreign(samples: list[Sample], subjects: Mapping[str, str]) -> list[Sam
         if choices := lacking[first.dataset, first.video]:
             long, short = rng.choice(choices)
             named_here = Ids(one.instance for one in (first, *others))
-            lesson = Lesson(Ids(), elsewhere=0, sure=named_here)
+            lesson = PhraseTarget(Ids(), elsewhere=0, full_weight=named_here)
             added.append(
                 replace(first, instance=FOREIGN, long=long, short=short, alike=(), lesson=lesson)
             )

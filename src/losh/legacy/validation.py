@@ -3,6 +3,7 @@
 from statistics import fmean
 from typing import Any
 
+from losh.legacy.targets import Syllabus
 from losh.masking.trained_head.selection import ASSUMED
 from losh.masking.trained_head.subjects import MARGIN, Baseline
 from losh.masking.trained_head.validation import Validation
@@ -19,7 +20,9 @@ class Study(Validation):
     @property
     def syllabus(self) -> Any:
         """See `targets`."""
-        return self.targets
+        syllabus = object.__new__(Syllabus)
+        vars(syllabus).update(vars(self.targets))
+        return syllabus
 
     @property
     def grounds(self) -> dict[str, Baseline]:

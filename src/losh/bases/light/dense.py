@@ -47,9 +47,10 @@ PRIOR = -2.0
 """The logit of an untrained pixel: most of a frame is not the object."""
 BAND, BAND_WEIGHT = 8, 4.0
 """Pixels within BAND of an outline get this much more cross-entropy; the inside is learnt early."""
-DOUBTFUL, SPARED = 0.1, 0.1
-"""A cell whose truth is known to less than DOUBTFUL may show an unlabelled like thing. It is no
-background if the head takes it for the thing, or ranks it in the frame's highest SPARED."""
+DOWN_WEIGHTED, SPARED = 0.1, 0.1
+"""A cell of a weight below DOWN_WEIGHTED may show an unlabelled like thing. It is no background if
+the head takes it for the thing, or ranks it in the frame's highest SPARED."""
+DOUBTFUL = DOWN_WEIGHTED  # its name in earlier releases
 
 
 @dataclass(frozen=True)
@@ -295,4 +296,4 @@ def _look_alike(logits: Tensor, known: Tensor) -> Tensor:
     """
     some = logits[:, ::3, ::3].flatten(1)
     least = some.topk(1 + int(SPARED * some.shape[1]), sorted=False).values.amin(1).clamp(max=0)
-    return (known < DOUBTFUL) & (logits > least[:, None, None])
+    return (known < DOWN_WEIGHTED) & (logits > least[:, None, None])

@@ -7,10 +7,11 @@ parted into objects, and the rest of the sentence is computed: place, order, siz
 |---|---|
 | untrained.py | the stage find_candidates: what losh_sam2 scores, and how sentences are read |
 | words.py | a sentence's kind, the user's own words, and its geometry |
-| lessons.py | what the head is taught in each labelled frame |
+| targets.py | the head's training targets in each labelled frame |
 | validation.py, selection.py | after training: both models' scores, and which one answers |
 | subjects.py, footage.py | what the model file keeps of that |
 | model.py | from a sentence to its candidates |
+| scaling.py, detection.py | the scale at which a video is read, and the head's pass through it |
 | pieces.py, tracks.py | masks to objects, objects to tracks |
 | choosing.py | tracks to an answer |
 """

@@ -20,9 +20,10 @@ UNEXPLAINED = 12.0
 """Grey levels left after warping at which that weight has fallen to a third."""
 FLAT = 1e-3
 """Variance of grey values, which run from 0 to 1, below which a neighbourhood has no edge."""
-SURE, NEARLY, LEAST = 5.3, 0.6, 2.2
-"""A piece needs a logit of SURE somewhere (a probability of 0.995). Where the network is less sure
-of a whole frame, NEARLY times its highest logit is enough, but none below LEAST (0.9)."""
+SEED_THRESHOLD = 5.3
+"""The logit that a piece must reach somewhere: a probability of 0.995."""
+RELATIVE_THRESHOLD, MIN_THRESHOLD = 0.6, 2.2
+"""In a frame of low logits this share of the highest is enough, but none below that logit (0.9)."""
 THIN = 30
 """A thin object's area is this many times the square of its half width."""
 NECK, FIRM = 0.4, 0.95
@@ -87,14 +88,14 @@ def sharpened(probability: np.ndarray, image: np.ndarray, radius: int) -> np.nda
 
 
 def confirmed(mask: np.ndarray, probability: np.ndarray) -> np.ndarray:
-    """Drop the pieces of a mask that have no sure pixel, and fill such holes; both are [H, W].
+    """Drop the pieces of a mask that reach no high threshold, and fill such holes; both [H, W].
 
     This is hysteresis, as in Canny's edge detector. Size plays no part, so small things stay.
     """
     logits = logit(probability.clip(1e-7, 1 - 1e-7))
-    sure = np.clip(NEARLY * logits.max(), LEAST, SURE)
-    pieces = _touching(mask, logits > sure)
-    return ~_touching(~pieces, logits < -sure) if pieces.any() else pieces
+    threshold = np.clip(RELATIVE_THRESHOLD * logits.max(), MIN_THRESHOLD, SEED_THRESHOLD)
+    pieces = _touching(mask, logits > threshold)
+    return ~_touching(~pieces, logits < -threshold) if pieces.any() else pieces
 
 
 def _touching(mask: np.ndarray, seeds: np.ndarray) -> np.ndarray:

@@ -25,10 +25,10 @@ from losh.masking.inference.overlap import Overlap
 from losh.masking.inference.predictor import Predictor
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.footage import FAMILIAR, Footage, likeness, scene_of
-from losh.masking.trained_head.lessons import Syllabus
 from losh.masking.trained_head.model import CHUNK, TrainedFirst
 from losh.masking.trained_head.selection import ASSUMED, Evidence, select
 from losh.masking.trained_head.subjects import MARGIN, Baseline, Subject
+from losh.masking.trained_head.targets import TrainingTargets
 from losh.masking.trained_head.untrained import compared_masks
 from losh.masking.trained_head.words import describe
 
@@ -71,7 +71,7 @@ class Validation:
             rows = table[~table["video"].isin(videos)]
             training += build_samples(store, rows, True, dense=True)[0]
             self.held_out |= {(name, v): table[table["video"] == v] for v in sorted(videos)}
-        self.targets = Syllabus(training, self.kinds, self.stores)
+        self.targets = TrainingTargets(training, self.kinds, self.stores)
 
     def run(self, predictor: Predictor) -> tuple[dict[str, Any], dict[str, float]]:
         """Return the model file's entry `fallback`, and the head's IoUs in the held-out clips."""

@@ -10,8 +10,8 @@ import torch
 from losh.bases.light.dense import DenseObjective
 from losh.bases.light.parameters import Losses
 from losh.data.clips.samples import Sample
-from losh.masking.trained_head.lessons import DOUBT, Cores, Syllabus
 from losh.masking.trained_head.subjects import CORES
+from losh.masking.trained_head.targets import LOW_WEIGHT, CoreTarget, TrainingTargets
 from losh.masking.trained_head.words import kinds_of
 from losh.networks.losh.structures import Targets
 
@@ -40,23 +40,23 @@ def taught(*clips):
             for text, name in rows.items()
         ]
     kinds = kinds_of(((one.video, one.instance), one.long) for one in samples)
-    lessons = {}
-    for one in Syllabus(samples, kinds, {"d": SimpleNamespace(videos=videos)}).samples():
+    targets = {}
+    for one in TrainingTargets(samples, kinds, {"d": SimpleNamespace(videos=videos)}).samples():
         if one.video == "a":
             mask, weights = one.lesson(masks_of(clips[0][0]))
-            lessons[one.long] = [
+            targets[one.long] = [
                 (mask[15, x], pytest.approx(weights[15, x])) for x in PLACES.values()
             ]
-    return lessons
+    return targets
 
 
-YES, NO, MAYBE, UNKNOWN = (True, 1), (False, 1), (False, DOUBT), (False, 0)
+YES, NO, MAYBE, UNKNOWN = (True, 1), (False, 1), (False, LOW_WEIGHT), (False, 0)
 
 
 def test_an_object_without_a_sentence_is_taught_where_the_labels_hold_one_kind():
-    lessons = taught(("123", {"the leftmost cell": "1"}), ("123", {"all the cells": "1+2+3"}))
-    assert lessons["the cell"] == [YES, YES, YES, NO]
-    assert lessons[CORES[0]] == [YES, YES, YES, UNKNOWN]
+    targets = taught(("123", {"the leftmost cell": "1"}), ("123", {"all the cells": "1+2+3"}))
+    assert targets["the cell"] == [YES, YES, YES, NO]
+    assert targets[CORES[0]] == [YES, YES, YES, UNKNOWN]
 
 
 def test_an_object_without_a_sentence_is_never_background():
@@ -77,25 +77,25 @@ def test_nothing_is_sure_background_where_only_the_meant_thing_is_outlined():
     ],
 )
 def test_a_place_is_taught_only_where_nothing_tells_of_many_like_things(texts, is_taught):
-    lessons = taught(("1", {texts[0]: "1"}), ("1", dict.fromkeys(texts[1:], "1")))
-    assert (texts[0] in lessons) == is_taught
+    targets = taught(("1", {texts[0]: "1"}), ("1", dict.fromkeys(texts[1:], "1")))
+    assert (texts[0] in targets) == is_taught
 
 
 def test_own_words_are_taught_against_the_other_objects_of_the_kind():
-    lessons = taught(("123", {"the ripe one": "1", "the green tomatoes": "2+3"}))
-    assert lessons["the ripe tomato"] == [YES, NO, NO, NO]
-    assert lessons["the tomato"][:3] == [YES, YES, YES]
+    targets = taught(("123", {"the ripe one": "1", "the green tomatoes": "2+3"}))
+    assert targets["the ripe tomato"] == [YES, NO, NO, NO]
+    assert targets["the tomato"][:3] == [YES, YES, YES]
 
 
 def test_a_kind_of_other_clips_is_taught_as_absent_only_on_named_objects():
-    lessons = taught(("12", {"the tool": "1"}), ("1", {"the tube": "1"}))
-    assert lessons["the tube"] == [NO, UNKNOWN, UNKNOWN, UNKNOWN]
+    targets = taught(("12", {"the tool": "1"}), ("1", {"the tube": "1"}))
+    assert targets["the tube"] == [NO, UNKNOWN, UNKNOWN, UNKNOWN]
 
 
 def test_cores_lie_apart_and_a_thin_thing_keeps_its_own():
     masks = masks_of("12") | {"wire": np.zeros((30, 120), bool)}
     masks["wire"][27:29] = True
-    cores, _ = Cores(frozenset(masks))(masks)
+    cores, _ = CoreTarget(frozenset(masks))(masks)
     assert cv2.connectedComponents(cores.view(np.uint8))[0] - 1 == 3 and cores[masks["wire"]].all()
 
 
@@ -104,7 +104,7 @@ def test_the_loss_spares_a_doubtful_cell_that_the_head_takes_for_the_thing():
         DenseObjective(Losses.model_construct(entropy=1, dice=1)),
         torch.zeros(1, 4, 16),
     )
-    void[..., 8:] = 1 - DOUBT
+    void[..., 8:] = 1 - LOW_WEIGHT
     target = Targets(torch.zeros(1, 1, 4, 16, dtype=bool), 0, torch.tensor([False]), void=void)
     logits = torch.tensor([[[[2.0, -2, 2, -2]]]], requires_grad=True)
     losses = objective.losses(None, logits, objective.prepare_targets([target], (4, 16)), [], None)

@@ -1,8 +1,8 @@
-"""What the head is taught in a labelled frame (ours).
+"""The head's training targets in a labelled frame (ours).
 
 It cannot count or compare, so "the second red wire from the left" teaches "the red wire" and "the
 wire". Such a sentence says that its object is one of those, and not that the others are none. So
-each lesson also says which pixels are in doubt.
+each target also says which pixels are down-weighted.
 """
 
 import random
@@ -20,12 +20,12 @@ from losh.masking.trained_head.pieces import is_thin
 from losh.masking.trained_head.subjects import CORES, Pair, Subject
 from losh.masking.trained_head.words import Description, describe, is_ranking
 
-DOUBT = 0.05
+LOW_WEIGHT = 0.05
 """Weight of a pixel that may show an unlabelled like thing. The dense head's loss leaves out those
 of them that resemble the labelled ones."""
 RIM = 4
-"""Pixels of the network's input. So far around an object, the background is sure. So deep within
-it, its core begins, unless it is small or thin."""
+"""Pixels of the network's input. So far around an object, the background has full weight. So deep
+within it, its core begins, unless it is small or thin."""
 CONTACT = 8.0
 """Weight of the rims where two objects meet. They are few pixels, and one wrong one joins the two
 (as in U-Net: Ronneberger, Fischer and Brox, MICCAI 2015)."""
@@ -35,35 +35,35 @@ Ids = frozenset[str]
 
 
 @dataclass(frozen=True)
-class Lesson:
+class PhraseTarget:
     """A `Sample.lesson`: the objects that a phrase describes."""
 
     shown: Ids
-    doubtful: Ids = frozenset()
+    down_weighted: Ids = frozenset()
     """Objects that it may describe too."""
     elsewhere: float = 1.0
     """The weight of all other pixels."""
-    sure: Ids = frozenset()
-    """Objects that count in full, whatever `elsewhere` is, unless they are doubtful."""
+    full_weight: Ids = frozenset()
+    """Objects that count in full, whatever `elsewhere` is, unless they are down-weighted."""
 
     def __call__(self, masks: Mapping[str, np.ndarray]) -> tuple[np.ndarray, np.ndarray]:
         """Return the mask and each pixel's weight, [H, W] each, from a frame's masks by object."""
         mask = _union(masks, self.shown)
         weights = np.full(mask.shape, self.elsewhere, np.float32)
         if self.elsewhere < 1:
-            weights[_around(mask) | _union(masks, self.sure)] = 1
-        weights[_union(masks, self.doubtful) & ~mask] = DOUBT
+            weights[_around(mask) | _union(masks, self.full_weight)] = 1
+        weights[_union(masks, self.down_weighted) & ~mask] = LOW_WEIGHT
         return mask, weights
 
 
 @dataclass(frozen=True)
-class Cores:
+class CoreTarget:
     """A `Sample.lesson`: the objects less their rims, so that two that touch lie apart."""
 
     objects: Ids
 
     def __call__(self, masks: Mapping[str, np.ndarray]) -> tuple[np.ndarray, np.ndarray]:
-        """See Lesson. Only the objects and their surroundings count."""
+        """See PhraseTarget. Only the objects and their surroundings count."""
         cores = _union(masks, Ids())
         near = np.zeros(cores.shape, np.uint8)
         for mask in (masks[name].view(np.uint8) for name in self.objects & masks.keys()):
@@ -114,8 +114,8 @@ class _Clip:
         return any((one.kind, one.words) == (said.kind, said.words) for one in bare)
 
 
-class Syllabus:
-    """The lessons of all training videos.
+class TrainingTargets:
+    """The targets of all training videos.
 
     Args:
         samples: dense ones, of the sentences as they were written.
@@ -138,29 +138,31 @@ class Syllabus:
             named = Ids(unions.get(instance, [instance])) - {NOTHING}
             self.clips[dataset, video].rows.append(_Row(text, describe(text, kinds[text]), named))
         self.texts: dict[tuple[object, ...], str] = {}
-        self.lessons = {key: dict(self._lessons(clip)) for key, clip in self.clips.items()}
+        self.by_clip = {key: dict(self._targets(clip)) for key, clip in self.clips.items()}
 
     def samples(self) -> list[Sample]:
-        """Return each window's lessons.
+        """Return each window's targets.
 
         One is about a kind that its video's sentences lack, so that the head learns to leave a mask
         empty. The thing may be there unlabelled, so it counts only on the objects with a sentence.
         """
         rng, samples = random.Random(0), []
-        every = {(text, kind) for own in self.lessons.values() for text, kind in own}
+        every = {(text, kind) for own in self.by_clip.values() for text, kind in own}
         for first in self.windows:
             clip = self.clips[first.dataset, first.video]
-            lessons: dict[Pair, Lesson | Cores] = {
-                (text, f"the {kind}"): lesson
-                for (text, kind), lesson in self.lessons[first.dataset, first.video].items()
+            targets: dict[Pair, PhraseTarget | CoreTarget] = {
+                (text, f"the {kind}"): target
+                for (text, kind), target in self.by_clip[first.dataset, first.video].items()
             }
             if lacking := sorted(p for p in every if all(r.said.kind != p[1] for r in clip.rows)):
                 text, kind = rng.choice(lacking)
-                lessons[text, f"the {kind}"] = Lesson(Ids(), elsewhere=0, sure=clip.named())
-            lessons[CORES] = Cores(clip.objects)
+                targets[text, f"the {kind}"] = PhraseTarget(
+                    Ids(), elsewhere=0, full_weight=clip.named()
+                )
+            targets[CORES] = CoreTarget(clip.objects)
             samples += [
-                replace(first, instance=long, long=long, short=short, alike=(short,), lesson=lesson)
-                for (long, short), lesson in lessons.items()
+                replace(first, instance=long, long=long, short=short, alike=(short,), lesson=target)
+                for (long, short), target in targets.items()
             ]
         return samples
 
@@ -175,36 +177,40 @@ class Syllabus:
         return {kind: self._subject(kind, len(frames[kind])) for kind in sorted(frames)}
 
     def _subject(self, kind: str, frames: int) -> Subject:
-        taught = {text for own in self.lessons.values() for text, of in own if of == kind}
+        taught = {text for own in self.by_clip.values() for text, of in own if of == kind}
         rows = [row for clip in self.clips.values() for row in clip.rows if row.said.kind == kind]
         whole = {
             self._text(row.said) for row in rows if len(row.objects) == 1 and not row.said.where
         }
+        # "All the cells" names one object in a picture with one cell.
+        whole -= {self._text(row.said) for row in rows if row.said.several and len(row.objects) > 1}
         several = any(len(clip.named(kind)) > 1 for clip in self.clips.values())
         several |= any(row.said.where for row in rows)
         sentences = [(text, f"the {kind}") for text in sorted(taught)]
         return Subject(sentences, frames, None, 0.0, False, whole=sorted(whole), several=several)
 
-    def _lessons(self, clip: _Clip) -> Iterator[tuple[tuple[str, str], Lesson]]:
+    def _targets(self, clip: _Clip) -> Iterator[tuple[tuple[str, str], PhraseTarget]]:
         """Yield what a video teaches, by the text that asks for it and its kind."""
         unnamed = clip.objects - clip.named()
         for row in clip.rows:
             kind = Description(row.said.kind, ())
             # Only a user who outlines more than the sentences mean has outlined all.
-            elsewhere = 1.0 if unnamed or clip.settles(kind) else DOUBT
+            elsewhere = 1.0 if unnamed or clip.settles(kind) else LOW_WEIGHT
             for said in kind, replace(row.said, where=()):
                 key, shown = (self._text(said), said.kind), clip.fitting(said)
                 if clip.settles(said):
-                    yield key, Lesson(shown)
+                    yield key, PhraseTarget(shown)
                 elif shown and not said.words and self._is_all(kind):
-                    yield key, Lesson(shown | unnamed, Ids(), elsewhere)
+                    yield key, PhraseTarget(shown | unnamed, Ids(), elsewhere)
                 elif shown:
                     yield (
                         key,
-                        Lesson(shown, clip.named(said.kind) | unnamed, elsewhere, clip.objects),
+                        PhraseTarget(
+                            shown, clip.named(said.kind) | unnamed, elsewhere, clip.objects
+                        ),
                     )
             if row.said.where and not is_ranking(row.text) and self._are_few(row.said):
-                yield (self._text(row.said, row.text), kind.kind), Lesson(row.objects)
+                yield (self._text(row.said, row.text), kind.kind), PhraseTarget(row.objects)
 
     def _are_few(self, said: Description) -> bool:
         """Whether no clip has many such things. Many places tell of those without masks."""
