@@ -169,7 +169,7 @@ class Validation:
             spread = dict.fromkeys(frames[i * len(frames) // SCENES] for i in range(SCENES))
             pictures = (
                 caches[name].window(video, [t])[0][0]
-                if name in caches and caches[name].has(video)
+                if name in caches and video in caches[name].index["videos"]  # at any scale
                 else self.stores[name].frame(video, t)
                 for name, video, t in spread
             )
