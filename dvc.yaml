@@ -238,11 +238,13 @@ stages:
         - src/losh/bases/objects/kinds.py
         - src/losh/bases/objects/mirror.py
         - src/losh/bases/objects/network.py
+        - src/losh/bases/objects/presence.py
         - src/losh/bases/objects/words.py
         - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/j_and_f.py
         - src/losh/core/media/masks.py
+        - src/losh/core/media/patches.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
         - src/losh/core/media/videos.py
@@ -252,19 +254,7 @@ stages:
         - src/losh/core/runtime/precision.py
         - src/losh/data/clips/samples.py
         - src/losh/data/validation.py
-        - src/losh/masking/candidates/association.py
-        - src/losh/masking/candidates/candidate.py
-        - src/losh/masking/candidates/close_ups.py
-        - src/losh/masking/candidates/embedded_chooser.safetensors
-        - src/losh/masking/candidates/key_frames.py
-        - src/losh/masking/candidates/neighbours.py
-        - src/losh/masking/candidates/outlines.py
-        - src/losh/masking/candidates/proposals.py
-        - src/losh/masking/candidates/regions.py
-        - src/losh/masking/candidates/rules.py
-        - src/losh/masking/candidates/scene.py
-        - src/losh/masking/candidates/stored.py
-        - src/losh/masking/candidates/trained.py
+        - src/losh/masking/candidates
         - src/losh/masking/tracking
         - src/losh/masking/trained_head/subjects.py
         - src/losh/masking/trained_head/untrained.py

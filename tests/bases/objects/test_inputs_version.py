@@ -20,7 +20,7 @@ READERS = {
     ),
     "bases/objects": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "2632a48ad044"}
+DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "f2d4657637b7"}
 
 
 def literals(source):

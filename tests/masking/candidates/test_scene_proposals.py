@@ -161,3 +161,22 @@ def test_a_plural_keeps_more_tracklets_than_there_are_objects_at_once(networks, 
     proposer = Proposer(frames, ZeroShotParams(max_objects=1), torch.device("cpu"))
     proposer.link = lambda regions, searched: [[one] for one in regions]
     assert len(propose_scene(proposer, [sentence], 3)[0]) == count
+
+
+@pytest.mark.parametrize(("sentence", "count"), [("the person", 3), ("all the people", 2)])
+def test_only_a_plural_drops_the_thing_that_was_linked_to_a_person(networks, sentence, count):
+    frames = read_key_frames(ArrayClip(np.stack([PICTURE] * 3)), 3)
+    proposer = Proposer(frames, ZeroShotParams(), torch.device("cpu"))
+    proposer.link = lambda regions, searched: [
+        [one for one in regions if one.label == ("dog" if one.frame == 2 else "person")]
+    ][: len(regions)]
+    ((linked,),) = propose_scene(proposer, [sentence], 3)
+    assert [one.label for one in linked.regions] == ["person"] * count
+    assert bool(linked.detections) == (sentence == "all the people")
+
+
+def test_the_class_detector_does_not_judge_a_plural_that_it_has_missed(networks):
+    frames = read_key_frames(ArrayClip(np.stack([PICTURE] * 3)), 3)
+    proposer = Proposer(frames, ZeroShotParams(), torch.device("cpu"))
+    (candidates,) = propose_scene(proposer, ["the dogs and the camels"], 3)
+    assert [one.label for one in candidates if one.detections] == ["dog"]

@@ -13,7 +13,7 @@ from losh.bases.objects.inputs import (
     names,
     read,
 )
-from losh.bases.objects.kinds import THERE
+from losh.bases.objects.kinds import CONFIDENT
 from losh.bases.objects.scenes import area
 from losh.bases.objects.vocabulary import PARTS
 from losh.short_text.things import WORN_OR_CARRIED
@@ -143,7 +143,7 @@ def as_searched(example: Example, rng: Random) -> None:
     """
     question, objects = example.question, example.objects
     things = read(question.long).things
-    if not things or any(names(things, o.label) and o.confidence >= THERE for o in objects):
+    if not things or any(names(things, o.label) and o.confidence >= CONFIDENT for o in objects):
         return
     question.searched, noun = True, head_of(things[0])
     kind = example.right[0].label if example.right else None

@@ -1,20 +1,17 @@
-"""Whether the kind that a sentence names is there, and which objects may be of that kind."""
+"""Which objects may be of the kind that a sentence names."""
 
 from collections.abc import Callable, Iterable
-from math import log
 
-import numpy as np
-from scipy.special import logit
-
-from losh.bases.objects.appearance import CUES, MATCHES
+from losh.bases.objects.appearance import CUES
 from losh.bases.objects.inputs import FOUND, Object, Question, head_of, read
 from losh.core.media.masks import box_within
 from losh.short_text.classes import names
 from losh.short_text.things import WORN_OR_CARRIED
+from losh.short_text.wording import count_of
 from losh.short_text.words import DETERMINERS
 
-THERE, BRIEF = 0.8, 0.5
-"""Something of the named kind is there if either detector has this confidence in it, and it is
+CONFIDENT, MAX_ABSENCE = 0.8, 0.5
+"""An object is surely of the named kind if either detector has this confidence in it, and it is
 absent from at most this share of the key frames."""
 RESEMBLES = -0.3
 """The cue `kind` from which SigLIP finds the named thing about as likely as any class."""
@@ -22,31 +19,15 @@ AGREES = -0.05
 """The cue `kind` from which no class fits better, but for rounding."""
 HOLDS = 0.7
 """Share of a box within another, whose crop then shows it: SigLIP calls a table after its cake."""
-LEAST_SCORE = 0.005
-"""Stands for the phrase detector's score of an object that it has not found."""
 LEAD = 3.0
-"""In `odds_of`, a lead that decides between two objects."""
+"""The lead in the presence classifier's log odds that decides between two objects."""
 UNLIKE = -1.2
 """The cue `kind` below which a thing is not of the named kind, whatever else is in view."""
 
 
-def odds_of(one: Object, things: tuple[str, ...], phrase_score: float, searched: int) -> float:
-    """Return the evidence that an object is of a named kind: log odds, and 0 or more if it is.
-
-    The weights are those of a logistic regression on the best object of each sentence. Its offset
-    is raised by 0.75, so that in doubt a thing gets a mask. The weight of `searched` refuses absent
-    things in photos and clips about equally often. docs/results.md gives the data.
-
-    Args:
-        one: with SigLIP's cues.
-        phrase_score: the phrase detector's own, 0 to 1; 0 if it has not looked.
-        searched: the frames in which it has looked. The more, the higher a false score gets.
-    """
-    by_phrase = 1.45 * logit(max(phrase_score, LEAST_SCORE)) - 0.45 * log(max(searched, 1))
-    by_class = 8.8 * one.confidence * names(things, one.label)
-    # The better of the long and the short text: a wrong detail does not make a thing absent.
-    matches = np.reshape(one.cues, (2, -1))[:, [CUES.index(name) for name in MATCHES]]
-    return float(7.15 + by_phrase + by_class + 2.7 * matches.mean(1).max())
+def means_several(sentence: str) -> bool:
+    """Whether a sentence has a plural noun or a count."""
+    return bool(read(sentence).flag("plural") or count_of(sentence))
 
 
 def is_named(one: Object, things: tuple[str, ...]) -> bool:
@@ -72,7 +53,7 @@ def _by_odds(question: Question) -> list[bool]:
     things, odds = read(question.long).things, {one: one.odds or 0.0 for one in question.objects}
     least = min(0, max(odds.values()) - LEAD)
     named = [odds[one] for one in odds if is_named(one, things) and one.label != "person"]
-    lasts = any(odds[one] >= 0 and one.motion.absence <= BRIEF for one in odds)
+    lasts = any(odds[one] >= 0 and one.motion.absence <= MAX_ABSENCE for one in odds)
 
     def may_be(one: Object) -> bool:
         if one.confidence and names(things, one.label):
@@ -99,8 +80,8 @@ def _beside_sure(question: Question) -> list[bool]:
     """
     things, objects = read(question.long).things, question.objects
     named = [one for one in objects if is_named(one, things)]
-    sure = [o for o in named if max(o.confidence * names(things, o.label), o.found) >= THERE]
-    sure = [one for one in sure if one.motion.absence <= BRIEF]
+    sure = [o for o in named if max(o.confidence * names(things, o.label), o.found) >= CONFIDENT]
+    sure = [one for one in sure if one.motion.absence <= MAX_ABSENCE]
     # The phrase detector does not say which of several things it found.
     each = all(any(names((thing,), one.label) for one in sure) for thing in things)
     if not (things and sure and (each or len(things) == 1)):
@@ -133,7 +114,7 @@ def confirmed(
     reading, objects = read(question.long), question.objects
     things = [i for i in seen if objects[i].confidence and objects[i].label != "person"]
     named = [i for i in things if names(reading.things, objects[i].label)]
-    sure = [i for i in named if objects[i].confidence >= THERE]
+    sure = [i for i in named if objects[i].confidence >= CONFIDENT]
     if not (sure and reading.flag("plural") and len(reading.things) == 1):
         return {}
     classes: dict[int, str] = {}

@@ -5,7 +5,7 @@ Nothing slow is imported: `losh predict` reads this before it checks its argumen
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
 
@@ -20,6 +20,7 @@ from losh.networks.pretrained.prompts import Prompt, Sighting
 if TYPE_CHECKING:
     from losh.masking.candidates.key_frames import KeyFrames
     from losh.masking.candidates.regions import Region
+    from losh.networks.pretrained.detectors import Detection
 
 Expressions = Sequence[tuple[str, str]]
 """(long, short) expressions."""
@@ -45,6 +46,10 @@ class Candidate:
     """Where SAM 2 starts to follow it. Empty if `masks` is its whole track. Not stored."""
     confidences: dict[int, float] = field(default_factory=dict, compare=False, repr=False)
     """By frame, 0 to 1: SAM 2's confidence in the masks that it has followed. Not stored."""
+    detections: Mapping[int, Sequence[Detection]] = field(
+        default_factory=dict, compare=False, repr=False
+    )
+    """Of a plural's candidate, all that the class detector found, by key frame. Not stored."""
 
     @classmethod
     def of(cls, regions: Sequence[Region], count: int) -> Candidate:

@@ -15,7 +15,7 @@ from statistics import fmean
 
 import numpy as np
 
-from losh.bases.objects.inputs import read
+from losh.bases.objects.kinds import means_several
 from losh.core.media.masks import share_within, union
 from losh.masking.candidates.association import Tracklet, distinct, is_same, joined
 from losh.masking.candidates.candidate import Candidate, votes_of
@@ -25,7 +25,7 @@ from losh.masking.candidates.regions import Region
 from losh.masking.candidates.rules import salience
 from losh.masking.tracking.thresholds import PART, WEAKER
 from losh.short_text.classes import names
-from losh.short_text.wording import count_of, things_of
+from losh.short_text.wording import things_of
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""
@@ -45,12 +45,8 @@ def propose_scene(
     things = [things_of(sentence) for sentence in sentences]
     search = _Search(proposer, {*chain(*things)}, count)
     return [
-        search.candidates(*pair) for pair in zip(things, map(_is_plural, sentences), strict=True)
+        search.candidates(*pair) for pair in zip(things, map(means_several, sentences), strict=True)
     ]
-
-
-def _is_plural(sentence: str) -> bool:
-    return bool(read(sentence).flag("plural") or count_of(sentence))
 
 
 class _Search:
@@ -78,7 +74,7 @@ class _Search:
             self.by_phrases[phrases] = self.proposer.link(distinct(hits), self.searched)
         hits += chain(*self.by_phrases[phrases])  # association may have trimmed them
         by_class, by_phrase = joined(
-            [_as_named(seen, labels) for seen in self.by_class], self.by_phrases[phrases]
+            [_as_named(seen, labels, is_plural) for seen in self.by_class], self.by_phrases[phrases]
         )
 
         def candidate(seen: Tracklet, searched: int, **cues: float) -> Candidate:
@@ -97,6 +93,11 @@ class _Search:
             kept += [seen for seen in sure if seen not in kept]
         kept += _most_salient(others, OTHERS)
         proposed = [candidate(seen, len(self.proposer.frames), classed=1) for seen in kept]
+        # The class detector cannot judge the tracks of a kind that it has missed.
+        known = self._labels_of({*things} - {*phrases})
+        for one in proposed:
+            if is_plural and (not phrases or one.label in known):
+                one.detections = self.proposer.detected
         proposed += [candidate(s, len(self.searched)) for s in _most_salient(by_phrase, self.most)]
         is_sure = any(one.confidence >= 1 for one in hits)  # a score reached SURE_PHRASE
         if phrases and not is_sure and not any(map(self.proposer.score_of, labels)):
@@ -134,8 +135,12 @@ def _most_salient(objects: list[Tracklet], most: int) -> list[Tracklet]:
     return [objects[i] for i in order]
 
 
-def _as_named(seen: Tracklet, labels: Collection[str]) -> Tracklet:
-    """Give an object the class that a sentence names, if that has half the votes of the first."""
+def _as_named(seen: Tracklet, labels: Collection[str], is_plural: bool) -> Tracklet:
+    """Give an object the class that a sentence names, if that has half the votes of the first.
+
+    Association can link a person to the bicycle that they pass. A plural may track each region, so
+    it drops those of things from a person, and those of people from a thing.
+    """
     scores = [{region.label: region.confidence, **dict(region.aliases)} for region in seen]
     votes = Counter[str]()
     for of_region in scores:
@@ -144,7 +149,13 @@ def _as_named(seen: Tracklet, labels: Collection[str]) -> Tracklet:
     if 2 * votes[label] < max(votes.values()):
         return seen
     surest = max(of_region.get(label, 0) for of_region in scores)
-    return [replace(one, label=label, confidence=min(one.confidence, surest)) for one in seen]
+    return [
+        replace(one, label=label, confidence=min(one.confidence, surest))
+        for one, own in zip(seen, scores, strict=True)
+        if not is_plural
+        or (one.label == "person") == (label == "person")
+        or own.get(label, 0) >= SURE
+    ] or seen
 
 
 def _wholes(candidates: list[Candidate], labels: Collection[str]) -> list[Candidate]:

@@ -4,33 +4,47 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from math import exp
+from math import exp, inf
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import torch
+from scipy.special import expit, logit
 
 from losh.bases.objects.answers import PRESENT, Answer, answer
 from losh.bases.objects.appearance import (
+    CUES,
     Looks,
     colour_shares,
     cues_of,
 )
 from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
 from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
-from losh.bases.objects.kinds import HOLDS, THERE, confirmed, contenders, is_named, odds_of
+from losh.bases.objects.kinds import (
+    CONFIDENT,
+    HOLDS,
+    RESEMBLES,
+    confirmed,
+    contenders,
+    is_named,
+    means_several,
+)
 from losh.bases.objects.network import ChooserNetwork
+from losh.bases.objects.presence import Evidence, presence_odds
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import area, box_within, decode
-from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
+from losh.core.params.zero_shot import ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
+from losh.masking.candidates.exact import exact_selection
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.neighbours import SURE
 from losh.masking.candidates.regions import NOISE, embed
 from losh.masking.candidates.scene import SUREST
+from losh.masking.candidates.selection import Selection
+from losh.masking.tracking.thresholds import SURE_DETECTION
 from losh.networks.pretrained.siglip import VIEWS, load_matcher
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.things import ALL, BODY_PARTS, CLOTHES
@@ -40,6 +54,8 @@ from losh.short_text.words import DETERMINERS
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 LOOKS = 3
 """Regions of an object of the named kind that SigLIP sees."""
+FITTED_THRESHOLD = ZeroShotParams.model_fields["absent_below"].default
+"""The value of `zero_shot.absent_below` at which the fitted thresholds apply unchanged."""
 
 
 def chooser_file(name: str) -> Path:
@@ -69,23 +85,25 @@ class TrainedChooser:
         """See Chooser. Regions without a label take part only if nothing else fits.
 
         Training sees few of them, and a close-up of a shirt looks more like "black shirt" than the
-        person who is meant.
+        person who is meant. The options that were judged have their `Evidence` among their cues.
         """
         long = sentence[0]
         if not candidates:
             return Ranking(long, [], fits=False)
         labelled = [one for one in candidates if one.label]
         every = [*labelled, *(one for one in candidates if not one.label)]
-        result, classes, odds = self._answer(sentence, labelled or every, frames)
+        result, classes, evidence = self._answer(sentence, labelled or every, frames)
         if not result.chosen and len(result.if_present) < len(every):
-            result, classes, odds = self._answer(sentence, every, frames)
+            result, classes, evidence = self._answer(sentence, every, frames)
         for i, label in classes.items():
             regions = tuple(replace(region, label=label) for region in every[i].regions)
             every[i] = replace(every[i], regions=regions)
-        if self.params.absent_below == NEVER_ABSENT:
-            result = replace(result, present=1.0)
-        elif odds < 0:
-            result = replace(result, present=min(result.present, PRESENT * exp(odds)))
+        for i, own in enumerate(evidence):
+            every[i] = replace(every[i], cues=every[i].cues | own._asdict())
+        odds = presence_odds(evidence, means_several(long)) if read(long).things else inf
+        if exact := exact_selection(long, every[: len(evidence)], classes):
+            result = _as_selected(long, result, exact)
+        result = replace(result, present=self._presence(result.present, odds))
         _note_missed_part(long, [every[i] for i in result.chosen])
         if _means_all(long, every, result.chosen):
             for i in result.chosen:
@@ -93,13 +111,23 @@ class TrainedChooser:
         scores = np.pad(result.probabilities, (0, len(every) - len(result.if_present)))
         return Ranking.of(long, every, scores.tolist(), result.chosen)
 
+    def _presence(self, fits: float, odds: float) -> float:
+        """Return the probability that a sentence means anything; below `PRESENT` it is refused.
+
+        `zero_shot.absent_below` shifts both thresholds by its distance from the default.
+
+        Args:
+            fits: the network's probability that some object fits the whole sentence.
+            odds: the presence classifier's log odds that the named kind is in view.
+        """
+        shift = self.params.absent_below - FITTED_THRESHOLD
+        fits = float(expit(logit(np.clip(fits, 1e-9, 1 - 1e-9)) - shift))
+        return fits if odds >= shift else min(fits, PRESENT * exp(odds - shift))
+
     def _answer(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
-    ) -> tuple[Answer, dict[int, str], float]:
-        """Return the network's answer, the classes that SigLIP has `confirmed`, and the best odds.
-
-        The odds are 0 if the sentence names no kind.
-        """
+    ) -> tuple[Answer, dict[int, str], list[Evidence]]:
+        """Return the network's answer, the classes that SigLIP has `confirmed`, and evidence."""
         model, vectors, config = self.loaded()
         objects = [object_of(one, frames) for one in candidates]
         searched = any("found" in one.cues for one in candidates)
@@ -117,16 +145,15 @@ class TrainedChooser:
             one.cues = tuple(cues[shown.index(i)] if i in shown else cues.min(0))
         classes = confirmed(question, shown, lambda i, j: _is_nested(candidates[i], candidates[j]))
         for i, label in classes.items():
-            objects[i].label, objects[i].confidence = label, max(objects[i].confidence, THERE)
-        odds = [
-            odds_of(
-                one, things, found.cues.get("phrase_score", 0), int(found.cues.get("searched", 0))
-            )
+            objects[i].label, objects[i].confidence = label, max(objects[i].confidence, CONFIDENT)
+        evidence = [
+            Evidence.of(one, things, *(found.cues.get(x, 0) for x in ("phrase_score", "searched")))
             for one, found in zip(objects, candidates, strict=True)
         ]
-        for one, own in zip(objects, odds, strict=True):
-            one.odds = own
-        return answer(model, vectors, [question])[0], classes, max(odds) if things else 0.0
+        for one, own in zip(objects, evidence, strict=True):
+            one.odds = own.odds
+        result = answer(model, vectors, [question])[0]
+        return _without_false_people(result, objects, candidates), classes, evidence
 
     @property
     def word_encoder(self) -> str:
@@ -167,6 +194,34 @@ def _load(
     }
     require_encoders(path, config, versions)
     return model, WordVectors(words), config
+
+
+def _without_false_people(
+    result: Answer, objects: Sequence[Object], candidates: Sequence[Candidate]
+) -> Answer:
+    """Leave out of a plural the people whom the detector always doubts, if SigLIP does so too.
+
+    The network takes whatever lasts, such as a signboard. A true person is nearly always sure in
+    some key frame, even if small. Other classes are not, so they stay.
+    """
+    is_person = np.array([one.label == "person" for one in objects])
+    is_sure = np.array([one.score >= SURE_DETECTION for one in candidates])
+    resembles = np.array([one.cues[CUES.index("kind")] >= RESEMBLES for one in objects])
+    if not (result.several and (is_person & is_sure)[result.chosen].any()):
+        return result
+    is_false = is_person & ~is_sure & ~resembles
+    return replace(result, if_present=np.where(is_false, 0, result.if_present))
+
+
+def _as_selected(sentence: str, result: Answer, exact: Selection) -> Answer:
+    """Put an exact selection in place of the network's answer, and print its notes."""
+    for note in exact.notes:
+        print(f'note: "{sentence}": {note}', file=sys.stderr)
+    if not exact.chosen:
+        return replace(result, present=0.0)
+    scores = np.array(exact.scores)
+    scores[exact.chosen] = 1
+    return Answer(scores, 1.0, several=True)
 
 
 def _means_all(sentence: str, candidates: Sequence[Candidate], chosen: Sequence[int]) -> bool:

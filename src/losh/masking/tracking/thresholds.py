@@ -49,3 +49,11 @@ APART = 0.1
 """IoU below which a track is not on its tracklet's detection. A poor outline stays above it."""
 JOINED = 0.7
 """IoU above which two tracks have met. Two passes over one object rarely differ by more."""
+
+# Support of a plural's tracks
+
+SURE_DETECTION = 0.9
+"""Score from which a detection counts as of its class, whatever else is seen there. DETR gives most
+people 0.97 or more, also small ones, and a signboard up to 0.82."""
+VISIBLE = 0.5
+"""Share of its smallest detection below which an object is too far or too hidden to be detected."""

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from losh.core.media.masks import Rle, share_within, union
+from losh.core.media.masks import Rle, area, share_within, union
 from losh.core.media.videos import Video
 from losh.errors import UserError
 from losh.masking.candidates.candidate import ONE_OF_ALL, Candidate, Target
@@ -11,6 +11,7 @@ from losh.masking.candidates.neighbours import SURE
 from losh.masking.tracking.correcting import share_out
 from losh.masking.tracking.follower import Follower
 from losh.masking.tracking.instances import instances
+from losh.masking.tracking.support import supported_part
 from losh.networks.pretrained.prompts import Prompt
 
 
@@ -68,15 +69,38 @@ def follow_candidates(follower: Follower, candidates: Sequence[Candidate]) -> li
 
 
 def _distinct(follower: Follower, group: list[Candidate]) -> list[Candidate]:
-    """Return tracked candidates as `instances`; all of a class are followed by those left over."""
+    """Return a plural's tracked candidates as `instances`, each only where its kind is detected.
+
+    All of a class are followed by those left over.
+    """
     if len(group) < 2 or not all(one.prompts for one in group):
         return group
-    count = len(group)
+    count, labels = len(group), _detected_as(group)
+    group = _supported(group, labels)
     if all(one.cues.get(ONE_OF_ALL) == count for one in group):
-        group = group + follow_candidates(follower, _left_over(group))
+        group = group + _supported(follow_candidates(follower, _left_over(group)), labels)
     tracks = instances([o.masks for o in group], [{p.frame for p in o.prompts} for o in group])
     kept = [_with_masks(*pair, follower) for pair in zip(group, tracks, strict=True)]
     return kept[:count] + [one for one in kept[count:] if any(one.masks)]
+
+
+def _detected_as(group: list[Candidate]) -> set[str]:
+    """Return the classes that the detector has given to a plural's members: a car may be a bus."""
+    return {one.label for one in group} | {
+        found.label
+        for one in group
+        for region in one.regions
+        for found in one.detections.get(region.frame, ())
+        if found.box == region.detected and (found.label == "person") == (one.label == "person")
+    }
+
+
+def _supported(group: list[Candidate], labels: set[str]) -> list[Candidate]:
+    def masks(one: Candidate) -> list[Rle | None]:
+        smallest = min(area(region.mask) for region in one.regions)
+        return supported_part(one.masks, one.detections, labels, smallest)
+
+    return [replace(one, masks=masks(one)) if one.detections else one for one in group]
 
 
 def _left_over(group: list[Candidate]) -> list[Candidate]:
