@@ -35,6 +35,15 @@ def test_the_kind(sentence, kinds):
     assert [one.kind for one in parse(sentence).phrases] == kinds
 
 
+def test_a_number_after_the_noun_is_no_count():
+    assert parse("suitcase at 4").unread == ("4",) and parse("man on right 15").unread == ("15",)
+
+
+def test_everyone_is_all_people():
+    [phrase] = parse("everyone except the leftmost person").phrases
+    assert (phrase.kind, phrase.several, len(phrase.exceptions)) == ("person", True, 1)
+
+
 def test_all_but_some_of_a_kind_is_no_inverse_mask():
     assert inverse_of("all but the two largest") is None
     assert inverse_of("everything but the two largest") == "the two largest"

@@ -50,8 +50,8 @@ class Draft:
     """See `Phrase`. "The largest and smallest cell" has two picks, and gives two phrases."""
 
     start: int
-    parent: Draft | None = None
     role: str = "subject"
+    """Or "landmark", "exception" or "among"."""
     kind: str = ""
     words: list[str] = field(default_factory=list)
     denied: list[str] = field(default_factory=list)

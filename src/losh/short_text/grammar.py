@@ -9,13 +9,13 @@ import re
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import lru_cache
-from typing import Any
 
 from losh.short_text import words as lists
 from losh.short_text.drafts import Draft, Pick
 from losh.short_text.meaning import (
     Both,
     Comparison,
+    Condition,
     Degree,
     Line,
     Not,
@@ -110,7 +110,7 @@ def parse(sentence: str, own: Collection[str] = ()) -> Sentence:
 @lru_cache(maxsize=2**12)
 def _parse(sentence: str, own: frozenset[str]) -> Sentence:
     reader = _Reader(tokens_of(sentence, own), len(things_of(sentence)))
-    phrases = reader.joined(None, "subject")
+    phrases = reader.joined("subject")
     kind = next((one.kind for one in phrases if one.kind), "")
     return Sentence(
         tuple(replace(one, kind=one.kind or kind, when=reader.when) for one in phrases),
@@ -142,7 +142,7 @@ def _region(spot: Spot, share: float, is_vague: bool = False) -> Region:
         return (0, 1) if at is None else (at * (1 - size), at * (1 - size) + size)
 
     (left, right), (top, bottom) = span(spot.x), span(spot.y)
-    return Region(*(round(side, 9) for side in (left, top, right, bottom)), is_vague=is_vague)
+    return Region(round(left, 9), round(top, 9), round(right, 9), round(bottom, 9), is_vague)
 
 
 class _Reader:
@@ -150,6 +150,7 @@ class _Reader:
 
     def __init__(self, tokens: list[Token], things: int) -> None:
         self.things = things
+        """How many kinds `things_of` finds, which knows what people wear and hold."""
         self.tokens, self.text = tokens, "".join(f"{token.plain} " for token in tokens)
         self.at, self.depth, self.when = 0, 0, ""
         self.unread: list[str] = []
@@ -171,18 +172,18 @@ class _Reader:
     def doubt(self, start: int, reading: str) -> None:
         self.doubts.append(f'"{" ".join(self.typed(start))}" is taken {reading}')
 
-    def joined(self, parent: Draft | None, role: str) -> list[Phrase]:
+    def joined(self, role: str) -> list[Phrase]:
         """Read phrases that "and" joins."""
-        drafts = [self.draft(parent, role)]
+        drafts = [self.draft(role)]
         while self._begins_another(drafts[-1]) and self.take(r"(?:(?:,|and|or|nor|also) )+"):
-            drafts.append(self.draft(parent, role))
+            drafts.append(self.draft(role))
         for one, later in zip(drafts[-2::-1], drafts[:0:-1], strict=True):
             if not one.is_past_noun:
                 one.share(later)
         return [phrase for one in drafts for phrase in one.phrases(self.doubts)]
 
-    def draft(self, parent: Draft | None, role: str) -> Draft:
-        draft = Draft(self.at, parent, role)
+    def draft(self, role: str) -> Draft:
+        draft = Draft(self.at, role)
         self.depth += 1
         while self.at < len(self.text) and not self._ends(draft):
             start, had = self.at, draft.is_specific and draft.has_noun and len(draft.clauses) + 1
@@ -248,11 +249,11 @@ class _Reader:
 
     def landmark(self, draft: Draft) -> Phrase:
         if self.take(r"(?:each other|one another|another|(?:all |any )?(?:the )?others?) "):
-            other = self.draft(draft, "landmark") if self._run(self.at, draft) else Draft(0)
+            other = self.draft("landmark") if self._run(self.at, draft) else Draft(0)
             return replace(other.phrases(self.doubts)[0], several=True)
         start, is_any = self.at, self.sees("an? ")
-        first, *_ = self.draft(draft, "landmark").phrases(self.doubts)
-        if self.sees("(?:and|or) the ") and draft.several:
+        first, *_ = self.draft("landmark").phrases(self.doubts)
+        if self.sees("(?:and|or) the "):
             self.doubt(start, "as the only landmark")
         return replace(first, several=True) if is_any and not first.order else first
 
@@ -323,7 +324,9 @@ class _Reader:
         draft.several, draft.last_words = draft.several or is_plural, []
         return words[last + len(number) :]
 
-    def graded(self, draft: Draft, order: Order, said: re.Match[str], plain: Any = None) -> None:
+    def graded(
+        self, draft: Draft, order: Order, said: re.Match[str], plain: Condition | None = None
+    ) -> None:
         """Add "large", "larger than X" or "largest"; `plain` is the condition of the first."""
         grade = (said["grade"] or "").strip()
         if grade in ("least", "less"):
@@ -346,7 +349,7 @@ class _Reader:
     )
     def _unknown(self, draft: Draft, said: re.Match[str]) -> None:
         self.unread += self.typed(said.start())
-        draft.several = draft.several or said[0].startswith("every") or draft.several
+        draft.several = True if said[0].startswith("every") else draft.several
 
     @_rule(rf"(?:behind|in front of|past|before|after|opposite|beyond|along) (?={_DET}(?!{_S} ))")
     def _unknown_relation(self, draft: Draft, said: re.Match[str]) -> None:
@@ -404,7 +407,7 @@ class _Reader:
     )
     def _except(self, draft: Draft, said: re.Match[str]) -> None:
         draft.settle()
-        for one in self.joined(draft, "exception"):
+        for one in self.joined("exception"):
             draft.kind = draft.kind or one.kind
             if one.words and not (one.geometry or one.denied) and one.kind in ("", draft.kind):
                 draft.denied = [" and ".join([*draft.denied, " ".join(one.words)])]
@@ -732,16 +735,16 @@ class _Reader:
 
     @_rule(r"(?:in )?between ")
     def _between(self, draft: Draft, said: re.Match[str]) -> None:
-        ends = [self.draft(draft, "landmark")]
+        ends = [self.draft("landmark")]
         if self.take("and "):
-            ends.append(self.draft(draft, "landmark"))
+            ends.append(self.draft("landmark"))
             if not ends[0].is_past_noun:
                 ends[0].share(ends[1])
         draft.add(Relation("between", tuple(p for one in ends for p in one.phrases(self.doubts))))
 
     @_rule(rf"(?:(?:out )?of|(?:from )?among(?:st)?) (?={_DET}|\d+ )")
     def _among(self, draft: Draft, said: re.Match[str]) -> None:
-        whole, *others = self.draft(draft, "among").phrases(self.doubts)
+        whole, *others = self.draft("among").phrases(self.doubts)
         if others or (draft.kind and whole.kind not in ("", draft.kind)):
             self.unread += self.typed(said.start())
             return
@@ -829,6 +832,10 @@ class _Reader:
         if said[1] == "both" and (draft.has_noun or self.sees(r".*\band (?:the|most) ")):
             return None
         count = int(said[1]) if (said[1] or "").isdigit() else 2 if said[1] else 1
+        before = self.text[: said.start()].split()[-1:]
+        is_label = draft.kind and not (draft.joint or before == ["the"] or draft.picks[-1].ranks)
+        if is_label or before == ["at"] or self.sees(f"of (?!{_DET}|them )"):  # "the bag at 4"
+            return False
         if not count or draft.pick.count or draft.denies:
             return False
         draft.picks[-1].count, draft.joint = count, ""
@@ -836,10 +843,12 @@ class _Reader:
 
     @_rule(
         r"(?P<every>all|every|each|any|everything|anything|whatever|whichever) "
+        r"|(?P<people>every(?:one|body)) "
         r"|(?P<many>ones|objects|things|items|those|these|them) |(?:one|object|thing|item) "
     )
     def _pronoun(self, draft: Draft, said: re.Match[str]) -> None:
-        draft.is_every |= bool(said["every"])
+        draft.is_every |= bool(said["every"] or said["people"])
+        draft.kind = draft.kind or "person" * bool(said["people"])
         draft.several = bool(draft.several or said.lastgroup)
         if not said["every"] and not (
             said[0] in ("those ", "these ") and self._run(self.at, draft)

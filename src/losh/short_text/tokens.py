@@ -123,9 +123,9 @@ def tokens_of(sentence: str, own: Collection[str] = ()) -> list[Token]:
     while 0 < first < start and words[first - 1].lower in {"of", "the", "at", "to", "out"}:
         first -= 1
     typed: list[str] = []
-    for word in (*words[start:], *words[first:start]):
-        typed += [","] * (first < start and word is words[first])
-        typed += [*_split(word.lower), *[","] * word.text.endswith((",", ";"))]
+    for one in (*words[start:], *words[first:start]):
+        typed += [","] * (first < start and one is words[first])
+        typed += [*_split(one.lower), *[","] * one.text.endswith((",", ";"))]
     tokens: list[Token] = []
     for word, after in zip(typed, [*typed, ""][1:], strict=True):
         before = tokens[-1].plain if tokens else ""

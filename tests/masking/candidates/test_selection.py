@@ -199,6 +199,27 @@ def test_things_that_all_fall_before_plain_noise_are_not_the_camera():
     assert chosen("the cells that do not move", objects, pictures) == ([], "")
 
 
+@pytest.mark.parametrize(
+    ("text", "meant"),
+    [
+        ("the cells touching the left edge", [0]),
+        ("the cells that touch each other", [1, 2]),
+        ("the most isolated cell", [0]),
+        ("the cells moving towards the largest cell", [3]),
+        ("the cell that appears", [4]),
+        ("the second cell from the right at the start", [4]),
+        ("the rightmost cell at the end", [4]),
+    ],
+)
+def test_contact_and_time(text, meant):
+    resting = [
+        Candidate(1, [square(*at)] * 4) for at in ((10, 20, 10), (200, 300, 30), (240, 300, 10))
+    ]
+    coming = Candidate(1, [square(500 - 40 * t, 300, 10) for t in range(4)])
+    late = Candidate(1, [None, None, *[square(420, 400, 10)] * 2])
+    assert chosen(text, [*resting, coming, late])[0] == meant
+
+
 def test_a_picture_shows_no_motion_and_says_so():
     objects = [Candidate(1, [square(x, 100, x // 10)]) for x in (100, 200)]
     found, notes = chosen("the largest moving cell", objects)

@@ -164,7 +164,7 @@ class Judge(ABC):
         for k, j in enumerate(group.indices):
             t = group.measures.typical[j]
             other = group.measures.mask(j, t)
-            for i in np.flatnonzero(_box_gaps(own, group.measures, j)[:, t] <= 0):
+            for i in np.flatnonzero(_box_gaps(own, group.measures, j)[:, t] <= 0).tolist():
                 is_alike = own.areas[i, t] > 0.1 * group.measures.areas[j, t]
                 same[i, k] = is_alike and share_within(own.mask(i, t), other) > 0.5
         return same
@@ -206,7 +206,7 @@ class Judge(ABC):
         # "In the middle" and "at the edge" name no line, so more is a close call.
         is_half = {*low, *high} <= {0, 0.5, 1}
         holds, is_close = depth > 0.25, abs(depth - 0.125) < (0.375 if is_half else 1)
-        for axis in np.flatnonzero(high - low == 0.5):
+        for axis in np.flatnonzero(high - low == 0.5).tolist():
             lines, are_clear = self._lines(axis, own)
             if are_clear and lines.max() > 1:  # a grid's middle column is on neither side
                 off = (centres[:, axis] - own.frame[axis] / 2) / extents[:, axis]
@@ -291,7 +291,7 @@ class Judge(ABC):
             lead = values - sign * usual ** (1 / power)
         else:
             lead = values - sign * than ** (1 / power)
-        margin = tie
+        margin = np.full(len(values), tie)
         if order.measure in ("x", "y"):
             margin = own.side / 2
             if isinstance(than, Phrase):  # "the cell above the needle" is the next one
@@ -315,8 +315,8 @@ class Judge(ABC):
             sides = [(int(at), axis) for axis, at in enumerate((first.x, first.y)) if at in (0, 1)]
             if name != "touching" or (not sides and first != Spot()):
                 raise Unknown("it needs an object")
-            cut = own.is_cut.any(1)
-            holds = np.all([cut[:, *side] for side in sides], 0) if sides else cut.any((1, 2))
+            cut = own.is_cut.max(1)
+            holds = np.min([cut[:, *side] for side in sides], 0) if sides else cut.max((1, 2))
             return holds, holds * 1.0, none
         found = [self.landmark(one) for one in said.landmarks if isinstance(one, Phrase)]
         if len(groups := [group for group in found if group]) < len(found):
@@ -367,7 +367,7 @@ def _gaps(own: Measures, group: Group, able: np.ndarray) -> np.ndarray:
     gaps = np.full(len(own.objects), 2 * CONTACT)
     for k, j in enumerate(group.indices):
         apart = _box_gaps(own, group.measures, j)
-        for i in np.flatnonzero((apart < 2 * CONTACT).any(1) & able[:, k]):
+        for i in np.flatnonzero((apart < 2 * CONTACT).any(1) & able[:, k]).tolist():
             for t in np.argsort(apart[i])[:5]:
                 if apart[i, t] < 2 * CONTACT and gaps[i] > 1.5:
                     tree = _tree(pixels_of(group.measures.mask(j, t)))

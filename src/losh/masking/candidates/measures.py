@@ -131,7 +131,7 @@ class Measures:
         greys: list[list[float]] = [[] for _ in self.objects]
         step = -(-self.areas.shape[1] // 5)
         for t, grey in self._greys():
-            for i in np.flatnonzero(self.areas[:, t] > 0):
+            for i in np.flatnonzero(self.areas[:, t] > 0).tolist():
                 if t % step == 0 or not greys[i]:
                     greys[i].append(grey.T[*pixels_of(self.mask(i, t)).T].mean())
         if not any(greys):
@@ -166,7 +166,7 @@ class Measures:
         camera = self._camera()
         paths = np.einsum("tij,ntj->nti", camera[:, :, :2], self.centres) + camera[:, :, 2]
         self.has_camera_moved = bool(np.nanmax(abs(paths - self.centres)) > SHIFT * self.side.min())
-        is_whole, found = ~self.is_cut.any((2, 3)), []
+        is_whole, found = ~self.is_cut.max((2, 3)), []
         for i, own in enumerate(self.frames):
             side = self.side[i]
             path, least = _steadied(paths[i, own], own, max(2, SHIFT * side), side)
@@ -197,7 +197,7 @@ class Measures:
         maps, before, total = {}, None, np.eye(3)
         for t, grey in self._greys():
             grey = cv2.resize(grey, size, interpolation=cv2.INTER_AREA)
-            taken = np.zeros(grey.shape, np.uint8)
+            taken: np.ndarray = np.zeros(grey.shape, np.uint8)
             if masks := [mask for one in self.objects if (mask := one.masks[t])]:
                 whole = decode(union(masks)).astype(np.uint8) * 255
                 taken = cv2.resize(whole, size, interpolation=cv2.INTER_AREA)
