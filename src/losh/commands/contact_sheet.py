@@ -63,8 +63,8 @@ def _strips(
     """Yield a strip per instance, uint8 [h, WIDTH, 3]: frames from its first mask to its last."""
     visible = defaultdict(list)
     for t in video.annotated:
-        for instance, mask in reader.mask_codes(video, t).items():
-            if area(mask):
+        for instance, code in reader.mask_codes(video, t).items():
+            if area(code):
                 visible[instance].append(t)
     shown = {}
     for instance in texts:

@@ -37,7 +37,7 @@ def write_label_images(path: Path, job: Job) -> Iterator[Write]:
         areas = {one.track: np.count_nonzero(one.patch.pixels) for one in masked.boxed}
         for one in sorted(masked.boxed, key=lambda one: (-areas[one.track], -one.track)):
             labels[one.patch.box][one.patch.pixels] = one.track
-        overlaps += np.count_nonzero(labels) < sum(areas.values())
+        overlaps += bool(np.count_nonzero(labels) < sum(areas.values()))
         if is_stack:
             stack.write(labels, compression="zlib", software=MARK, metadata=None)
         else:

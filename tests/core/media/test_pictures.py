@@ -112,6 +112,11 @@ def test_pages_are_frames_in_any_order_of_axes(tmp_path, axes, options, note):
     assert np.array_equal(next(open_clip(path, start=3).frames()).image, images(path)[3])
 
 
+def test_colour_pages_are_frames_and_no_channels(tmp_path):
+    frames = np.stack([recorded(MOMENTS, 15, high) for high in (190, 90, 40)], -1)
+    assert np.array_equal(images(save(tmp_path / "a.tif", frames, imagej=True)), frames)
+
+
 def test_frames_that_were_appended_are_one_video_and_a_thumbnail_is_named(tmp_path):
     for frame in (*recorded(MOMENTS), np.zeros((8, 8), "u1")):
         save(tmp_path / "a.tif", frame, append=True)

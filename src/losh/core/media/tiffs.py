@@ -59,6 +59,8 @@ class Tiff:
         ] or file.series
         first = every[0]
         self._file, self._page, self.dtype = file, first.keyframe, np.dtype(first.dtype)
+        if self.dtype.kind == "c":
+            raise UserError(f"{path} has complex values: save their magnitude")
         # A program that appends frame after frame writes each as a series.
         self._series = [
             one for one in every if (one.shape, one.dtype) == (first.shape, first.dtype)
@@ -76,7 +78,8 @@ class Tiff:
         photometric, samples = self._page.photometric, self._page.samplesperpixel
         is_one_page = self.channels == samples and self._axes[-1] == "C"
         self.has_alpha = is_one_page and self._page.extrasamples[-1:] in ((1,), (2,))
-        self.is_rgb = is_one_page and photometric in (PHOTOMETRIC.RGB, PHOTOMETRIC.YCBCR)
+        is_jpeg = self._page.compression == tifffile.COMPRESSION.JPEG  # whose decoder gives RGB
+        self.is_rgb = is_one_page and (photometric == PHOTOMETRIC.RGB or (is_jpeg and samples == 3))
         self.is_inverted = photometric == PHOTOMETRIC.MINISWHITE
         self.palette = self._page.colormap if photometric == PHOTOMETRIC.PALETTE else None
         self.profile = bytes(self._page.tags.valueof("InterColorProfile", b""))
@@ -94,6 +97,8 @@ class Tiff:
         axes, shape = series.axes, series.shape
         if axes.endswith("QYX") and shape[-1] <= _FEW < min(shape[-3:-1]):
             axes = axes[:-3] + "YXC"  # as NumPy holds a picture
+        if axes.endswith("CYXS") and "T" not in axes:
+            axes = axes.replace("C", "Q")  # ImageJ's first guess; colour pictures are no channels
         others = [i for i, axis in enumerate(axes) if axis not in "YX" + _CHANNELS and shape[i] > 1]
         time = next((i for i in others if axes[i] == "T"), others[0] if others else None)
         if time is not None and axes[time] not in "TIQ":
@@ -131,7 +136,8 @@ class Tiff:
         numbers = np.arange(math.prod(self._shape[:outer])).reshape(self._shape[:outer])
         numbers = np.asarray(numbers[index[:outer]])
         pages = np.stack([self._decoded(series[int(number)]) for number in numbers.flat])
-        return pages.reshape(numbers.shape + self._shape[outer:])[(..., *index[outer:])]
+        within = (slice(None),) * outer + index[outer:]
+        return pages.reshape(numbers.shape + self._shape[outer:])[within]
 
     def _decoded(self, page: Any) -> np.ndarray:
         if page is None:
@@ -189,8 +195,8 @@ def open_tiff(path: Path) -> Iterator[Tiff]:
             file = stack.enter_context(tifffile.TiffFile(path))
             names = {*re.findall(r'FileName="([^"]*)"', file.ome_metadata or "")}
             if len(names) > 1 or file.is_mmstack:
-                alone = {"is_ome": len(names) < 2 and file.is_ome, "is_mmstack": False}
-                file = stack.enter_context(tifffile.TiffFile(path, **alone))
+                is_ome = len(names) < 2 and file.is_ome
+                file = stack.enter_context(tifffile.TiffFile(path, is_ome=is_ome, is_mmstack=False))
             tiff = Tiff(path, file)
         if len(names) > 1 and tiff.count > 1:
             tiff.notes.append("is one file of an OME set: each of its own pages is read as a frame")

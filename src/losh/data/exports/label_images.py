@@ -38,7 +38,8 @@ def read_label_images(source: Path) -> Export:
     if not source.is_dir():
         raise UserError(f"{source} is a file", "Name the folder of the pictures and label images")
     export = Export(source, is_of_classes=True)
-    pictures, labels = defaultdict(list), defaultdict(list)
+    pictures: dict[tuple[str, ...], list[Path]] = defaultdict(list)
+    labels: dict[tuple[str, ...], list[Path]] = defaultdict(list)
     for file in export.files(*STILLS):
         if not _BYPRODUCT.search(file.stem):
             key, is_label = _key(file.relative_to(source.resolve()))
