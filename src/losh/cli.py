@@ -10,7 +10,7 @@ import sys
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Literal, NoReturn
+from typing import Annotated, Any, Literal, NoReturn
 
 import typer
 
@@ -240,6 +240,14 @@ def predict(
             metavar="NAME=SUBJECT", help="another name for a subject that the model was trained on"
         ),
     ] = None,
+    scale: Annotated[
+        str | None,
+        Network(
+            metavar="NUMBER|whole",
+            help="for models of my_videos: pixels of the network's input per pixel of the frame, "
+            "in tiles; whole: all of the frame at once (default: chosen by the model)",
+        ),
+    ] = None,
 ) -> None:
     """Mask what sentences refer to in a video, a picture, or a folder of them.
 
@@ -251,7 +259,9 @@ def predict(
     if not all(name.strip() and subject.strip() for name, _, subject in pairs):
         raise UserError("--alias needs two names", 'Write it as --alias "vocal cord=vocal fold"')
     aliases = {"aliases": {name: subject for name, _, subject in pairs}} if pairs else {}
-    chosen = Settings(rule, threshold, chunk, mode, refine, zero_shot | aliases, quality)
+    chosen = Settings(
+        rule, threshold, chunk, mode, refine, zero_shot | aliases, quality, _number(scale)
+    )
     if zero_shot and model not in (None, settings.READY_MODEL):
         option = "--chooser" if chooser else "--key-frames"
         raise UserError(f"{option} is for losh_sam2, not for {model}", "Leave one of them out")
@@ -271,6 +281,14 @@ def predict(
     request = replace(request, classes=[*map(str.strip, _as_typed(classes))], polygons=polygons)
     if not run_predict(request, table, model, chosen, stills):
         raise typer.Exit(1)
+
+
+def _number(text: str | None) -> Any:
+    """Return a number as one, and a word as it is."""
+    try:
+        return text if text is None else float(text)
+    except ValueError:
+        return text
 
 
 def _as_typed(texts: list[str] | None) -> list[str]:

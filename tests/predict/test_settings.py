@@ -8,6 +8,7 @@ from fixtures.repository import WHOLE_PARAMS
 
 import losh
 from losh.core.params import ZeroShotParams
+from losh.errors import UserError
 from losh.predict.settings import FOR_OWN_VIDEO, UNLESS_TUNED
 
 SECTION = "zero_shot:\n  sam2_step: 1\n"
@@ -85,3 +86,17 @@ def test_an_alias_reaches_the_settings(command, scripted, place):
     assert "two names" in command(f"{words} cord", 1).err
     command(f"{words} 'vocal cord=vocal fold'")
     assert scripted.settings.zero_shot == {"aliases": {"vocal cord": "vocal fold"}}
+
+
+@pytest.mark.parametrize(("typed", "scale"), [("0.5", 0.5), ("whole", "whole")])
+def test_a_scale_reaches_the_settings(command, scripted, place, typed, scale):
+    words = f"{place}/clip box --masks m --scale"
+    for wrong in "0", "9", "nan", "half":
+        assert "scale is" in command(f"{words} {wrong}", 1).err
+    command(f"{words} {typed}")
+    assert scripted.settings.scale == scale
+
+
+def test_a_scale_reaches_the_model(place):
+    with pytest.raises(UserError, match="at a scale"):
+        losh.load(place / "model.safetensors", settings=losh.Settings(scale=1))

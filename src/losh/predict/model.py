@@ -52,6 +52,7 @@ class Model:
             chunk=settings.chunk,
             refine=settings.refine,
             zero_shot=settings.zero_shot_params,
+            scale=settings.scale,
         )
         self.segmenter = make_segmenter(path, device, options)
         self.device, self.settings = device, settings

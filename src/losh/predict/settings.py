@@ -55,6 +55,10 @@ class Settings:
     """Keys of the section zero_shot, which override those of ./params.yaml."""
     quality: Quality | None = None
     """best: SAM 2 at full size, in every frame. None: as zero_shot.quality; best on CUDA only."""
+    scale: float | Literal["whole"] | None = None
+    """A model of my_videos: pixels of the network's input per pixel of the frame, in tiles; whole:
+    the whole frame at once. None: chosen by the model.
+    """
 
     def __post_init__(self) -> None:
         for name, value, choices in (("rule", self.rule, Rule), ("mode", self.mode, Mode)):
@@ -68,6 +72,10 @@ class Settings:
             raise UserError(f"threshold is {self.threshold}", "Give a number from 0 to 1")
         if self.chunk is not None and self.chunk < 1:
             raise UserError(f"chunk is {self.chunk}", "Give a number of frames, at least 1")
+        is_number = isinstance(self.scale, int | float) and 0 < self.scale <= 8
+        if not is_number and self.scale not in (None, "whole"):
+            what = f"scale is {self.scale!r}"
+            raise UserError(what, "Give a number above 0 and at most 8, or whole")
         if self.zero_shot:
             _check_zero_shot(self.zero_shot, "settings")
 

@@ -68,13 +68,13 @@ def test_a_rare_object_sets_the_limits_and_noise_does_not(tmp_path):
     assert contrast(rare, labels) > 200 and np.median(rare) < 15 and np.median(empty) < 40
 
 
-def test_a_clip_that_fades_is_stretched_as_a_whole(tmp_path):
-    frames = np.stack([recorded(LABELS, 100, high, "u2") for high in (900, 500)])
+def test_a_clip_that_brightens_is_stretched_as_a_whole(tmp_path):
+    frames = np.stack([recorded(LABELS, 100, high, "u2") for high in (500, 900)])
     for t, frame in enumerate(frames):
         save(tmp_path / f"frames/{t}.png", frame)
-    bright, faded = images(save(tmp_path / "a.tif", frames))
+    faded, bright = images(save(tmp_path / "a.tif", frames))
     assert contrast(faded, LABELS) == pytest.approx(contrast(bright, LABELS) / 2, abs=3)
-    assert np.array_equal(images(tmp_path / "frames"), [bright, faded])
+    assert np.array_equal(images(tmp_path / "frames"), [faded, bright])
 
 
 def test_a_deep_photo_keeps_its_colours(tmp_path):
