@@ -81,12 +81,19 @@ def test_a_higher_threshold_refuses_more(choose, absent_below, fits):
 
 
 @pytest.mark.parametrize(
-    ("text", "count", "fits"),
-    [("the goats", 6, True), ("the goats", 3, False), ("a goat", 6, False)],
+    ("text", "count", "odds", "kind", "fits"),
+    [
+        ("the goats", 6, 1 / 5, 0, True),
+        ("the goats", 6, 1 / 7, 0, False),
+        ("the goats", 3, 1 / 2, 0, False),
+        ("the goats", 6, 1 / 5, -1, False),
+        ("a goat", 6, 1 / 5, 0, False),
+    ],
+    ids=["many", "too weak", "too few", "unlike", "singular"],
 )
-def test_the_weak_hits_of_a_plural_add_up(choose, text, count, fits):
-    hits = [hit(20 * i, -log(5)) for i in range(count)]
-    assert bool(choose(text, hits, [1] * count)) == fits
+def test_the_weak_hits_of_a_plural_add_up(choose, text, count, odds, kind, fits):
+    hits = [hit(20 * i, log(odds)) for i in range(count)]
+    assert bool(choose(text, hits, [1] * count, kind=kind)) == fits
 
 
 def test_what_no_detector_takes_for_the_kind_does_not_add_up(choose):

@@ -12,12 +12,15 @@ from scipy.special import logit, logsumexp
 
 from losh.bases.objects.appearance import CUES, MATCHES
 from losh.bases.objects.inputs import Object
+from losh.bases.objects.kinds import RESEMBLES
 from losh.short_text.classes import names
 
-WEIGHTS = (7.15, 1.45, -0.45, 8.8, 2.7)
+WEIGHTS = (7.28, 1.45, -0.45, 9.2, 2.84)
 """Of `Evidence.features`, for the default detectors and matcher."""
 LEAST_SCORE = 0.005
 """Stands for the phrase detector's score of an object that it has not found."""
+MANY = 4
+"""Hits from which a plural's odds add up. In clutter, an absent noun gets up to three."""
 
 
 class Evidence(NamedTuple):
@@ -52,22 +55,19 @@ class Evidence(NamedTuple):
         """The log odds that the candidate is of the kind."""
         return float(np.dot(WEIGHTS, self.features))
 
-    @property
-    def is_hit(self) -> bool:
-        """Whether either detector has given it a score for the kind."""
-        return self.phrase_score > 0 or self.class_score > 0
-
 
 def odds_of(one: Object, things: tuple[str, ...], phrase_score: float, searched: int) -> float:
     """Return the log odds that an object is of a named kind; see `Evidence`."""
     return Evidence.of(one, things, phrase_score, searched).odds
 
 
-def presence_odds(candidates: Sequence[Evidence], is_plural: bool) -> float:
-    """Return the log odds that the kind is present: those of the best of one or more candidates.
+def presence_odds(objects: Sequence[Object], is_plural: bool) -> float:
+    """Return the log odds that the kind is present: the best `odds` of one or more objects.
 
-    A plural expects several hits, so their odds add up: ten weak ones weigh as one ten times as
-    strong.
+    If a plural has `MANY` hits of the phrase detector that resemble the kind to SigLIP, their odds
+    add up. An absent noun has weak hits too, but on things that SigLIP knows as something else.
     """
-    hits = [one.odds for one in candidates if is_plural and one.is_hit]
-    return max(*(one.odds for one in candidates), float(logsumexp(hits)) if hits else -np.inf)
+    odds = np.array([one.odds for one in objects], float)
+    is_hit = [one.found > 0 and one.cues[CUES.index("kind")] >= RESEMBLES for one in objects]
+    pooled = logsumexp(odds[is_hit]) if is_plural and sum(is_hit) >= MANY else -np.inf
+    return float(max(odds.max(), pooled))

@@ -92,15 +92,14 @@ class TrainedChooser:
             return Ranking(long, [], fits=False)
         labelled = [one for one in candidates if one.label]
         every = [*labelled, *(one for one in candidates if not one.label)]
-        result, classes, evidence = self._answer(sentence, labelled or every, frames)
+        result, classes, evidence, odds = self._answer(sentence, labelled or every, frames)
         if not result.chosen and len(result.if_present) < len(every):
-            result, classes, evidence = self._answer(sentence, every, frames)
+            result, classes, evidence, odds = self._answer(sentence, every, frames)
         for i, label in classes.items():
             regions = tuple(replace(region, label=label) for region in every[i].regions)
             every[i] = replace(every[i], regions=regions)
         for i, own in enumerate(evidence):
             every[i] = replace(every[i], cues=every[i].cues | own._asdict())
-        odds = presence_odds(evidence, means_several(long)) if read(long).things else inf
         if exact := exact_selection(long, every[: len(evidence)], classes):
             result = _as_selected(long, result, exact)
         result = replace(result, present=self._presence(result.present, odds))
@@ -126,8 +125,11 @@ class TrainedChooser:
 
     def _answer(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
-    ) -> tuple[Answer, dict[int, str], list[Evidence]]:
-        """Return the network's answer, the classes that SigLIP has `confirmed`, and evidence."""
+    ) -> tuple[Answer, dict[int, str], list[Evidence], float]:
+        """Return the network's answer, the `confirmed` classes, all evidence and `presence_odds`.
+
+        The odds are infinite if the sentence names no kind.
+        """
         model, vectors, config = self.loaded()
         objects = [object_of(one, frames) for one in candidates]
         searched = any("found" in one.cues for one in candidates)
@@ -153,7 +155,8 @@ class TrainedChooser:
         for one, own in zip(objects, evidence, strict=True):
             one.odds = own.odds
         result = answer(model, vectors, [question])[0]
-        return _without_false_people(result, objects, candidates), classes, evidence
+        odds = presence_odds(objects, means_several(sentence[0])) if things else inf
+        return _without_false_people(result, objects, candidates), classes, evidence, odds
 
     @property
     def word_encoder(self) -> str:
