@@ -149,8 +149,9 @@ def test_pixels_are_read_from_the_run_lengths():
         Candidate(0.6, [square(500, 300, 20)] * 8),
         Candidate(0.95, [square(500, 300, 20)] + [None] * 7),
         Candidate(0.95, [square(500, 300, 1)] * 8),
+        Candidate(0.95, [square(593, 300, 7)] * 8),
     ],
-    ids=["weak", "brief", "speck"],
+    ids=["weak", "brief", "speck", "sliver"],
 )
 def test_a_doubtful_detection_wins_no_extreme_against_sure_ones(floor):
     objects = [*(Candidate(0.95, [square(x, 300, 20)] * 8) for x in (100, 200, 300)), floor]

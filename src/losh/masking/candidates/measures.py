@@ -26,8 +26,9 @@ JITTERS = 4
 DOUBTFUL, BRIEF = 0.8, 0.25
 """Shares of the usual confidence, and of the usual number of frames, below which an object is
 doubtful."""
-SPECK, CRUMB = 0.02, 0.1
-"""Shares of the usual area. A speck is doubtful, and so is a crumb of low confidence."""
+SPECK, CRUMB, SLIVER = 0.02, 0.1, 0.15
+"""Shares of the usual area. A speck is doubtful, a crumb if its confidence is low, and a sliver if
+the frame's border always cuts it."""
 CAMERA_SIDE = 320
 """Pixels of the longer side at which the camera's motion is estimated."""
 
@@ -152,6 +153,7 @@ class Measures:
         confidence = confidence / max(np.quantile(confidence, 0.75), 1e-9)
         size = areas / np.quantile(areas, 0.75)
         is_small = (size < SPECK) | ((size < CRUMB) & (confidence < 0.95))
+        is_small |= (size < SLIVER) & (self.is_cut.max((2, 3)).sum(1) == lasting)
         return (confidence >= DOUBTFUL) & (lasting > BRIEF * np.quantile(lasting, 0.75)) & ~is_small
 
     @cached_property
