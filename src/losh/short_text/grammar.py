@@ -847,6 +847,8 @@ class _Reader:
         r"|(?P<many>ones|objects|things|items|those|these|them) |(?:one|object|thing|item) "
     )
     def _pronoun(self, draft: Draft, said: re.Match[str]) -> None:
+        if said["every"] and self.sees(r"(?:\S+ )+(?:most|least) ") and said[0].startswith("wh"):
+            return  # "whichever cell is the largest" is one
         draft.is_every |= bool(said["every"] or said["people"])
         draft.kind = draft.kind or "person" * bool(said["people"])
         draft.several = bool(draft.several or said.lastgroup)

@@ -35,6 +35,8 @@ the discs in the top left and bottom right corners | 1 9
 the discs in the top row and the left column | 1 2 3 4 7
 the disc that moves right to left | 9
 the discs that are still growing | 5
+whichever disc travels farthest | 4
+the 2 discs closest to each other | 6 9
 """
 WIRES = {
     "the wire": {

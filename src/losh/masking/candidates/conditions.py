@@ -179,8 +179,12 @@ class Judge(ABC):
             return np.sqrt(np.nansum((centres - at) ** 2, 1))
         if not (group := self.landmark(to)):
             return np.full(len(centres), np.inf)
-        outlines = (group.measures.outline(j, when) for j in group.indices)
-        ways = np.transpose([_tree(outline).query(centres)[0] for outline in outlines])
+        if group.measures is own and len(group.indices) == len(centres):
+            # "Closest to each other" must be the same way from both.
+            ways = np.linalg.norm(centres[:, None] - centres[group.indices], axis=2)
+        else:
+            outlines = (group.measures.outline(j, when) for j in group.indices)
+            ways = np.transpose([_tree(outline).query(centres)[0] for outline in outlines])
         return np.where(self._are_barred(own, group), np.inf, ways).min(1)
 
     def _are_barred(self, own: Measures, group: Group) -> np.ndarray:
