@@ -31,7 +31,7 @@ from losh.data.clips.samples import (
     without_copies,
 )
 from losh.data.clips.scale import scale_note, video_scales
-from losh.data.clips.tiled import TiledClips
+from losh.data.clips.tiled import TiledClips, is_crowded
 from losh.data.identity import name_training_data
 from losh.data.validation import VALID, valid_videos
 from losh.errors import UserError, memory_advice
@@ -188,7 +188,8 @@ def _train(
     texts = read_sentences(model, params, samples + validation, root, work, processes)
     has_flow = options.losses.consistency > 0
     scales = _scales(params, size, root, processes) if study else {}
-    clips = partial(TiledClips, scales=scales) if any(scales.values()) else AugmentedClips
+    is_tiled = study and (any(scales.values()) or any(map(is_crowded, study.stores.values())))
+    clips = partial(TiledClips, scales=scales) if is_tiled else AugmentedClips
     dataset = clips(root, groups, size, options.flip, options.augmentation, has_flow, cached)
     frame_scales = _frame_scales(dataset, scales) if study else []
     batches = _batches([group[0].dataset for group in groups], options, processes)

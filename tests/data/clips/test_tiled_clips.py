@@ -2,6 +2,8 @@
 
 import json
 import zipfile
+from dataclasses import replace
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -14,7 +16,7 @@ from losh.core.params import AugmentationParams
 from losh.data.clips.dataset import ClipRequest
 from losh.data.clips.samples import Sample
 from losh.data.clips.scale import scale_note, video_scales
-from losh.data.clips.tiled import TiledClips
+from losh.data.clips.tiled import TiledClips, is_crowded
 
 USUAL = InputSize(64, 128)
 
@@ -27,7 +29,8 @@ def stored(root, **videos):
         runs = {str(n): code["counts"] for n, code in encode_labels(labels).items()}
         with zipfile.ZipFile(folder / f"{name}.zip", "w") as archive:
             picture = cv2.imencode(".png", (labels > 0).astype(np.uint8) * 255)[1]
-            archive.writestr("frames/000000.png", picture.tobytes())
+            for t in 0, 1:
+                archive.writestr(f"frames/00000{t}.png", picture.tobytes())
             masks = {"size": labels.shape, "instances": runs}
             archive.writestr("masks/000000.json", json.dumps(masks))
         split = "test" if name == "test" else "train"
@@ -69,19 +72,36 @@ def test_a_given_scale_stands_and_objects_that_vanish_get_a_note(tmp_path):
     assert "only" not in scale_note(store, USUAL, {"a": 0.7, "b": 0.7})
 
 
-@pytest.mark.parametrize("scale", [0.6, 1.5])
+def every(masks):
+    mask = np.any([*masks.values()], 0)
+    return mask, np.ones(mask.shape, np.float32)
+
+
+SAMPLE = Sample("", "d", "a", "", "", "all", "", "", (0,), (0,), dense=True, lesson=every)
+
+
+@pytest.mark.parametrize("scale", [0.6, 1.5, None])
 def test_a_clip_is_a_tile_whose_masks_lie_on_its_objects(tmp_path, scale):
     stored(tmp_path, a=boxes(40, 30))
-
-    def every(masks):
-        mask = np.any([*masks.values()], 0)
-        return mask, np.ones(mask.shape, np.float32)
-
-    sample = Sample("", "d", "a", "", "", "all", "", "", (0,), (0,), dense=True, lesson=every)
-    options = tmp_path, [[sample]], USUAL, 0.5, AugmentationParams()
+    options = tmp_path, [[SAMPLE]], USUAL, 0.5, AugmentationParams()
     dataset = TiledClips(*options, scales={"d": {"a": scale}})
     clips = [dataset[ClipRequest(0, (seed,))] for seed in range(24)]
     for clip in clips:
         grey, mask = clip.frames[0, ..., 0].numpy(), clip.masks[0, 0].numpy()
         assert grey.shape == (64, 64) and mask[grey > 200].all() and not mask[grey < 55].any()
-    assert 14 < sum(bool(clip.masks.any()) for clip in clips) < 24
+    assert sum(bool(clip.masks.any()) for clip in clips) in (range(15, 24) if scale else [24])
+
+
+def test_a_tile_has_its_own_part_of_the_flow(tmp_path):
+    stored(tmp_path, a=boxes(40, 30))
+    options = tmp_path, [[replace(SAMPLE, window=(0, 1))]], USUAL, 0, AugmentationParams()
+    dataset, field = TiledClips(*options, scales={"d": {"a": 0.6}}), np.zeros((2, 100, 100), "f")
+    field[:, :, :50] = 2  # 8 px of the frame
+    dataset.flows = {"d": SimpleNamespace(has=lambda *_: True, flow=lambda *_: field)}
+    assert dataset[0].flow["forward"][0, 1] == pytest.approx(8 * 0.6 / 4)
+
+
+def test_only_many_objects_in_a_large_frame_are_a_crowd(tmp_path):
+    for count in 3, 40:
+        store = stored(tmp_path / str(count), a=boxes(9, 9, count, frame=800))
+        assert is_crowded(store) == (count > 3)

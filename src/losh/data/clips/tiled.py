@@ -11,6 +11,7 @@ from losh.core.media.decoding import VOID
 from losh.core.media.masks import Rle, box_of
 from losh.core.media.patches import sampled
 from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FrameStore
 from losh.core.media.tiles import Tiling
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import FLOW_STRIDE, LoadedClip
@@ -20,6 +21,17 @@ from losh.networks.pretrained.frozen.store import FeatureStore
 
 WITH_OBJECTS = 0.75
 """Share of the draws that are among the tiles with an object. In a large frame few may have one."""
+CROWDED = 20e6
+"""Pixels times objects of a frame from which its masks are not decoded at the frame's size."""
+
+
+def is_crowded(store: FrameStore) -> bool:
+    """Whether a dataset needs `TiledClips` even if each frame is one tile."""
+    return any(
+        row["height"] * row["width"] * len(shown) > CROWDED
+        for row in store.videos.values()
+        for shown in row["instances"].values()
+    )
 
 
 class TiledClips(AugmentedClips):

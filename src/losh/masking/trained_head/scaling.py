@@ -29,6 +29,8 @@ class _Choice:
     asked: WholeVideoTracker
     scaled: WholeVideoTracker
     note: str
+    is_familiar: bool = False
+    """True if the frame that was tried has shown that already."""
 
 
 def at_scale(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> WholeVideoTracker:
@@ -44,8 +46,8 @@ def is_familiar(network: WholeVideoTracker, record: dict[str, Any], video: Video
     """Whether any of three frames resembles a training frame; True while that is not known."""
     if "footage" not in record:
         return True
-    scenes = _scenes(_choice(network, record, video).scaled, video)
-    return any(map(Footage(**record["footage"]).has, scenes))
+    choice, footage = _choice(network, record, video), Footage(**record["footage"])
+    return choice.is_familiar or any(map(footage.has, _scenes(choice.scaled, video)))
 
 
 def _choice(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> _Choice:
@@ -70,8 +72,9 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     options = [replace(network, scale=scale or "whole") for scale in predictor.likely_scales(size)]
     if len(options) == 1 or "footage" not in record:
         return _Choice(network, options[0], "")
-    known = np.array(record["footage"]["scenes"])
-    best, other = sorted(options, key=lambda x: -likeness(known, next(_scenes(x, video)))[0])
+    footage = Footage(**record["footage"])
+    alike = likeness(np.array(footage.scenes), np.array([next(_scenes(x, video)) for x in options]))
+    best, other = options if alike[0] >= alike[1] else options[::-1]
     count = len(Tiling.of(size, predictor.input_size, best.tile_scale))
     how = f"at scale {best.scale:.3g}, in {count} tile(s)" if best.tile_scale else "whole"
     instead = f"{other.scale:.3g}" if other.tile_scale else "whole"
@@ -81,7 +84,7 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
         f"training had frames of {trained}. These of {_px(size)} are read {how}, as they then "
         f"look most alike. If things are missed or cut up, pass --scale {instead}"
     )
-    return _Choice(network, best, note)
+    return _Choice(network, best, note, bool(alike.max() >= footage.least))
 
 
 def _scenes(network: WholeVideoTracker, video: Video) -> Iterator[np.ndarray]:
