@@ -20,6 +20,8 @@ from losh.masking.trained_head.footage import Footage, likeness, scene_of
 
 FAR = 0.5
 """A model that does not know its training's scale has a note for frames that shrink below this."""
+TIE = 0.01
+"""`likeness` by which the smaller scale must be better: objects vanish at one that is too small."""
 
 
 @dataclass(frozen=True)
@@ -73,8 +75,9 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     if len(options) == 1 or "footage" not in record:
         return _Choice(network, options[0], "")
     footage = Footage(**record["footage"])
+    options.sort(key=lambda one: -(one.tile_scale or whole))
     alike = likeness(np.array(footage.scenes), np.array([next(_scenes(x, video)) for x in options]))
-    best, other = options if alike[0] >= alike[1] else options[::-1]
+    best, other = options if alike[0] + TIE >= alike[1] else options[::-1]
     count = len(Tiling.of(size, predictor.input_size, best.tile_scale))
     how = f"at scale {best.scale:.3g}, in {count} tile(s)" if best.tile_scale else "whole"
     instead = f"{other.scale:.3g}" if other.tile_scale else "whole"
@@ -84,7 +87,7 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
         f"training had frames of {trained}. These of {_px(size)} are read {how}, as they then "
         f"look most alike. If things are missed or cut up, pass --scale {instead}"
     )
-    return _Choice(network, best, note, bool(alike.max() >= footage.least))
+    return _Choice(network, best, note, bool(alike[int(best is options[1])] >= footage.least))
 
 
 def _scenes(network: WholeVideoTracker, video: Video) -> Iterator[np.ndarray]:
