@@ -21,7 +21,7 @@ from losh.masking.trained_head.footage import Footage, likeness, scene_of
 FAR = 0.5
 """A model that does not know its training's scale has a note for frames that shrink below this."""
 TIE = 0.01
-"""`likeness` by which the smaller scale must be better: objects vanish at one that is too small."""
+"""`likeness` by which a scale must be better than one that training had."""
 
 
 @dataclass(frozen=True)
@@ -75,7 +75,8 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     if len(options) == 1 or "footage" not in record:
         return _Choice(network, options[0], "")
     footage = Footage(**record["footage"])
-    options.sort(key=lambda one: -(one.tile_scale or whole))
+    had = np.array([s or whole_scale((h, w), predictor.input_size) for h, w, s in predictor.scales])
+    options.sort(key=lambda one: abs(np.log(had / (one.tile_scale or whole))).min())
     alike = likeness(np.array(footage.scenes), np.array([next(_scenes(x, video)) for x in options]))
     best, other = options if alike[0] + TIE >= alike[1] else options[::-1]
     count = len(Tiling.of(size, predictor.input_size, best.tile_scale))
