@@ -20,8 +20,8 @@ from losh.masking.trained_head.footage import Footage, likeness, scene_of
 
 FAR = 0.5
 """A model that does not know its training's scale has a note for frames that shrink below this."""
-TIE = 0.01
-"""`likeness` by which a scale must be better than one that training had."""
+CLEARLY = 0.85
+"""A scale that training did not have is taken below this share of the other's unlikeness."""
 
 
 @dataclass(frozen=True)
@@ -78,7 +78,7 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     had = np.array([s or whole_scale((h, w), predictor.input_size) for h, w, s in predictor.scales])
     options.sort(key=lambda one: abs(np.log(had / (one.tile_scale or whole))).min())
     alike = likeness(np.array(footage.scenes), np.array([next(_scenes(x, video)) for x in options]))
-    best, other = options if alike[0] + TIE >= alike[1] else options[::-1]
+    best, other = options[::-1] if 1 - alike[1] < CLEARLY * (1 - alike[0]) else options
     count = len(Tiling.of(size, predictor.input_size, best.tile_scale))
     how = f"at scale {best.scale:.3g}, in {count} tile(s)" if best.tile_scale else "whole"
     instead = f"{other.scale:.3g}" if other.tile_scale else "whole"
