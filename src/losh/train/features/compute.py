@@ -89,10 +89,10 @@ def compute_features(
     if "frames" in wanted:
         recipe = wanted["frames"], params.train.cache_precision
         frames = FrameStore(root / "frames" / name)
-        scales = video_scales(frames, input_size(params), wanted.get("tiles", {}).get("scale"))
         with _items_folder(items / "frames", recipe, _frozen_code("vision.py")) as videos:
-            index["videos"] = _videos(frames, params, scales, videos, out)
-        index |= {"scales": scales} if scales else {}
+            index["videos"] = _videos(frames, params, videos, out)
+        if scales := _scales(frames, params):
+            index["scales"] = scales
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
         index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
@@ -151,15 +151,18 @@ def _items_folder(parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
         yield folder
 
 
-def _videos(
-    frames: FrameStore, params: Params, scales: dict[str, float], items: Path, out: Path
-) -> dict[str, str]:
+def _scales(frames: FrameStore, params: Params) -> dict[str, float]:
+    asked = params.train.scale if params.fallback_model else None
+    return video_scales(frames, input_size(params), asked)
+
+
+def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[str, str]:
     """Encode the videos that `items` lacks and link all into `out`; return their digests."""
     from losh.networks.pretrained.frozen.store import video_file
 
     size, recipe = input_size(params), VisionRecipe(params.model.backbone)
     finished, needed = set(items.iterdir()), 0
-    targets, missing = {}, list[Task]()
+    targets, missing, scales = {}, list[Task](), _scales(frames, params)
     for video, wanted in wanted_frames(frames.index, bool(params.fallback_model)).items():
         row, scale = frames.videos[video], scales.get(video)
         if scale and row["split"] == "train" and not params.train.losses.consistency:
