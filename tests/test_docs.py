@@ -144,7 +144,8 @@ def test_the_readme_quotes_the_recorded_scores():
     rows = {run["row"]: run for run in runs if run["seed"] == "0" and not run["changes"]}
     for key in ("map_all_queries", "mean_iou", "overall_iou"):
         assert f".{key} {rows['all'][key]} {rows['base'][key]} " in text
-    nuclei, larynx = (json.loads(recorded(f"own_clips/{n}.json")) for n in ("nuclei", "larynx"))
+    names = "nuclei_as_they_come", "larynx"
+    nuclei, larynx = (json.loads(recorded(f"own_clips/{name}.json")) for name in names)
     assert f" to {nuclei['test']['j_and_f']:.2f}** with 40 labelled pictures" in text
     before, after = (scores["test"]["j_and_f"] for scores in (larynx["untrained"], larynx))
     assert f"from {before:.2f} to {after:.2f}" in text
