@@ -147,7 +147,7 @@ USERS_OF_THE_CHOOSER = {
     "evaluate/boxes.py",
     "masking/candidates/scene.py",
     "masking/candidates/trained.py",
-    "masking/trained_head/choosing.py",
+    "legacy/plain_words.py",
     "legacy/choosing.py",
     "masking/zero_shot/model.py",
     "train/features/scenes.py",
