@@ -103,7 +103,7 @@ def _boxes(codes: Mapping[str, Rle], tiling: Tiling) -> np.ndarray:
 
 def _meets(boxes: np.ndarray, tile: tuple[slice, slice]) -> np.ndarray:
     starts, stops = zip(*((side.start, side.stop) for side in tile), strict=True)
-    return ((boxes[:, 0] < stops) & (boxes[:, 1] > starts)).all(1)
+    return np.asarray(((boxes[:, 0] < stops) & (boxes[:, 1] > starts)).all(1))
 
 
 def _cut(codes: Mapping[str, Rle], tiling: Tiling, index: int) -> dict[str, np.ndarray]:
