@@ -35,6 +35,29 @@ def test_the_kind(sentence, kinds):
     assert [one.kind for one in parse(sentence).phrases] == kinds
 
 
+@pytest.mark.parametrize(
+    ("sentence", "way"),
+    [
+        ("the ant walks left", "left"),
+        ("which fish swims up", "up"),
+        ("the cat in the middle runs from left to right", "right"),
+        ("a bird flies to the left of the screen", "left"),
+    ],
+)
+def test_a_main_verb_of_motion_gives_a_direction_and_no_place(sentence, way):
+    [phrase] = parse(sentence).phrases
+    assert (phrase.conditions, phrase.words) == ((State(f"moving {way}"),), ())
+
+
+def test_a_noun_that_could_be_a_verb_does_not_move():
+    assert parse("the car with red wheels on the left").phrases[0].words == ("red", "wheels")
+
+
+def test_a_way_without_a_verb_or_a_rank_is_reported():
+    read = parse("the cells from left to right")
+    assert not read.phrases[0].conditions and read.unread == ("from", "left", "to", "right")
+
+
 def test_a_number_after_the_noun_is_no_count():
     assert parse("suitcase at 4").unread == ("4",) and parse("man on right 15").unread == ("15",)
 

@@ -80,6 +80,10 @@ _LINES = r"(?:the )?(?:\S+ ){0,3}(?:rows?|columns?) "
 _NO_THING = rf"(?!(?:side )?of (?!{_FRAME}))"
 _BECOMES = r"(?:gets?|getting|got|becom\w+|became|grow\w*|grew) "
 _MOVES = r"(?:mov(?:es?|ed|ing)|go(?:es|ing)?|went|travel\w*|drift(?:s|ed|ing)|heading|in motion) "
+_WAY = (
+    rf"(?:directly |fast |slow )?(?:(?:(?:from|to) (?:the )?)?(?:{_S}|up|down|\w+ward) {_NO_THING}"
+    r"|towards |away from )"
+)
 _AFTER_SUBJECT = "|".join(f"(?<={word} )" for word in ("that", "which", "who", "not", "and", "or"))
 _ADJECTIVE = any_of(ADJECTIVES)
 _GRADE = r"(?:the )?(?P<grade>most |least |more |less |as )?"
@@ -299,10 +303,15 @@ class _Reader:
         words = [token.plain if token.plain.isdigit() else token.typed for token in run]
         if not draft.has_noun and not self.sees("ones? "):
             words = self._name(draft, words)
-        if words := [*filter(None, words)]:
-            draft.describe(words)
+        # "The ant walks left": only its place between noun and direction makes this a verb.
+        is_verb = draft.has_noun and words and re.fullmatch(GOING, words[-1]) and self.sees(_WAY)
+        if described := [*filter(None, words[:-1] if is_verb else words)]:
+            draft.describe(described)
             draft.has_tail = draft.has_noun
-        draft.verb = ""
+        draft.verb = "moving" if is_verb else ""
+        if is_verb:
+            self.doubt(self.at - len(run[-1].plain) - 1, 'for "moving"')
+            draft.add(MOVING, is_open=True)
 
     def _name(self, draft: Draft, words: list[str]) -> list[str]:
         """Take the kind from a run of words, and return the others."""
@@ -589,6 +598,9 @@ class _Reader:
         pick = draft.picks[-1]
         if pick.order:
             self.doubt(said.start(), "for a place, since another order comes first")
+        elif not (pick.ranks or pick.count) and "to" in said[0].split():  # nothing is counted
+            self.unread += self.typed(said.start())
+            return None
         if pick.order or not (pick.ranks or pick.count):
             return False
         pick.order, draft.joint = _nearest(_spot(said["spot"] or said["first"])), ""
