@@ -14,7 +14,7 @@ import cv2
 import numpy as np
 
 from losh.core.media.decoding import VOID, decode_image
-from losh.core.media.masks import Rle, area, encode_mask
+from losh.core.media.masks import Rle, area
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
 from losh.core.runtime.files import (
@@ -209,7 +209,7 @@ def pack_video(
             suffix = ".png" if encoded[t].startswith(PNG_SIGNATURE) else ".jpg"
             add_to_zip(archive, f"frames/{t:06d}{suffix}", encoded[t])
         for t, source in sorted(sources.items()):
-            masks = _codes(reader, video, source)
+            masks = reader.mask_codes(video, source)
             if reader.protocol in ("a2d", "refcoco"):
                 # An absent object is not listed at all there, so an empty mask is a fault.
                 without_pixels += [
@@ -325,13 +325,6 @@ def _clamp(video: Video, usable: int) -> tuple[dict[int, int], list[str]]:
             sources[usable - 1] = t if video.masked is None else usable - 1
             notes.append(f"{what}: taken for frame {usable}")
     return sources, notes
-
-
-def _codes(reader: DatasetReader, video: Video, frame: int) -> dict[str, Rle]:
-    """Return a frame's masks encoded. A reader of crowds does that without whole-frame masks."""
-    if hasattr(reader, "mask_codes"):
-        return reader.mask_codes(video, frame)
-    return {name: encode_mask(mask) for name, mask in reader.masks(video, frame).items()}
 
 
 def _encode_masks(masks: dict[str, Rle], frame_size: tuple[int, int]) -> bytes:

@@ -63,6 +63,9 @@ class Annotation(Mapping[str, np.ndarray]):
     def __getitem__(self, instance: str) -> np.ndarray:
         return decode(self.codes[instance])
 
+    def __contains__(self, instance: object) -> bool:
+        return instance in self.codes  # Mapping's own would decode the mask
+
     def __iter__(self) -> Iterator[str]:
         return iter(self.codes)
 

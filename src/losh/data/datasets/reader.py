@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 import numpy as np
 
 from losh.core.media.decoding import FETCH_AGAIN, read_bytes
+from losh.core.media.masks import Rle, encode_mask
 
 UNNAMED = "unnamed_"
 """Begins the instance id of a mask to which its file gives no id of its own."""
@@ -218,6 +219,10 @@ class DatasetReader(ABC):
         Instances without a pixel are included as empty masks, and pixels that are not scored as
         the mask of id VOID.
         """
+
+    def mask_codes(self, video: Video, frame: int) -> dict[str, Rle]:
+        """Return `masks` as run lengths. A reader of crowds does so without whole-frame masks."""
+        return {name: encode_mask(mask) for name, mask in self.masks(video, frame).items()}
 
     def notes(self, videos: Sequence[Video]) -> list[str]:
         """Return a line for each kind of oddity in these videos' files, with how it is read."""
