@@ -159,6 +159,16 @@ def test_a_missing_codec_is_named(tmp_path):
         images(path)
 
 
+def test_channels_of_one_bit_are_read_as_planes_and_refused_if_interleaved(tmp_path):
+    planes, path = np.stack([LABELS % 3 == n for n in range(3)]), tmp_path / "a.tif"
+    tifffile.imwrite(path, planes, photometric="rgb", planarconfig="separate")
+    assert (read_image(path) == 255 * planes.transpose(1, 2, 0)).all()
+    options = {"photometric": "minisblack", "planarconfig": "contig"}
+    tifffile.imwrite(path, planes.transpose(1, 2, 0), **options)
+    with one_line_error("a.tif", "save it with 8 bits"):
+        read_image(path)
+
+
 def test_a_stack_that_is_cut_short_says_so_itself(tmp_path, capfd):
     path = save(tmp_path / "a.tif", recorded(MOMENTS), imagej=True, metadata={"axes": "TYX"})
     path.write_bytes(path.read_bytes()[:20_000])

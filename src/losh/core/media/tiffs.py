@@ -61,6 +61,8 @@ class Tiff:
         self._file, self._page, self.dtype = file, first.keyframe, np.dtype(first.dtype)
         if self.dtype.kind == "c":
             raise UserError(f"{path} has complex values: save their magnitude")
+        if self.dtype == bool and self._page.axes.endswith("S"):  # writers pack them differently
+            raise UserError(f"{path} interleaves channels of 1 bit: save it with 8 bits")
         # A program that appends frame after frame writes each as a series.
         self._series = [
             one for one in every if (one.shape, one.dtype) == (first.shape, first.dtype)
@@ -84,7 +86,7 @@ class Tiff:
         self.palette = self._page.colormap if photometric == PHOTOMETRIC.PALETTE else None
         self.profile = bytes(self._page.tags.valueof("InterColorProfile", b""))
         self.is_ordinary = (
-            self.dtype in (np.uint8, bool)
+            (self.dtype == np.uint8 or (self.dtype == bool and samples == 1))
             and (self.count, self.planes, self.channels) == (1, 1, samples)
             and not self._page.extrasamples
             and (samples == 1 or photometric > PHOTOMETRIC.MINISBLACK)
