@@ -160,7 +160,7 @@ def test_a_missing_codec_is_named(tmp_path):
 
 
 def test_channels_of_one_bit_are_read_as_planes_and_refused_if_interleaved(tmp_path):
-    planes, path = np.stack([LABELS % 3 == n for n in range(3)]), tmp_path / "a.tif"
+    planes, path = np.stack([n == LABELS % 3 for n in range(3)]), tmp_path / "a.tif"
     tifffile.imwrite(path, planes, photometric="rgb", planarconfig="separate")
     assert (read_image(path) == 255 * planes.transpose(1, 2, 0)).all()
     options = {"photometric": "minisblack", "planarconfig": "contig"}
