@@ -272,9 +272,11 @@ def speed() -> str:
 
 def own_clips() -> str:
     """Score the recipe `my_videos`. metrics/ does not count the labelled frames."""
+    earlier = "nuclei, on release 0.5.0"
     sets = [
-        ("nuclei", 40, "nuclei nuclei_seed_1 nuclei_seed_2"),
-        *(("nuclei", count, f"nuclei_{count}_pictures") for count in (20, 10, 5)),
+        ("nuclei", 40, "nuclei"),
+        (earlier, 40, "nuclei_seed_1 nuclei_seed_2"),
+        *((earlier, count, f"nuclei_{count}_pictures") for count in (20, 10, 5)),
         ("thin cables that cross, by colour and side (De Gregorio et al.)", 36, "cables"),
         ("larynx", 162, "larynx"),
         ("grey scenes of small moving things (UCSD Background Subtraction)", 160, "grey_scenes"),
@@ -283,7 +285,7 @@ def own_clips() -> str:
     rows, sampled = [], []
     for name, frames, names in sets:
         runs = [recorded(f"own_clips/{file}.json") for file in names.split()]
-        before = {} if "pictures" in names else runs[0]["untrained"]["test"]
+        before = {} if name == earlier else runs[0]["untrained"]["test"]
         untrained = f"{before['j_and_f']:.2f}" if before else ""
         if "sampled_videos" in before:
             untrained += " *"
