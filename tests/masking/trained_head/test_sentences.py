@@ -88,6 +88,13 @@ def test_what_is_not_understood_or_not_clear_gets_a_note(sentence, said):
     assert any(said in note for note in ask(sentence)[1])
 
 
+@pytest.mark.parametrize(("red", "notes"), [((1,), 0), ((1, 3), 1), ((3, 6), 0)])
+def test_large_pieces_that_are_taken_for_one_object_get_a_note(red, notes):
+    phrases = {"the disc": dict(enumerate(NINE, 1)), "the red disc": {n: NINE[n - 1] for n in red}}
+    said = ask("the red disc", phrases, whole=["the red disc"])[1]
+    assert ["2 separate pieces" in note for note in said] == [True] * notes
+
+
 def test_an_untrained_landmark_is_looked_for_by_losh_sam2():
     def propose(self, video, sentences):
         assert sentences == [("the needle", "the needle")]

@@ -26,11 +26,8 @@ def masks_of(names):
     return masks
 
 
-def taught(*clips):
-    """Return phrase -> (is it shown, its weight) at PLACES, in the first clip.
-
-    A clip is its objects, and sentence -> object.
-    """
+def targets_of(*clips):
+    """A clip is its objects, and sentence -> object."""
     samples, videos = [], {}
     for video, (objects, rows) in zip("ab", clips, strict=False):
         unions = {name: name.split("+") for name in rows.values() if "+" in name}
@@ -40,8 +37,13 @@ def taught(*clips):
             for text, name in rows.items()
         ]
     kinds = kinds_of(((one.video, one.instance), one.long) for one in samples)
+    return TrainingTargets(samples, kinds, {"d": SimpleNamespace(videos=videos)})
+
+
+def taught(*clips):
+    """Return phrase -> (is it shown, its weight) at PLACES, in the first clip."""
     targets = {}
-    for one in TrainingTargets(samples, kinds, {"d": SimpleNamespace(videos=videos)}).samples():
+    for one in targets_of(*clips).samples():
         if one.video == "a":
             mask, weights = one.lesson(masks_of(clips[0][0]))
             targets[one.long] = [
@@ -57,6 +59,14 @@ def test_an_object_without_a_sentence_is_taught_where_the_labels_hold_one_kind()
     targets = taught(("123", {"the leftmost cell": "1"}), ("123", {"all the cells": "1+2+3"}))
     assert targets["the cell"] == [YES, YES, YES, NO]
     assert targets[CORES[0]] == [YES, YES, YES, UNKNOWN]
+
+
+@pytest.mark.parametrize(
+    ("of_one", "whole"), [("the red wire", ["the red wire"]), ("all the red wires", [])]
+)
+def test_a_singular_keeps_its_pieces_together_and_a_plural_of_one_does_not(of_one, whole):
+    targets = targets_of(("1", {of_one: "1"}), ("13", {"both red wires": "1+3"}))
+    assert targets.subjects()["wire"].whole == whole
 
 
 def test_an_object_without_a_sentence_is_never_background():

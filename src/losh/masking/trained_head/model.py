@@ -13,7 +13,7 @@ from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Any
 
-from losh.core.media.masks import share_within
+from losh.core.media.masks import decode, share_within
 from losh.core.media.videos import StoredVideo, Video
 from losh.core.runtime.files import read_json
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
@@ -22,6 +22,7 @@ from losh.masking.candidates.trained import TrainedChooser
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.choosing import choose
 from losh.masking.trained_head.detection import detect
+from losh.masking.trained_head.pieces import large_pieces
 from losh.masking.trained_head.requests import Request, Vocabulary
 from losh.masking.trained_head.scaling import is_familiar
 from losh.masking.trained_head.subjects import Subject
@@ -146,6 +147,7 @@ class TrainedFirst(LoshSam2):
             whole, own = wholes[request.drawing], objects_of(request)
             if request.is_whole:
                 ranking = Ranking.of(sentence, own, [whole.score], range(len(own)))
+                self._note_pieces(sentence, request, whole)
             elif self.chooser or any(request.parts[x].by_looks for x in request.read.phrases):
                 chooser = self.chooser or self.own_chooser
                 ranking = choose(sentence, request.said, own, chooser, key_frames, by_looks=True)
@@ -156,6 +158,16 @@ class TrainedFirst(LoshSam2):
             others = [replace(one, score=0.0) for one in like if not _lies_in(one, whole)]
             rankings[sentence] = replace(ranking, options=[*ranking.options, *others])
         return rankings
+
+    def _note_pieces(self, sentence: str, request: Request, whole: Candidate) -> None:
+        """Say if one object of a kind that comes in numbers is drawn as several."""
+        subject = self.subjects.get(request.said.kind)
+        is_one = subject and subject.several and not (request.said.several or request.said.where)
+        if is_one and whole.mask and (count := large_pieces(decode(whole.mask))) > 1:
+            self._note(
+                f'"{sentence}": {count} separate pieces are taken for one object. To choose among '
+                "them, name a place or a size"
+            )
 
     def _selected(
         self,

@@ -30,6 +30,8 @@ NECK, FIRM = 0.4, 0.95
 """A core is cut where it has less than NECK of its width, and a probability below FIRM."""
 SPECK = 0.05
 """A core with less than this share of the largest one in its piece is no object of its own."""
+_LARGE = 0.25
+"""A piece with this share of the largest one's area could be another object."""
 
 
 def steadied(
@@ -101,6 +103,12 @@ def confirmed(mask: np.ndarray, probability: np.ndarray) -> np.ndarray:
 def _touching(mask: np.ndarray, seeds: np.ndarray) -> np.ndarray:
     count, labels = cv2.connectedComponents(mask.astype(np.uint8))
     return mask & (np.bincount(labels[seeds], minlength=count) > 0)[labels]
+
+
+def large_pieces(mask: np.ndarray) -> int:
+    """Count the connected pieces of a mask, bool [H, W], that are not far below the largest."""
+    areas = cv2.connectedComponentsWithStats(mask.astype(np.uint8))[2][1:, cv2.CC_STAT_AREA]
+    return int((areas >= _LARGE * areas.max(initial=0)).sum())
 
 
 def parted(mask: np.ndarray, cores: np.ndarray, kind: np.ndarray | None, gap: int) -> np.ndarray:

@@ -179,11 +179,10 @@ class TrainingTargets:
     def _subject(self, kind: str, frames: int) -> Subject:
         taught = {text for own in self.by_clip.values() for text, of in own if of == kind}
         rows = [row for clip in self.clips.values() for row in clip.rows if row.said.kind == kind]
-        whole = {
-            self._text(row.said) for row in rows if len(row.objects) == 1 and not row.said.where
-        }
+        of_one = [row.said for row in rows if len(row.objects) == 1 and not row.said.where]
+        of_many = {self._text(r.said) for r in rows if r.said.several and len(r.objects) > 1}
         # "All the cells" names one object in a picture with one cell.
-        whole -= {self._text(row.said) for row in rows if row.said.several and len(row.objects) > 1}
+        whole = {self._text(x) for x in of_one if not (x.several and self._text(x) in of_many)}
         several = any(len(clip.named(kind)) > 1 for clip in self.clips.values())
         several |= any(row.said.where for row in rows)
         sentences = [(text, f"the {kind}") for text in sorted(taught)]
