@@ -61,6 +61,13 @@ def read_photos(folder: Path, kind: str, splits: list[str]) -> dict[Path, Senten
     return photos
 
 
+def run_of(model: losh.Model) -> tuple[object, ...]:
+    """Return all that decides a model's answers: code, settings, chooser and device."""
+    params = model.corrector().params
+    chooser = params.chooser != "rules" and content_digest(chooser_file(params.chooser))
+    return content_digest(PACKAGE), params.model_dump(), chooser, model.device
+
+
 def score_photo(model: losh.Model, path: Path, sentences: Sentences) -> list[dict[str, Any]]:
     """Return each sentence's `text` and `box_iou`, which is None without a mask."""
     image = read_image(path)
@@ -104,10 +111,7 @@ def main() -> None:
         raise UserError("there is no photo to score", "Check --photos and the folder train2014")
     keep_freed_memory()  # as `losh predict` does
     model = losh.load("losh_sam2")
-    params = model.corrector().params
-    chooser = params.chooser != "rules" and content_digest(chooser_file(params.chooser))
-    run = content_digest(PACKAGE), params.model_dump(), chooser, model.device
-    rows = []
+    run, rows = run_of(model), []
     for path in Progress(sample, desc="photos", unit="photo"):
         mark = fingerprint(run, content_digest(path), photos[path])
         kept = SCRATCH / "score_photos" / f"{path.stem}.{mark}.json"

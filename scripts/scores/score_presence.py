@@ -5,18 +5,18 @@
 It writes the column `masked` of metrics/real_video/losh_sam2_presence.csv anew: whether the
 sentence gets an object. FOLDER holds each `picture` of that table under its name, as a photo, a
 video or a folder of frames: "COCO 1271.jpg", "DAVIS dog". Finished pictures are kept in
-scratch/score_presence for as long as the code stays the same.
+scratch/score_presence for as long as code and settings stay the same.
 """
 
 import argparse
 from pathlib import Path
 
 import pandas as pd
+from score_photos import run_of
 
 import losh
 from losh.core.media.pictures import read_image
 from losh.core.runtime.files import atomic_write, content_digest, read_json, write_json
-from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, fingerprint
@@ -43,11 +43,11 @@ def main() -> None:
     if missing := sorted({*cases["picture"]} - {*paths}):
         raise UserError(f"{options.folder} lacks {missing[0]}", "Put or link it there")
     keep_freed_memory()  # as `losh predict` does
-    model, code = losh.load("losh_sam2"), content_digest(PACKAGE)
-    groups = [*cases.groupby("picture")]
+    model = losh.load("losh_sam2")
+    run, groups = run_of(model), [*cases.groupby("picture")]
     for name, own in Progress(groups, desc="presence", unit="picture"):
         sentences = list(own["sentence"])
-        mark = fingerprint(code, content_digest(paths[name]), sentences)
+        mark = fingerprint(run, content_digest(paths[name]), sentences)
         kept = SCRATCH / "score_presence" / f"{name}.{mark}.json"
         if not kept.exists():
             write_json(kept, _masked(model, paths[name], sentences))
