@@ -146,7 +146,8 @@ def test_the_readme_quotes_the_recorded_scores():
         assert f".{key} {rows['all'][key]} {rows['base'][key]} " in text
     names = "nuclei_as_they_come", "larynx"
     nuclei, larynx = (json.loads(recorded(f"own_clips/{name}.json")) for name in names)
-    assert f" to {nuclei['test']['j_and_f']:.2f}** with 40 labelled pictures" in text
+    same_pictures = nuclei["untrained"]["test"]
+    assert "{j_and_f:.2f} to {trained_j_and_f:.2f}".format(**same_pictures) in text
     before, after = (scores["test"]["j_and_f"] for scores in (larynx["untrained"], larynx))
     assert f"from {before:.2f} to {after:.2f}" in text
 
