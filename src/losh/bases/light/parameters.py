@@ -24,13 +24,13 @@ class Losses(Section):
 
 
 class Parameters(PipelineParams):
-    """Our light head on frozen DINOv2 and SigLIP (model.base: light): sizes and losses."""
+    """Our light head on frozen DINOv2 and SigLIP; read only if model.base is light."""
 
     backbone_stages: ClassVar[int] = 1
 
     head: Literal["dense", "proposals"] = "proposals"
-    """dense: each pixel is tested against the sentence (recipe my_videos); proposals: one of the
-    objects that are proposed without text is chosen (recipe losh_jhmdb)."""
+    """dense (recipe my_videos) or proposals (recipe losh_jhmdb). dense scores each pixel against
+    the sentence; proposals chooses among objects that are proposed without text."""
     d_model: int = Field(ge=4, le=8192, multiple_of=4)
     """Channels of the transformer, a multiple of num_heads."""
     num_heads: int = Field(ge=1, le=256)

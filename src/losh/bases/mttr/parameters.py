@@ -21,13 +21,14 @@ class Losses(Section):
     encoder_reference: NotNegative
     """Reference loss on the encoder's visual cells (ours). Published: 0"""
     encoder_reference_streams: Literal["long", "both"] = "both"
-    """Streams that get this loss. With both, they share the long expression's target."""
+    """Streams that get this loss: long or both. With both, they share the long expression's
+    target."""
     mask_stride: Literal[1, 2, 4]
     """Masks are compared at 1/stride of the input's size; larger is faster (ours). Published: 1"""
 
 
 class Parameters(PipelineParams):
-    """MTTR (model.base: mttr): sizes and losses."""
+    """MTTR; read only if model.base is mttr."""
 
     kernel_dim: int = Field(ge=1, le=1024)
     """Channels of a mask kernel. Published: 8"""

@@ -17,7 +17,7 @@ class Losses(Section):
 
 
 class Parameters(PipelineParams):
-    """LoSh over a video's candidates (model.base: objects): sizes, data and losses."""
+    """LoSh over a video's candidates; read only if model.base is objects."""
 
     reads_frames: ClassVar[bool] = False
 

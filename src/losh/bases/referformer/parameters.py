@@ -6,7 +6,7 @@ from losh.core.params import DeformableParams, OneObjectLosses
 
 
 class Parameters(DeformableParams):
-    """ReferFormer (model.base: referformer): sizes and losses."""
+    """ReferFormer; read only if model.base is referformer."""
 
     mask_layers: int = Field(ge=2, le=8)
     """1x1 convolutions of a query's own mask network. Published: 3"""

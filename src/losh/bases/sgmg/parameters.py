@@ -15,7 +15,7 @@ class Losses(OneObjectLosses):
 
 
 class Parameters(DeformableParams):
-    """SgMg (model.base: sgmg): sizes and losses."""
+    """SgMg; read only if model.base is sgmg."""
 
     feature_levels: int = Field(ge=2, le=8)
     """Encoder levels from stride 8 on; the input's sides need 8 * 2^levels + 1 px. Published: 4"""

@@ -61,12 +61,12 @@ class Params(Section):
     train: TrainParams
     """Stage train."""
     zero_shot: ZeroShotParams = ZeroShotParams()
-    """Stage find_candidates: zero-shot models, named by train.start_from."""
+    """Stage find_candidates: zero-shot models, if train.start_from or train.fallback names one."""
     evaluate: EvaluateParams
     """Stage evaluate."""
     trial: int | None = Field(default=None, ge=3, le=1000)
-    """For `dvc exp run --temp -S trial=8`: run on so many videos of each split, train so many
-    steps, and estimate the whole run's time. null: the whole run."""
+    """N: try N videos per split and N steps, and estimate the full run's time; null: the full run.
+    Use it as `dvc exp run --temp -S trial=8`."""
 
     @property
     def pipeline(self) -> PipelineParams:

@@ -24,7 +24,7 @@ class MovingShapesParams(Section):
     """The generated dataset."""
 
     kind: Literal["moving_shapes"]
-    """Other kinds of dataset have other keys (docs/reference/parameters.md)."""
+    """Which dataset this is; other kinds have other keys."""
     seed: Seed
     """Seed of the generator."""
     train_videos: Clips
@@ -34,9 +34,9 @@ class MovingShapesParams(Section):
     num_frames: int = Field(ge=8, le=10_000)
     """Frames per clip."""
     height: int = Field(ge=64, le=320, multiple_of=8)
-    """Pixels."""
+    """Frame height in px."""
     width: int = Field(ge=64, le=576, multiple_of=8)
-    """Pixels."""
+    """Frame width in px."""
     ambiguous: float = Field(default=0.33, ge=0, le=0.5)
     """Share of sentences whose described appearance fits two objects."""
     misleading: Fraction = 0.33
@@ -140,20 +140,20 @@ class FramesParams(Section):
     """Shrink decoded frames to this short side in px; null keeps their size. Published JPEGs are
     never resized."""
     jpeg_quality: JpegQuality
-    """JPEG quality of decoded frames. lossless stores PNGs, which are about five times larger.
-    Published: raw frames, equal to lossless"""
+    """JPEG quality of decoded frames, or lossless. lossless stores PNGs, which are about five times
+    larger. Published: lossless"""
     keep: Literal["windows", "all"] = "windows"
-    """Which frames of a sparsely annotated training video to store. windows: those near an
-    annotation. Sparse clips need all."""
+    """Training frames to store: windows (those near an annotation) or all. Sparse clips need
+    all."""
     on_error: OnError
-    """What to do with an unreadable video or mask. The index lists those that were skipped."""
+    """Stop at an unreadable video or mask, or skip it. The index lists those that were skipped."""
 
 
 class FlowParams(Section):
     """How RAFT computes optical flow."""
 
     model: Literal["raft_small", "raft"]
-    """Network, by ptlflow's name."""
+    """Network: raft_small or raft."""
     checkpoint: str
     """embedded (our RAFT-small), a ptlflow checkpoint name (things, sintel, kitti), or a path."""
     short_side: int = Field(ge=64, le=1080)
@@ -165,7 +165,7 @@ class FlowParams(Section):
     batch_size: BatchSize
     """Frame pairs per batch."""
     on_error: OnError
-    """What to do with a flow field that holds NaN."""
+    """Stop at a flow field that holds NaN, or skip it."""
 
     @model_validator(mode="after")
     def the_model_has_the_checkpoint(self) -> FlowParams:
@@ -180,11 +180,11 @@ class ShortTextParams(Section):
     """How the short expression is derived from the long one."""
 
     mode: Literal["subject", "subject_with_position"]
-    """subject keeps the subject and its appearance; subject_with_position also keeps its place.
-    Published: subject_with_position"""
+    """What the short expression keeps. subject: the subject and its appearance;
+    subject_with_position: also its position. Published: subject_with_position"""
     prefer_published: bool
     """Use the annotation's own short text where the dataset has one."""
     overrides: str | None
     """CSV with columns long,short that overrides the rule; null: none."""
     on_error: OnError
-    """What to do with an empty expression."""
+    """Stop at an empty expression, or skip it."""

@@ -16,14 +16,14 @@ class BackboneParams(Section):
     """The visual encoder."""
 
     name: str = Field(pattern=r"^(video_swin(_[tsb])?|resnet50|resnet101|dinov2|siglip|timm/.+)$")
-    """video_swin (sizes below), video_swin_t, video_swin_s, video_swin_b, resnet50, resnet101,
-    timm/NAME, or frozen: dinov2, siglip."""
+    """video_swin (sizes below), video_swin_t/s/b, resnet50/101, timm/NAME, dinov2 or siglip. The
+    last two are frozen."""
     checkpoint: str | None
-    """embedded (our video_swin), torchvision (its ImageNet or Kinetics weights), timm, a path, or
-    null (random); dinov2, siglip: a hub name@commit or a folder."""
+    """Initial weights: embedded, torchvision, timm, a path, or null (random). embedded is our
+    video_swin; torchvision has ImageNet or Kinetics weights. dinov2 and siglip take a hub
+    name@commit or a folder."""
     embed_dim: int = Field(default=96, ge=1, le=4096)
-    """video_swin: channels of the first stage, doubled in each further one. dinov2, siglip:
-    channels of the adapter."""
+    """Channels of the first stage (video_swin), or of the adapter (dinov2, siglip)."""
     depths: list[Blocks] = Field(default=[2, 2, 6])
     """Blocks per stage (video_swin)."""
     num_heads: list[Heads] = Field(default=[3, 6, 12])
@@ -38,11 +38,11 @@ class BackboneParams(Section):
     feature_dropout: Fraction = 0.0
     """Share of the frozen channels that training drops in each clip (dinov2, siglip)."""
     layers: list[Blocks] | None = Field(default=None, min_length=1)
-    """Layers whose outputs are normalised and put side by side, counted from 1 (dinov2, siglip);
-    null: the encoder's last output."""
+    """Layers whose outputs are concatenated, counted from 1 (dinov2, siglip); null: the last. Each
+    is normalised first."""
     aligned: str | None = None
-    """The SigLIP model that gives the base light its text-aligned embeddings: a hub name@commit or
-    a folder."""
+    """SigLIP model for the text-aligned embeddings of the base light. A hub name@commit or a
+    folder."""
     aligned_side: Side = 192
     """Short side in px of that model's input."""
 
@@ -77,19 +77,17 @@ class ModelParams(Section):
     backbone: BackboneParams
     """The visual encoder."""
     text_encoder: str
-    """embedded (our small RoBERTa), or a Hugging Face encoder's name or path; SigLIP's name needs
-    @commit. Published: roberta-base"""
+    """embedded (our small RoBERTa), a Hugging Face name, or a path. SigLIP's name needs @commit.
+    Published: roberta-base"""
     short_stream: bool
-    """Also run the short expression through the network; false trains the base pipeline alone.
-    Published: true"""
+    """Also run the short expression through the network. Published: true"""
     cross_attention: bool
     """Long-short cross-attention; needs short_stream. Published: true"""
     cross_attention_blocks: Count
-    """Number of encoder layers that are followed by a cross-attention block (ours); at most the
+    """Number of encoder layers that are followed by a cross-attention block (ours). At most the
     base's encoder_layers."""
     cross_attention_place: Literal["inside", "after"]
-    """inside: between encoder layers (the paper's figure); after: once, on the encoder's output
-    (ours)."""
+    """inside the encoder (the paper's figure), or once after it (ours)."""
     cross_attention_levels: list[Annotated[int, Field(ge=0, le=7)]] | None = Field(
         default=None, min_length=1
     )
@@ -176,7 +174,8 @@ class OneObjectLosses(Section):
     encoder_reference: NotNegative = 0.0
     """Reference loss on the encoder's visual cells (ours). Published: 0"""
     encoder_reference_streams: Literal["long", "both"] = "long"
-    """Streams that get this loss. With both, they share the long expression's target."""
+    """Streams that get this loss: long or both. With both, they share the long expression's
+    target."""
 
 
 class DeformableParams(PipelineParams):
@@ -191,7 +190,7 @@ class DeformableParams(PipelineParams):
     num_queries: int = Field(ge=1, le=10000)
     """Object queries. Published: 5"""
     feature_levels: int = Field(ge=1, le=8)
-    """Encoder levels from stride 8 on; stride-2 convolutions make those that the backbone lacks.
+    """Encoder levels from stride 8 on. Stride-2 convolutions make those that the backbone lacks.
     Published: 4"""
     points: int = Field(ge=1, le=64)
     """Points that a query samples per level and head. Published: 4"""

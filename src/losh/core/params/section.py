@@ -23,8 +23,8 @@ class Section(BaseModel):
     """A part of params.yaml.
 
     Unknown keys are errors, a word is never taken for a number, and numbers are finite. The string
-    under a field is its meaning, from which `make params` writes the comments of params.yaml and
-    docs/reference/parameters.md; what follows "Published:" is the value of the publications.
+    under a field is its meaning in docs/reference/parameters.md; what follows "Published:" is the
+    value of the publications. Its first sentence and that value are the comment in params.yaml.
     """
 
     model_config = ConfigDict(

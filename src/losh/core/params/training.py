@@ -28,12 +28,12 @@ class LossParams(Section):
     intersection: NotNegative
     """Long-short intersection; needs model.short_stream. Published: 0.8"""
     intersection_form: Literal["hard", "soft"]
-    """hard: probabilities up to 0.5 get no gradient, as released; soft: all do (ours)."""
+    """hard ignores probabilities up to 0.5; soft does not (ours). Published: hard"""
     ambiguous_short: Literal["released", "union", "skip"] = "released"
-    """Target of a short text that fits several objects. released: the long text's object; union:
-    all of them (ours); skip: no loss (ours)."""
+    """Target of a short text that fits several objects: released, union or skip. released: the long
+    text's object; union: all of them, as the paper's figure suggests; skip: no loss (ours)."""
     consistency: NotNegative
-    """Forward-backward visual consistency; the published weight is unknown."""
+    """Forward-backward visual consistency; we do not know the paper's weight."""
     auxiliary: bool
     """Losses on every decoder layer, not only the last. Published: true"""
 
@@ -44,11 +44,11 @@ class ConsistencyParams(Section):
     levels: list[Annotated[int, Field(ge=0, le=3)]] = Field(min_length=1)
     """Backbone levels, 0 the finest."""
     distance: Literal["cosine", "l1"]
-    """Distance between features."""
+    """Distance between features: cosine or l1."""
     occlusion: bool
     """Count only pixels that the forward-backward check finds visible."""
     stop_gradient: Literal["none", "target", "neighbour"]
-    """Which frame's features get no gradient."""
+    """Which frame's features get no gradient: none, target or neighbour."""
 
 
 class ColourParams(Section):
@@ -59,22 +59,22 @@ class ColourParams(Section):
     brightness: float = Field(default=32.0, ge=0, le=255)
     """Largest value added or subtracted, of 255. Published: 32"""
     contrast: Fraction = 0.5
-    """Contrast is scaled by a factor between 1 minus and 1 plus this value. Published: 0.5
-    (ReferFormer), 0.2 (SgMg)"""
+    """Largest relative change of contrast. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
     saturation: Fraction = 0.5
-    """The same for saturation. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
+    """Largest relative change of saturation. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
     hue: float = Field(default=18.0, ge=0, le=180)
     """Largest change in degrees. Published: 18 (ReferFormer), 0 (SgMg)"""
     drawn_for: Literal["frame", "clip"] = "frame"
-    """clip: one change for all frames, as the consistency loss needs (ours). Published: frame"""
+    """Draw a change per frame or per clip. The consistency loss needs clip (ours). Published:
+    frame"""
     permutation: Fraction = 0.0
     """Probability that the channels are permuted. Published: 0.5 (ReferFormer), 0.2 (SgMg)"""
     clip: Literal["never", "after_brightness", "always"] = "never"
-    """When to clip pixel values to 0 to 255. With never they wrap around. Published: never
+    """When to clamp pixels to 0 to 255. With never they wrap around. Published: never
     (ReferFormer), after_brightness (SgMg)"""
     when: Literal["before_resizing", "after_resizing"] = "before_resizing"
-    """When to distort; after_resizing is faster. Published: after_resizing for SgMg on
-    Refer-YouTube-VOS"""
+    """When to distort. after_resizing is faster, and is what SgMg does on Refer-YouTube-VOS.
+    Published: before_resizing"""
 
     @property
     def is_on(self) -> bool:
@@ -88,16 +88,15 @@ class CropParams(Section):
     probability: Fraction = 0.0
     """Probability that a clip is cropped. Published: 0.5"""
     short_sides: list[Side] = Field(default=[400, 500, 600], min_length=1)
-    """Short sides in px, of which one is drawn before the crop. The long side has no limit.
-    Published: [400, 500, 600]"""
+    """Short sides in px to draw from before the crop. The long side has no limit. Published: [400,
+    500, 600]"""
     sides: list[Side] = Field(default=[384, 600], min_length=2, max_length=2)
     """Smallest and largest side of the crop, in px. Published: [384, 600]"""
     keeps: Literal["some", "whole"] = "some"
-    """some: replace a clip whose crop misses the object; whole: keep the object's whole box if
-    possible (ours). Published: some"""
+    """How much of the object a crop must keep: some or whole. some replaces a clip whose crop
+    misses the object; whole keeps its box if possible (ours). Published: some"""
     final_short_sides: list[Side] = Field(default=[])
-    """Short sides in px, of which one is drawn after the crop; []:
-    train.augmentation.short_sides."""
+    """Short sides in px to draw from after the crop. []: train.augmentation.short_sides."""
     final_long_side: Side | None = None
     """Largest long side in px after the crop; null: train.augmentation.long_side."""
 
@@ -117,24 +116,24 @@ class AugmentationParams(Section):
     """What training changes in a clip besides `flip`; all off unless switched on."""
 
     clips: Literal["windows", "sparse"] = "windows"
-    """windows: consecutive frames; sparse: a frame, a neighbour on each side, and other frames of
-    the video. Published: sparse"""
+    """How a clip's frames are sampled. windows: consecutive frames; sparse: a frame, a neighbour on
+    each side, and other frames of the video. Published: sparse"""
     reach: int = Field(default=3, ge=1, le=64)
     """Largest distance in frames from a sparse clip's frame to its neighbours. The consistency loss
     needs 1 (ours). Published: 3"""
     reverse: Fraction = 0.0
     """Probability that a clip runs backwards. Published: 0.3 (SgMg on Refer-YouTube-VOS)"""
     short_sides: list[Side] = Field(default=[])
-    """Short sides in px, of which one is drawn per clip; []: train.short_side. Published: [288,
-    320, 352, 392, 416, 448, 480, 512]"""
+    """Short sides in px to draw from. []: train.short_side. Published: [288, 320, 352, 392, 416,
+    448, 480, 512]"""
     long_side: Side | None = None
     """Largest long side in px where short_sides is used; null: train.long_side. Published: 640"""
     mirror: Literal["before_resizing", "after_resizing"] = "after_resizing"
-    """When train.flip mirrors a clip; it moves a resized mask by up to a pixel. Published:
-    before_resizing, but after_resizing for SgMg on Refer-YouTube-VOS"""
+    """When train.flip mirrors a clip. This moves a mask by up to a pixel. SgMg on Refer-YouTube-VOS
+    has after_resizing. Published: before_resizing"""
     boxes: Literal["of_masks", "transformed"] = "of_masks"
-    """Target boxes. of_masks: around the augmented masks (ours); transformed: the stored masks'
-    boxes, flipped, resized and clipped to the crop. Published: transformed (ReferFormer, SgMg)"""
+    """How target boxes are computed. of_masks: around the augmented masks (ours); transformed: the
+    stored masks' boxes, flipped, resized and clipped to the crop. Published: transformed"""
     crop: CropParams = CropParams()
     """A resize, a crop and a resize, drawn once per clip."""
     colour: ColourParams = ColourParams()
@@ -156,33 +155,31 @@ class TrainParams(Section):
     """The training."""
 
     start_from: str | None = None
-    """A model file or released checkpoint to start from; embedded: our small SgMg, if the model
-    has its sizes; null: none. A zero-shot name (losh_sam2, grounded_sam2, sam3, clipseg) skips
-    training. Published: their pretraining (ReferFormer, SgMg)"""
+    """Model file or checkpoint to start from. embedded: our small SgMg, if the model has its sizes;
+    null: none. A zero-shot name (losh_sam2, grounded_sam2, sam3, clipseg) skips training.
+    Published: their pretraining (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
-    """Leave out the weights of start_from whose names have these prefixes. Published:
-    [base.class_heads] (ReferFormer, SgMg)"""
+    """Prefixes of start_from's weights to leave out. Published: [base.class_heads] (ReferFormer,
+    SgMg)"""
     fallback: Literal["losh_sam2"] | None = None
-    """The untrained model that answers wherever training did not beat it on held-out clips (ours).
-    Needs light.head dense; null: the trained network answers every sentence."""
+    """Zero-shot model for subjects on which training did not beat it (ours). Needs light.head
+    dense; null: the trained network answers every sentence."""
     fallback_clips: int | None = Field(default=None, ge=1, le=1_000_000)
-    """Clips of a split, for each subject, in which the fallback is compared with the trained
-    network; null: all. The trained network is always scored in all."""
+    """Held-out clips per subject and split in which the fallback is scored; null: all."""
     datasets: list[str] = Field(min_length=1)
-    """Names from the section datasets."""
+    """Datasets to train on, by their names above."""
     sampling_weights: list[Positive] | None
-    """How often each training dataset is sampled, one weight each; null: in proportion to their
-    sizes."""
+    """One sampling weight per training dataset; null: in proportion to their sizes."""
     epochs: int = Field(ge=0, le=100_000)
-    """Number of epochs; null: the base pipeline's, such as mttr.epochs; 0: use start_from's model
-    without training."""
+    """Number of epochs; null: the base's, such as sgmg.epochs; 0: score start_from without
+    training."""
     steps_per_epoch: int | None = Field(default=None, ge=1, le=10_000_000)
     """Steps of an epoch, however much data there is (ours); null: one pass over the data."""
     batch_size: BatchSize
     """Windows per step over all devices. Published: 12 (LoSh on A2D), 6 (MTTR)"""
     last_batch: Literal["keep", "drop"]
-    """What to do with an epoch's incomplete last batch. Published: keep (MTTR, LoSh), drop
-    (ReferFormer, SgMg)"""
+    """Keep or drop an incomplete last batch. Published: keep (MTTR, LoSh), drop (ReferFormer,
+    SgMg)"""
     expressions_per_window: int = Field(ge=1, le=1024)
     """Expressions of a window that share its visual features in a step (ours). Published: 1"""
     short_side: Side
@@ -190,11 +187,10 @@ class TrainParams(Section):
     long_side: Side
     """Largest long side in px; at least short_side. Published: 576"""
     scale: Scale | None = None
-    """Least pixels of the input per pixel of a frame; frames that are then too large are cut into
-    tiles (ours). auto: by the size of the labelled objects; null: whole frames. Counts only with
-    train.fallback."""
+    """With train.fallback: minimum scale of frames, which are tiled if too large (ours). auto: by
+    the size of the labelled objects; null: whole frames."""
     resize_filter: Literal["area", "pil_bilinear"]
-    """How frames are resized in training and evaluation; area is faster (ours). Published:
+    """How frames are resized in training and evaluation. area is faster (ours). Published:
     pil_bilinear"""
     flip: Fraction
     """Probability of a horizontal flip. Published: 0.5"""
@@ -203,24 +199,23 @@ class TrainParams(Section):
     learning_rate: Positive
     """Peak learning rate of all but the backbone and the text encoder. Published: 1.0e-4"""
     muon_learning_rate: Positive | None = None
-    """Peak learning rate at which Muon trains the wide linear layers among those (ours); null:
-    AdamW trains all."""
+    """Peak learning rate of Muon for wide linear layers (ours); null: AdamW trains all. The
+    backbone and the text encoder always use AdamW."""
     backbone_learning_rate: NotNegative
     """Peak learning rate of the backbone; 0 freezes it. Published: 1.0e-5"""
     backbone_frozen_stages: int = Field(ge=0)
     """Number of first backbone stages that are frozen (ours). Published: 0"""
     text_encoder_learning_rate: NotNegative
-    """Peak learning rate of the text encoder; 0 freezes it, and each sentence is then encoded once.
-    Published: 0"""
+    """Peak learning rate of the text encoder; 0 freezes it. Published: 0"""
     weight_decay: NotNegative
     """Decoupled weight decay. Published: 1.0e-4"""
     clip_norm: Positive
     """Largest norm of the gradient. Published: 0.1"""
     warmup_steps: int = Field(ge=0)
-    """Steps in which the rates rise from 0 (ours). If that is more than half of the training, they
-    rise in a quarter of it. Published: 0"""
+    """Steps in which the learning rates rise from 0 (ours). If that exceeds half of the training, a
+    quarter of the training is used. Published: 0"""
     schedule: Literal["milestones", "cosine"]
-    """cosine: the rates fall to 0 at the end (ours). Published: milestones"""
+    """Decay of the learning rates: milestones, or cosine (ours). Published: milestones"""
     milestones: list[Epochs]
     """Epochs after which the rates are multiplied by gamma."""
     gamma: float = Field(gt=0, le=1)
@@ -228,30 +223,28 @@ class TrainParams(Section):
     precision: Precision
     """auto: on CUDA bf16 if the GPU has it, else fp16; fp32 elsewhere. Published: fp16"""
     tf32: bool = False
-    """Let NVIDIA GPUs since Ampere multiply fp32 matrices in TF32, with a mantissa of 10 bits.
-    Published: true (MTTR, SgMg, LoSh), false (ReferFormer)"""
+    """Allow TF32 on NVIDIA GPUs. Published: true (MTTR, SgMg, LoSh), false (ReferFormer)"""
     cache_features: bool = True
-    """Compute the features of dinov2 or siglip once; false allows flips, crops and colours."""
+    """Compute the features of dinov2 or siglip once; false allows augmentation."""
     cache_precision: Literal["fp32", "bf16", "auto"] = "fp32"
     """Precision of cached features and detections. auto: bf16 where the GPU or CPU has it natively,
     else fp32."""
     checkpoint_blocks: bool = False
-    """Recompute the backbone's and the encoder's blocks in the backward pass: less memory, more
-    time, same result."""
+    """Gradient checkpointing in backbone and encoder: less memory, more time, same result."""
     seed: Seed
     """Seed of weights, order, augmentation and dropout."""
     validation_fraction: float = Field(ge=0, le=0.5)
-    """Share of the training videos held out to choose the best epoch; your own folder's split valid
-    is taken instead if it has one. 0: keep the last epoch. Published: 0"""
+    """Share of the training videos held out to choose the best epoch. If your own folder has a
+    split valid, that is used instead. 0: keep the last epoch. Published: 0"""
     validation_every: Epochs
     """Epochs between validations; the last epoch always has one."""
     on_error: OnError
-    """What to do when a loss is not finite. Skipped steps are counted; training fails if they are
-    a whole epoch, or most of all steps."""
+    """Stop at a non-finite loss, or skip the step. Training fails if it skips a whole epoch, or
+    most of all steps."""
     losses: LossParams
     """Weights of LoSh's losses; 0 switches a loss off."""
     consistency: ConsistencyParams
-    """How the consistency loss is computed (ours; not published)."""
+    """How the consistency loss is computed (our choices)."""
 
     @model_validator(mode="after")
     def parts_agree(self) -> TrainParams:

@@ -22,7 +22,7 @@ PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
 QUICK = Path("recipes/moving_shapes_shortcut.yaml")
 TABLE = Path("docs/reference/parameters.md")
-HEADER = "# All parameters, as in docs/reference/parameters.md. `make params` writes the comments."
+HEADER = "# Ranges and details: docs/reference/parameters.md. `make params` writes the comments."
 KEY = re.compile(r"( *)([\w-]+):")
 ABOUT = """# Parameters
 
@@ -61,7 +61,7 @@ def as_dvc_writes(text: str) -> str:
 
 
 def _sections(params: Params) -> Iterator[Described]:
-    """All sections in the order of the file, those of base pipelines after `model`."""
+    """All sections in the order of the schema, those of base pipelines after `model`."""
     for name in Params.model_fields:
         value = getattr(params, name)
         if isinstance(value, dict):
@@ -82,7 +82,7 @@ def _nested(key: str, section: Section) -> Iterator[Described]:
 
 def _with_comments(document: Any, sections: list[Described]) -> str:
     comments = {
-        name: " ".join(field.description.split())
+        name: " ".join(field.description.split()).partition(". ")[0]
         for name, field in Params.model_fields.items()
         if field.description
     }
@@ -90,8 +90,8 @@ def _with_comments(document: Any, sections: list[Described]) -> str:
         if "." not in key and key not in comments:
             comments[key] = _summary(model)
         for name in model.model_fields:
-            meaning, values, published = _described(model, name)
-            parts = [meaning, values, published and f"Published: {published}"]
+            meaning, _, published = _described(model, name)
+            parts = [meaning.partition(". ")[0], published and f"Published: {published}"]
             comments[f"{key}.{name}"] = ". ".join(part for part in parts if part)
     _drop_comments(document)
     lines, path = [HEADER], [""]
