@@ -426,7 +426,7 @@ def short_text(
 @app.command()
 def parse(sentences: list[str]) -> None:
     """Show how a model of your own clips reads sentences."""
-    from losh.short_text import grammar
+    from losh.masking.sentences import grammar
 
     for sentence in _as_typed(sentences):
         print(sentence, *str(grammar.parse(sentence)).splitlines(), sep="\n  ")

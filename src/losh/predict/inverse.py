@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
@@ -10,10 +11,11 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 import numpy as np
 
 from losh.masking.candidates.candidate import Ranking
+from losh.masking.sentences.grammar import parse
 from losh.predict.clips import Clip
 from losh.predict.masked import MaskedFrame
 from losh.predict.settings import Expression
-from losh.short_text.wording import inverse_of
+from losh.short_text import things
 from losh.short_text.words import ANIMALS, BEINGS
 
 if TYPE_CHECKING:
@@ -139,3 +141,15 @@ def _joined(rankings: Sequence[Ranking]) -> Ranking:
             scores.append(one.cues.get("found", 0.0) if is_other else confidence)
     sure = [place for place, score in enumerate(scores) if score >= SURE]
     return Ranking.of(FOREGROUND, candidates, scores, sure)
+
+
+def inverse_of(sentence: str) -> str | None:
+    """Return X of "everything except X", "" of "the background", and None of other sentences.
+
+    "All but the two largest" is none: it means the other things of their kind.
+    """
+    inverse = things.inverse_of(sentence)
+    if inverse and not re.search(r"(?i)thing\b|whole|entire", sentence.rpartition(inverse)[0]):
+        excepted = (one for phrase in parse(sentence).phrases for one in phrase.exceptions)
+        return None if any(one.geometry for one in excepted) else inverse
+    return inverse

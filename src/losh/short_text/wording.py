@@ -6,13 +6,11 @@ This is what the rest of the package asks of a sentence. Nothing here loads spaC
 import re
 from functools import lru_cache
 
-from losh.short_text import things
 from losh.short_text import words as lists
 from losh.short_text.classes import PEOPLE as PEOPLE
 from losh.short_text.classes import class_of as class_of
 from losh.short_text.colours import BASIC_COLOURS as BASIC_COLOURS
 from losh.short_text.colours import COMMON_COLOURS as COMMON_COLOURS
-from losh.short_text.grammar import parse
 from losh.short_text.negation import affirmed as affirmed
 from losh.short_text.negation import is_negated as is_negated
 from losh.short_text.negation import negations, written_out
@@ -68,18 +66,6 @@ def _words(text: str) -> list[str]:
 def subject_name(sentence: str) -> str:
     """Return "surgical tool" of "the surgical tools on the left"."""
     return " and ".join(things_of(sentence)) or subject_of(sentence)
-
-
-def inverse_of(sentence: str) -> str | None:
-    """Return X of "everything except X", "" of "the background", and None of other sentences.
-
-    "All but the two largest" is none: it means the other things of their kind.
-    """
-    inverse = things.inverse_of(sentence)
-    if inverse and not re.search(r"(?i)thing\b|whole|entire", sentence.rpartition(inverse)[0]):
-        excepted = (one for phrase in parse(sentence).phrases for one in phrase.exceptions)
-        return None if any(one.geometry for one in excepted) else inverse
-    return inverse
 
 
 def recoloured(expression: str) -> list[str]:

@@ -12,7 +12,7 @@ from losh.core.media.patches import Patch
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.measures import pixels_of
 from losh.masking.candidates.selection import select
-from losh.short_text.grammar import parse
+from losh.masking.sentences.grammar import parse
 
 SIDE, FRAMES = 600, 3
 NUMBERS = ["two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven"]

@@ -9,7 +9,7 @@ from scipy.spatial import KDTree
 
 from losh.core.media.masks import share_within
 from losh.masking.candidates.measures import Measures, pixels_of
-from losh.short_text.meaning import (
+from losh.masking.sentences.meaning import (
     Both,
     Comparison,
     Condition,

@@ -8,9 +8,9 @@ from collections.abc import Collection, Sequence
 
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.selection import Selection, select
+from losh.masking.sentences.grammar import parse
+from losh.masking.sentences.meaning import Phrase, Region
 from losh.masking.tracking.thresholds import SURE_DETECTION
-from losh.short_text.grammar import parse
-from losh.short_text.meaning import Phrase, Region
 
 MEASURES = {"x", "y", "size", "width", "height"}
 """The orders that a few key frames decide."""

@@ -13,7 +13,7 @@ import numpy as np
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.conditions import Group, Judge, Unknown
 from losh.masking.candidates.measures import Measures, Pictures
-from losh.short_text.meaning import Order, Phrase, Spot
+from losh.masking.sentences.meaning import Order, Phrase, Spot
 
 Find = Callable[[Phrase], Sequence[Candidate] | None]
 """Returns all objects of a phrase's kind and describing words; None if it cannot look for them."""

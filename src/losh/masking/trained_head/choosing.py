@@ -10,8 +10,8 @@ from losh.masking.candidates.candidate import Candidate, Chooser, Ranking
 from losh.masking.candidates.key_frames import KeyFrames
 from losh.masking.candidates.regions import region_of
 from losh.masking.candidates.selection import select
+from losh.masking.sentences.grammar import parse
 from losh.masking.trained_head.words import Description
-from losh.short_text.grammar import parse
 
 CRUMB = 0.1
 """An object with less than this share of a usual one's area is not shown to a chooser."""

@@ -20,6 +20,7 @@ from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
 from losh.masking.candidates.selection import select
 from losh.masking.candidates.trained import TrainedChooser
 from losh.masking.inference.tracker import WholeVideoTracker
+from losh.masking.sentences.meaning import Phrase
 from losh.masking.trained_head.choosing import choose
 from losh.masking.trained_head.detection import detect
 from losh.masking.trained_head.pieces import large_pieces
@@ -30,7 +31,6 @@ from losh.masking.trained_head.untrained import stored_answers
 from losh.masking.trained_head.words import Embed, kind_of, synonym_of, with_aliases
 from losh.masking.zero_shot.losh_sam2 import LoshSam2
 from losh.networks.pretrained.weights import find_weights
-from losh.short_text.meaning import Phrase
 from losh.short_text.wording import class_of
 
 SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5

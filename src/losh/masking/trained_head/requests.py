@@ -5,6 +5,9 @@ from dataclasses import dataclass, field, replace
 
 import numpy as np
 
+from losh.masking.sentences.grammar import parse
+from losh.masking.sentences.meaning import Phrase, Sentence
+from losh.masking.sentences.tokens import LOOKS
 from losh.masking.trained_head.subjects import Pair, Subject
 from losh.masking.trained_head.words import (
     Description,
@@ -17,9 +20,6 @@ from losh.masking.trained_head.words import (
     unseen,
 )
 from losh.short_text.colours import BASIC_COLOURS
-from losh.short_text.grammar import parse
-from losh.short_text.meaning import Phrase, Sentence
-from losh.short_text.tokens import LOOKS
 
 
 @dataclass(frozen=True)

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from losh.masking.sentences.grammar import parse
+from losh.masking.sentences.meaning import Phrase
+from losh.masking.sentences.tokens import LOOKS
 from losh.short_text.colours import COLOURS
-from losh.short_text.grammar import parse
-from losh.short_text.meaning import Phrase
 from losh.short_text.things import SINGULARS, singular, things_of
-from losh.short_text.tokens import LOOKS
 
 Embed = Callable[[str], np.ndarray]
 """Returns a text's unit vector."""

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from losh.short_text.colours import COLOURS
-from losh.short_text.meaning import (
+from losh.masking.sentences.meaning import (
     Both,
     Comparison,
     Condition,
@@ -18,6 +17,7 @@ from losh.short_text.meaning import (
     Region,
     State,
 )
+from losh.short_text.colours import COLOURS
 
 _OPPOSITES = (
     {"moving left", "moving right"},

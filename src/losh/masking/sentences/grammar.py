@@ -10,9 +10,8 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import lru_cache
 
-from losh.short_text import words as lists
-from losh.short_text.drafts import Draft, Pick
-from losh.short_text.meaning import (
+from losh.masking.sentences.drafts import Draft, Pick
+from losh.masking.sentences.meaning import (
     Both,
     Comparison,
     Condition,
@@ -27,10 +26,11 @@ from losh.short_text.meaning import (
     Spot,
     State,
 )
+from losh.masking.sentences.tokens import ADJECTIVES, Token, tokens_of
+from losh.short_text import words as lists
 from losh.short_text.negation import EXCEPT
 from losh.short_text.sides import GOING
 from losh.short_text.things import NAMING, PORTIONS, noun_phrase, singular, tagged, things_of
-from losh.short_text.tokens import ADJECTIVES, Token, tokens_of
 from losh.short_text.words import any_of, word_set
 
 DEEPEST = 6

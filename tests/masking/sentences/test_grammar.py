@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from losh.short_text import grammar
-from losh.short_text.grammar import parse
-from losh.short_text.meaning import Not, Order, Phrase, Region, State
-from losh.short_text.wording import inverse_of
+from losh.masking.sentences import grammar
+from losh.masking.sentences.grammar import parse
+from losh.masking.sentences.meaning import Not, Order, Phrase, Region, State
+from losh.predict.inverse import inverse_of
 
 
 def test_a_sentence_is_one_value_that_can_be_shown():
