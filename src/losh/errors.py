@@ -15,10 +15,18 @@ P = ParamSpec("P")
 R = TypeVar("R")
 OUT_OF_MEMORY = re.compile(
     "can(no|')t allocate memory|out of memory|insufficient memory|bad_alloc|can't start new thread"
-    "|failed to map segment|_STATUS_ALLOC_FAILED",
+    "|failed to map segment|_ALLOC(ATION)?_FAILED|failed to CUDA (host )?[cm]?alloc",
     re.IGNORECASE,
 )
-"""How PyTorch, OpenCV and the system say it: they raise no MemoryError."""
+"""How PyTorch, CUDA's libraries, OpenCV and the system say it: they raise no MemoryError."""
+_NO_ENGINE = "unable to find an engine"
+"""PyTorch says this of a convolution whose workspace did not fit, but for other causes too."""
+_OF_A_GPU = re.compile(f"CUDA|HIP|MPS|cuDNN|cuFFT|{_NO_ENGINE}")
+_LOST_WORKER = re.compile(r"DataLoader worker \(pid.*(killed by signal|exited unexpectedly)")
+AFTER_A_KILL = (
+    "The same command resumes. If the machine ran out of memory, lower LOSH_WORKERS or "
+    "LOSH_PROCESSES"
+)
 LESS_MEMORY = "Lower the frames' size, --chunk (evaluate.chunk), the batch size or LOSH_WORKERS"
 NO_ROOM = {errno.ENOSPC: "no space left on device", errno.EDQUOT: "quota exceeded"}
 """The errors of a full disk, and how libraries that raise no OSError quote them."""
@@ -49,6 +57,10 @@ def reason(error: BaseException) -> str:
 
 def is_out_of_memory(error: BaseException) -> bool:
     """Whether an error of any library says that memory ran out."""
+    torch = sys.modules.get("torch")
+    if _NO_ENGINE in str(error) and torch and torch.cuda.is_initialized():
+        free, total = torch.cuda.mem_get_info()
+        return free < total / 10
     return isinstance(error, MemoryError) or bool(OUT_OF_MEMORY.search(str(error)))
 
 
@@ -59,7 +71,7 @@ def memory_advice(of_gpu: str, of_host: str) -> Iterator[None]:
         yield
     except Exception as error:
         if is_out_of_memory(error):
-            error.add_note(of_gpu if re.match("CUDA|HIP|MPS", str(error)) else of_host)
+            error.add_note(of_gpu if _OF_A_GPU.search(str(error)) else of_host)
         raise
 
 
@@ -67,6 +79,15 @@ def memory_message(error: BaseException) -> str:
     """Describe a lack of memory in one line, with the advice of `memory_advice`."""
     advice = getattr(error, "__notes__", [LESS_MEMORY])[-1]
     return f"memory ran out ({first_line(error)[:200]}). {advice}; see docs/limits.md"
+
+
+def failure_line(error: BaseException) -> str | None:
+    """Describe a user's mistake, a lack of memory or a killed loader worker; None for a bug."""
+    if isinstance(error, UserError):
+        return str(error)
+    if _LOST_WORKER.match(str(error)):
+        return f"a process that loads clips was lost ({first_line(error).strip()}). {AFTER_A_KILL}"
+    return memory_message(error) if is_out_of_memory(error) else None
 
 
 def full_disk_error(error: BaseException | None) -> OSError | None:
@@ -112,19 +133,16 @@ def disk_advice(*folders: Path) -> Iterator[None]:
 
 
 def friendly(main: Callable[P, R]) -> Callable[P, R]:
-    """Decorate an entry point: a UserError or lack of memory becomes one line and exit code 1."""
+    """Decorate an entry point: an error with a `failure_line` becomes that line and exit code 1."""
 
     @functools.wraps(main)
     def run(*args: P.args, **kwargs: P.kwargs) -> R:
         try:
             return main(*args, **kwargs)
-        except UserError as error:
-            print(f"error: {error}", file=sys.stderr)
-            raise SystemExit(1) from None
         except Exception as error:
-            if not is_out_of_memory(error):
+            if (line := failure_line(error)) is None:
                 raise
-            print(f"error: {memory_message(error)}", file=sys.stderr)
+            print(f"error: {line}", file=sys.stderr)
             raise SystemExit(1) from None
 
     return run

@@ -5,6 +5,8 @@ import re
 import signal
 import subprocess
 import sys
+import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -15,14 +17,15 @@ pytestmark = pytest.mark.integration
 SCRIPT = Path(__file__).with_name("launched.py")
 
 
-def launched(what: str) -> subprocess.Popen:
+def launched(*arguments: str, script: Path = SCRIPT) -> subprocess.Popen:
     environment = {**os.environ, "LOSH_DEVICE": "cpu", "PYTHONPATH": os.pathsep.join(sys.path)}
     return subprocess.Popen(
-        [sys.executable, str(SCRIPT), what],
+        [sys.executable, str(script), *arguments],
         env=environment,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
+        start_new_session=True,
     )
 
 
@@ -49,3 +52,28 @@ def test_ctrl_c_reaches_all_processes():
     assert process.wait(60) == 130
     wait_for(lambda: not any(Path(f"/proc/{pid}").exists() for pid in pids))
     process.communicate()
+
+
+@pytest.mark.parametrize(
+    ("which", "code", "line"),
+    [
+        ("rank", 137, "error: rank 1 was killed by signal 9"),
+        ("worker", 1, "error: a process that loads clips was lost"),
+        ("launcher", -9, "error: the launcher was killed"),
+        ("restart", 0, "note: memory ran out"),
+    ],
+)
+def test_a_lost_process_ends_all_within_a_minute(which, code, line, tmp_path, monkeypatch):
+    monkeypatch.setenv("LOSH_WORKERS", "2")
+    process = launched(which, str(tmp_path), script=SCRIPT.with_name("losing.py"))
+    try:
+        while process.poll() is None and not (tmp_path / "lost").exists():
+            time.sleep(0.1)
+        # The pipes close only when the last process that inherited them has ended.
+        said = "".join(process.communicate(timeout=60))
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+    assert process.returncode == code, said
+    (only,) = [one for one in said.splitlines() if one.strip() and "Gloo" not in one]
+    assert only.startswith(line)

@@ -10,9 +10,13 @@ import secrets
 import signal
 import sys
 import tempfile
+import threading
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
+from multiprocessing.connection import wait
+from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -23,13 +27,15 @@ import torch.multiprocessing as mp
 from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
 from losh.core.runtime.stage import recorded
 from losh.core.runtime.stopping import Stopped, say_stopped
-from losh.errors import UserError, first_line, is_out_of_memory, memory_message
+from losh.errors import AFTER_A_KILL, UserError, failure_line, first_line
 
 RENDEZVOUS = "LOSH_RENDEZVOUS"
 """Environment variable: the address where the processes of `launch` meet; torchrun has its own."""
 
 PATIENCE = timedelta(days=1)
 """Processes wait so long for each other: one may have the longest videos of a dataset."""
+_GRACE = 30
+"""Seconds in which a process may save its state after its launcher has died."""
 
 
 class Restart(UserError):
@@ -247,23 +253,30 @@ def _launch_once(work: Callable[[], object], count: int) -> bool:
                 os.kill(child.pid, number)
 
     before = {number: signal.signal(number, pass_on) for number in (signal.SIGTERM, signal.SIGINT)}
-    context = mp.get_context("spawn")
-    errors, has_explained = context.SimpleQueue(), context.RawValue("b")
+    has_explained = mp.get_context("spawn").RawValue("b")
     with tempfile.TemporaryDirectory() as folder:
+        # No queue, whose semaphores a killed launcher would leak; no file, for a disk may be full.
+        received, errors = mp.Pipe(duplex=False)
         os.environ[RENDEZVOUS] = f"file://{folder}/rendezvous"
         try:
             group = mp.start_processes(_run, (work, errors, has_explained), count, join=False)
+            killed = _wait_for_end(group.processes)
             while not group.join():
                 pass
         except (mp.ProcessRaisedException, mp.ProcessExitedException) as error:
             if _restart_mark().exists() and not signals:
                 return False
-            if not errors.empty():
-                raise UserError(errors.get()) from None
+            if received.poll():
+                raise UserError(received.recv()) from None
             if signals:
                 if signals[0] == signal.SIGINT and not has_explained.value:
                     say_stopped()
                 raise SystemExit(128 + signals[0]) from None
+            if killed:  # the others' errors only say that they lost it
+                rank, number = killed[0]
+                what = f"rank {rank} was killed by signal {number} ({signal.strsignal(number)})"
+                print(f"\nerror: {what}. {AFTER_A_KILL}", file=sys.stderr)
+                raise SystemExit(128 + number) from None
             if isinstance(error, mp.ProcessRaisedException):
                 raise  # with the process's traceback
             code = error.exit_code
@@ -274,18 +287,45 @@ def _launch_once(work: Callable[[], object], count: int) -> bool:
     return True
 
 
+def _wait_for_end(ranks: list[BaseProcess]) -> list[tuple[int, int]]:
+    """Wait until all have ended or one has failed; return rank and signal of the killed ones."""
+    while True:
+        running = [one.sentinel for one in ranks if one.is_alive()]
+        codes = [one.exitcode or 0 for one in ranks]
+        if any(codes) or not running:
+            return [(rank, -code) for rank, code in enumerate(codes) if code < 0]
+        wait(running, 1)  # the children of a dead process keep its sentinel open
+
+
+def _end_with_launcher(rank: int) -> None:
+    """Ask this process to stop when its launcher dies, and end it if it does not.
+
+    PyTorch's own SIGINT is lost during the imports and in a shell's background job, and a training
+    heeds it only between steps.
+    """
+    launcher = mp.parent_process()
+    assert launcher is not None
+    launcher.join()
+    os.kill(os.getpid(), signal.SIGTERM)
+    time.sleep(_GRACE if rank == 0 else _GRACE + 2)  # the first must live to say why
+    try:
+        if rank == 0:
+            os.write(2, f"\nerror: the launcher was killed. {AFTER_A_KILL}\n".encode())
+    finally:
+        os._exit(1)
+
+
 def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any) -> None:
-    """Run `work` as process `rank` of a launch; PyTorch ends it when its parent dies."""
+    """Run `work` as process `rank` of a launch."""
+    threading.Thread(target=_end_with_launcher, args=(rank,), daemon=True).start()
     os.environ["RANK"] = os.environ["LOCAL_RANK"] = str(rank)
     keep_freed_memory()
     try:
         with recorded():
             work()
     except BaseException as error:
-        if isinstance(error, UserError):
-            errors.put(str(error))
-        elif is_out_of_memory(error):
-            errors.put(memory_message(error))
+        if line := failure_line(error):
+            errors.send(line)
         if isinstance(error, SystemExit) and not isinstance(error, Stopped):
             has_explained.value = True  # a training has said where its state is
         code = error.code if isinstance(error, SystemExit) else 1

@@ -8,8 +8,10 @@ import resource
 import signal
 import sys
 import threading
+import time
 from collections.abc import Generator, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import zip_longest
 
 import numpy as np
@@ -139,7 +141,7 @@ def load_batches(
         num_workers=workers,
         collate_fn=hand_over if workers else list,
         multiprocessing_context="fork" if workers else None,
-        worker_init_fn=_ignore_foreign_sigterm,
+        worker_init_fn=partial(_end_with_parent, os.getpid()),
     )
     others = multiprocessing.active_children()
     # Blocked signals stay blocked in a forked process, from its first moment.
@@ -167,19 +169,21 @@ def load_batches(
         atexit.unregister(end_workers)
 
 
-def _ignore_foreign_sigterm(_: int) -> None:
-    """Ignore SIGTERM in a worker unless the main process sent it.
+def _end_with_parent(parent: int, _: int) -> None:
+    """End a worker when its parent dies or sends SIGTERM; on Linux, ignore the SIGTERM of others.
 
     Slurm and systemd send SIGTERM to all processes of a job, and a terminal sends Ctrl-C to all.
     A worker that died of it would take the batch for which the training waits before it saves its
-    state. A worker whose main process was killed ends too: PyTorch looks every five seconds.
+    state. PyTorch's own exit of an orphan blocks for ever if a batch is larger than the pipe, and
+    the orphan keeps its parent's sockets and GPU memory.
     """
-    if sys.platform != "linux":
-        return
 
     def wait() -> None:
-        while signal.sigwaitinfo({signal.SIGTERM}).si_pid != os.getppid():
-            pass
+        while os.getppid() == parent:
+            if sys.platform != "linux":
+                time.sleep(0.5)
+            elif (sent := signal.sigtimedwait({signal.SIGTERM}, 0.5)) and sent.si_pid == parent:
+                break
         os._exit(0)  # PyTorch raises an error for any other code
 
     threading.Thread(target=wait, daemon=True).start()
