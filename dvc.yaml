@@ -59,6 +59,7 @@ stages:
         - src/losh/core/media/containers.py
         - src/losh/core/media/contrast.py
         - src/losh/core/media/decoding.py
+        - src/losh/core/media/images.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/patches.py
         - src/losh/core/media/pictures.py
@@ -87,6 +88,7 @@ stages:
         - src/losh/core/media/containers.py
         - src/losh/core/media/contrast.py
         - src/losh/core/media/decoding.py
+        - src/losh/core/media/images.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/patches.py
         - src/losh/core/media/pictures.py
@@ -110,8 +112,7 @@ stages:
         - flow
       deps:
         - stages/compute_flow.py
-        - src/losh/core/media/containers.py
-        - src/losh/core/media/decoding.py
+        - src/losh/core/media/images.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py
         - src/losh/core/media/stores.py
@@ -158,8 +159,7 @@ stages:
         - src/losh/bases/objects/inputs.py
         - src/losh/bases/objects/scenes.py
         - src/losh/bases/objects/words.py
-        - src/losh/core/media/containers.py
-        - src/losh/core/media/decoding.py
+        - src/losh/core/media/images.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/patches.py
         - src/losh/core/media/resizing.py
@@ -238,6 +238,7 @@ stages:
         - src/losh/bases/objects/words.py
         - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
+        - src/losh/core/media/images.py
         - src/losh/core/media/j_and_f.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/patches.py
@@ -322,8 +323,7 @@ stages:
       - src/losh/bases/deformable
       - src/losh/bases/task.py
       - src/losh/core/configuration.py
-      - src/losh/core/media/containers.py
-      - src/losh/core/media/decoding.py
+      - src/losh/core/media/images.py
       - src/losh/core/media/masks.py
       - src/losh/core/media/patches.py
       - src/losh/core/media/resizing.py
@@ -389,6 +389,7 @@ stages:
         - src/losh/core/media/containers.py
         - src/losh/core/media/decoding.py
         - src/losh/core/media/drawing.py
+        - src/losh/core/media/images.py
         - src/losh/core/media/j_and_f.py
         - src/losh/core/media/masks.py
         - src/losh/core/media/resizing.py

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import av
-import cv2
 import numpy as np
 from av.sidedata.sidedata import Type as SideDataType
 from av.stream import Disposition
@@ -22,11 +21,14 @@ from av.video.reformatter import ColorRange, VideoReformatter
 from PIL import Image
 
 from losh.core.media.containers import demux, is_merged, late_streams, open_media
+from losh.core.media.images import FETCH_AGAIN as FETCH_AGAIN
+from losh.core.media.images import VOID as VOID
+from losh.core.media.images import decode_image as decode_image
+from losh.core.media.images import quiet_opencv as quiet_opencv
 from losh.core.media.masks import encode_mask as encode_mask
 from losh.core.runtime.limits import check_pixels
 from losh.errors import UserError, reason
 
-FETCH_AGAIN = "Fetch the published file again"
 RESTORE = "Restore it, or repeat the download stage"
 DEEP = (".png", ".tif", ".tiff")
 """Images that may have 16 bits a pixel."""
@@ -82,8 +84,6 @@ SLACK = 2
 """Pixels by which a mask may differ from its video (our choice): encoders round an odd size to an
 even one.
 """
-VOID = 255
-"""DAVIS's index of pixels that are not scored; never an object."""
 NOTHING = "none"
 """The instance of a sentence without objects (MeViS): an empty mask in every frame."""
 
@@ -410,30 +410,6 @@ def read_bytes(path: Path) -> bytes:
     if not data:
         raise damaged(f"{path} is empty")
     return data
-
-
-@contextmanager
-def quiet_opencv() -> Iterator[None]:
-    """Keep OpenCV from logging its own lines about a damaged file before our one."""
-    log: Any = getattr(cv2.utils, "logging", cv2)  # before OpenCV 4.13, cv2 itself
-    level = log.setLogLevel(0)
-    try:
-        yield
-    finally:
-        log.setLogLevel(level)
-
-
-def decode_image(data: bytes, name: str, advice: str = FETCH_AGAIN) -> np.ndarray:
-    """Decode an image file's bytes: uint8 or uint16 [H, W, 3] RGB, rotated as its EXIF says.
-
-    `name` and `advice` are for errors.
-    """
-    flags = cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH
-    with quiet_opencv():
-        image = cv2.imdecode(np.frombuffer(data, np.uint8), flags) if data else None
-    if image is None:
-        raise UserError(f"{name} does not decode as an image", advice)
-    return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 
 
 def as_rows_first(mask: np.ndarray, height: int, width: int, path: Path) -> np.ndarray:

@@ -12,7 +12,7 @@ import cv2
 import h5py
 import numpy as np
 
-from losh.core.media.decoding import VOID, decode_image
+from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import Rle, decode
 from losh.core.runtime.files import OpenFiles, quoted, read_json
 from losh.errors import UserError

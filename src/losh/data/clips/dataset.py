@@ -9,7 +9,7 @@ import numpy as np
 import torch
 from torch.utils.data import Dataset
 
-from losh.core.media.decoding import VOID
+from losh.core.media.images import VOID
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.data.clips.samples import Sample

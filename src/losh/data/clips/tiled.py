@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 import torch
 
-from losh.core.media.decoding import VOID
+from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, box_of
 from losh.core.media.patches import sampled
 from losh.core.media.resizing import InputSize

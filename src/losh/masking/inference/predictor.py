@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from contextlib import nullcontext
-from dataclasses import dataclass
+from contextlib import closing, nullcontext
+from dataclasses import dataclass, replace
+from itertools import chain
 from pathlib import Path
 from typing import Literal
 
@@ -17,11 +18,10 @@ import torch
 from torch import Tensor
 
 from losh.core.media.resizing import InputSize
-from losh.core.media.tiles import TOLERANCE, at_least, whole_scale
 from losh.data.clips.batches import Batch, load_batches, make_batch
-from losh.data.clips.dataset import ClipDataset, readable
+from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples
-from losh.errors import UserError
+from losh.errors import UserError, is_out_of_memory
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule
@@ -37,8 +37,6 @@ from losh.networks.losh.structures import (
 Rule = Literal["long", "product", "intersection", "mean"]
 """How the probabilities of the two streams become one. `long`: the long stream alone (released
 behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
-_MOST_ENLARGED = 3
-"""No larger scale is tried for a frame that is smaller than those of the training."""
 
 
 @dataclass(frozen=True)
@@ -80,22 +78,10 @@ class Predictor:
     Empty where the model file does not say."""
 
     def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
-        """Return the scales at which things in a frame of this size may be as large as in training.
+        """See `losh.masking.trained_head.scaling.likely_scales`."""
+        from losh.masking.trained_head.scaling import likely_scales  # only own clips are tiled
 
-        A frame of another size than the training's has two: for pixels of the same size, and for
-        the same field of view. The more likely one comes first.
-        """
-        if not self.scales:
-            return [None]
-        usual, area = self.input_size, math.prod(frame)
-        height, width, scale = min(self.scales, key=lambda x: abs(math.log(x[0] * x[1] / area)))
-        if scale is None:
-            wider = at_least(whole_scale((height, width), usual), frame, usual)
-            return [None, wider] if wider else [None]
-        same_view, whole = scale * math.sqrt(height * width / area), whole_scale(frame, usual)
-        has_both = not _are_alike(scale, same_view) and same_view <= _MOST_ENLARGED
-        scales = (scale, same_view) if has_both else (scale,)
-        return [*dict.fromkeys(None if _are_alike(one, whole) else one for one in scales)]
+        return likely_scales(self.scales, self.input_size, frame)
 
     @torch.no_grad()
     def run(
@@ -150,6 +136,16 @@ class Predictor:
             ]
         return [Prediction(scores[e], [x[e] for x in logits]) for e in range(len(scores))]
 
+    def batches(self, samples: list[Sample]) -> list[list[Sample]]:
+        """Return the batches of `windows`, as they are while memory suffices."""
+        return [[one for clip in batch for one in clip] for batch in self._plan(samples)]
+
+    def _plan(self, samples: list[Sample]) -> list[list[list[Sample]]]:
+        """Return the samples by batch and by clip."""
+        size = self.batch_size
+        groups = group_samples(samples, size) if self.by_window else [[one] for one in samples]
+        return [[groups[i] for i in batch] for batch in _batches(groups, size)]
+
     def windows(
         self,
         samples: list[Sample],
@@ -159,6 +155,8 @@ class Predictor:
         share: slice = slice(None),
     ) -> Iterator[tuple[Batch, list[Prediction]]]:
         """Predict samples in batches, which follow the samples' order unless `by_window`.
+
+        Where memory runs out, the remaining batches are halved, with a note.
 
         Args:
             root: the folder data/.
@@ -171,29 +169,44 @@ class Predictor:
         cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
         if texts.frozen:
             texts.add(text for sample in samples for text in (sample.long, sample.short))
-        groups = (
-            group_samples(samples, self.batch_size)
-            if self.by_window
-            else [[sample] for sample in samples]
+        plan = self._plan(samples)[share]
+        while plan:
+            dataset = ClipDataset(root, [*chain(*plan)], self.input_size, features=cached)
+            numbers = iter(range(len(dataset)))
+            indices = [[next(numbers) for _ in clips] for clips in plan]
+            with closing(load_batches(dataset, indices, device)) as loader:
+                for items in loader:
+                    loaded = readable(items, "stop" if skipped is None else "skip")
+                    try:
+                        result = self._predict(loaded, best_only) if loaded else None
+                    except (RuntimeError, MemoryError) as error:
+                        if not is_out_of_memory(error) or sum(map(len, plan[0])) == 1:
+                            raise
+                        break
+                    for clip, item in zip(plan.pop(0), items, strict=True):
+                        if skipped is not None and isinstance(item, UserError):
+                            skipped += [f"{sample.sample_id}: {item}" for sample in clip]
+                    if result:
+                        yield result
+            if plan:
+                torch.cuda.empty_cache()
+                plan = self._halved(plan)
+
+    def _predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
+        batch = make_batch(loaded, self.texts.device, self.model.base.window_format())
+        return batch, self.predictions(self.run(batch.clips, batch.long, batch.short), best_only)
+
+    def _halved(self, plan: list[list[list[Sample]]]) -> list[list[list[Sample]]]:
+        """Cut the batches to half the size of the first, which did not fit, and say so."""
+        size = sum(map(len, plan[0]))
+        smaller = replace(self, batch_size=math.ceil(size / 2))
+        print(
+            f"note: memory ran out for {size} samples at once, so the rest is predicted in batches "
+            f"of {smaller.batch_size}. If videos differ in size, their padding changes, and so can "
+            "the scores",
+            flush=True,
         )
-        batches = _batches(groups, self.batch_size)[share]
-        dataset = ClipDataset(root, groups, self.input_size, features=cached)
-        loader = load_batches(dataset, batches, device)
-        input_format = self.model.base.window_format()
-        for indices, items in zip(batches, loader, strict=True):
-            loaded = readable(items, "stop" if skipped is None else "skip")
-            if skipped is not None:
-                # A clip holds all samples of its window: each counts.
-                skipped += [
-                    f"{sample.sample_id}: {item}"
-                    for i, item in zip(indices, items, strict=True)
-                    if isinstance(item, UserError)
-                    for sample in groups[i]
-                ]
-            if loaded:
-                batch = make_batch(loaded, device, input_format)
-                output = self.run(batch.clips, batch.long, batch.short)
-                yield batch, self.predictions(output, best_only)
+        return [part for clips in plan for part in smaller._plan([*chain(*clips)])]
 
     def masks(
         self, prediction: Prediction, frame: int, sizes: FrameSizes, protocol: str
@@ -249,10 +262,6 @@ class Predictor:
 def best_query(scores: Tensor) -> int:
     """Return the query of the highest mean score over the frames, from [K, N]."""
     return int(scores.mean(0).argmax())
-
-
-def _are_alike(scale: float, other: float) -> bool:
-    return 1 / TOLERANCE <= scale / other <= TOLERANCE
 
 
 def _batches(groups: list[list[Sample]], size: int) -> list[list[int]]:
