@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 from fixtures.repository import tracked
+from fixtures.tiny_training import changed
 
 from losh.cli import _recipe_names
 from losh.commands.recipe import DEFAULT, FIRST, list_recipes, read_recipe, use_recipe
-from losh.core.params import Params, load_params, parse_yaml
+from losh.core.params import Params, check_params, load_params, parse_yaml
 from losh.core.params.write import as_dvc_writes
 from losh.errors import UserError
 from losh.evaluate.report.scores import flat
@@ -47,6 +48,10 @@ FREE = (
     "train.scale",  # null: whole frames, as published
     "trial",  # null: the whole run
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
+)
+OF_LOSH = (
+    *("model.short_stream", "model.cross_attention", "train.losses.intersection"),
+    *("train.losses.consistency", "train.consistency.", "flow."),
 )
 
 
@@ -106,6 +111,22 @@ def test_a_recipe_inherits_nothing_of_the_default_by_accident(name: str):
 def test_a_recipe_is_a_params_file_with_comments_and_keeps_the_one_before(name: str):
     params = resolved(name)
     assert set(params.train.datasets) <= set(params.datasets)
+
+
+@pytest.mark.parametrize("name", [name for name in TRAINED if name.startswith("losh_")])
+def test_a_header_gives_the_matched_control_and_says_why_the_bases_recipe_is_none(name: str):
+    text = next(RECIPES.rglob(f"{name}.yaml")).read_text()
+    sibling, said, command = re.search(r"# (\w+) also differs in (.*?)\..*\n# +(.*)", text).groups()
+    ours, theirs = (flat(as_written(resolved(recipe))) for recipe in (name, sibling))
+    assert sibling in (name.removeprefix("losh_"), name.replace("losh_", "mttr_"))
+    others = {key for key in ours if ours[key] != theirs[key] and not key.startswith(OF_LOSH)}
+    words = {"milestones": "schedule", "batch_size": "batch size", "augmentation": "augmentation"}
+    assert {words.get(key.split(".")[1], key) for key in others} == set(said.split(" and "))
+    assert f"    {command}\n" in (ROOT / "docs/datasets.md").read_text("utf-8")
+    changes = {key: parse_yaml(value) for key, value in re.findall(r"-S (\S+)=(\S+)", command)}
+    assert all(key.startswith(OF_LOSH) for key in changes)
+    control = check_params(changed(resolved(name).by_section(), **changes))
+    assert not (control.model.short_stream or control.model.blocks_inside or control.flow_datasets)
 
 
 def test_the_recipe_for_videos_has_the_defaults_of_predict(tmp_path, monkeypatch):
