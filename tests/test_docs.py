@@ -144,12 +144,14 @@ def test_the_readme_quotes_the_recorded_scores():
     rows = {run["row"]: run for run in runs if run["seed"] == "0" and not run["changes"]}
     for key in ("map_all_queries", "mean_iou", "overall_iou"):
         assert f".{key} {rows['all'][key]} {rows['base'][key]} " in text
-    names = "nuclei_as_they_come", "larynx"
+    names = "nuclei", "larynx"
     nuclei, larynx = (json.loads(recorded(f"own_clips/{name}.json")) for name in names)
     same_pictures = nuclei["untrained"]["test"]
     assert "{j_and_f:.2f} to {trained_j_and_f:.2f}".format(**same_pictures) in text
     before, after = (scores["test"]["j_and_f"] for scores in (larynx["untrained"], larynx))
     assert f"from {before:.2f} to {after:.2f}" in text
+    several, one, *_ = csv.DictReader(recorded("held_back.csv").splitlines())
+    assert all(f"**{float(row['score']):.2f}** on {row['data']}" in text for row in (several, one))
 
 
 def test_the_reference_lists_every_environment_variable():

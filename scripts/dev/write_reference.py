@@ -152,12 +152,10 @@ def failures() -> str:
     return table("[outcome](reference/artefacts.md#which-step-fails) | sentences | J&F", rows)
 
 
-def photos() -> str:
-    """Score `losh_sam2` on RefCOCO's test photos."""
-    s = recorded("real_video/losh_sam2_photos.json")
-    interval = "{low:.3f} to {high:.3f}".format(**s["box_accuracy_interval"])
-    row = [s["photos"], s["sentences"], s["box_accuracy"], interval, s["empty"]]
-    return table("test photos | sentences | right | 95 % interval over photos | no mask", [row])
+def held_back() -> str:
+    """List the scores of `losh_sam2` on data on which nothing was tuned."""
+    rows = recorded("held_back.csv")
+    return table(" | ".join(rows[0]), (row.values() for row in rows))
 
 
 def presence() -> str:
@@ -168,7 +166,7 @@ def presence() -> str:
             where = {"nouns": nouns, "there": there}
             masked = column("real_video/losh_sam2_presence.csv", "masked", **where)
             rows[-1] += [len(masked), masked.count(fault) / len(masked)]
-    return table("| absent things | that get a mask | things that are there | refused", rows)
+    return table("| absent objects | share masked | present objects | share refused", rows)
 
 
 def chooser() -> str:
@@ -272,33 +270,20 @@ def speed() -> str:
 
 def own_clips() -> str:
     """Score the recipe `my_videos`. metrics/ does not count the labelled frames."""
-    earlier = "nuclei, on release 0.5.0"
-    sets = [
-        ("nuclei", 40, "nuclei"),
-        (earlier, 40, "nuclei_seed_1 nuclei_seed_2"),
-        *((earlier, count, f"nuclei_{count}_pictures") for count in (20, 10, 5)),
-        ("thin cables that cross, by colour and side (De Gregorio et al.)", 36, "cables"),
-        ("larynx", 162, "larynx"),
-        ("grey scenes of small moving things (UCSD Background Subtraction)", 160, "grey_scenes"),
-        ("everyday clips (DAVIS)", 96, "ordinary"),
+    nuclei, folds = recorded("own_clips/nuclei.json"), recorded("own_clips/larynx.json")
+    sample, whole = nuclei["untrained"]["test"], nuclei["test"]
+    pictures = f"nuclei, {sample['sampled_videos']} of the test pictures"
+    rows = [
+        [pictures, 40, sample["j_and_f"], sample["trained_j_and_f"]],
+        ["nuclei, all 80", 40, "not run", whole["j_and_f"]],
+        ["larynx, 9 sentences", 162, *(s["test"]["j_and_f"] for s in (folds["untrained"], folds))],
     ]
-    rows, sampled = [], []
-    for name, frames, names in sets:
-        runs = [recorded(f"own_clips/{file}.json") for file in names.split()]
-        before = {} if name == earlier else runs[0]["untrained"]["test"]
-        untrained = f"{before['j_and_f']:.2f}" if before else ""
-        if "sampled_videos" in before:
-            untrained += " *"
-            sampled.append(f"{before['trained_j_and_f']:.2f}")
-        trained = ", ".join(f"{run['test']['j_and_f']:.2f}" for run in runs)
-        rows.append(
-            [name, runs[0]["scored_samples"]["test"].split()[0], frames, untrained, trained]
-        )
-    note = (
-        f"\\* On three of the test pictures, where the trained model has {' and '.join(sampled)}."
+    counts = (
+        'J&F does not notice merged objects. At IoU 0.5, "all the nuclei" finds {matched_objects:,}'
+        " nuclei,\nmisses {missed_objects} and adds {false_objects} false ones."
     )
-    head = "data | test sentences | labelled training frames | untrained | trained"
-    return f"{table(head, rows)}\n\n{note}"
+    head = "test J&F | labelled training frames | `losh_sam2` | trained"
+    return f"{table(head, rows, digits=2)}\n\n{counts.format(**whole)}"
 
 
 def larynx() -> str:
