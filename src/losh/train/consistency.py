@@ -1,8 +1,9 @@
 """Forward-backward visual consistency: neighbours' features, moved along the flow, should agree.
 
 Published (LoSh, abstract and figure): features straight from the visual encoder are warped from the
-previous and next frame into the annotated one by optical flow and compared. Our choices, where
-nothing is published: levels, distance, occlusion test, stop-gradient, averages.
+previous and next frame into the annotated one by optical flow and compared. Those sources leave the
+rest open, and we have not read the paper's text: levels, distance, occlusion test, stop-gradient
+and averages are our choices.
 """
 
 import torch

@@ -3,7 +3,7 @@
 Source: LoSh's figure. Its odd blocks are the base pipeline's own encoder layers, shared by both
 streams. Its even blocks are here: cross-attention of the long stream to the short one, and
 self-attention of the short one. Heads, scaling, no feed-forward layer, and the start values are our
-choices: nothing is published.
+choices: the figure and the released code leave them open, and we have not read the paper's text.
 """
 
 from collections.abc import Sequence
