@@ -359,6 +359,7 @@ stages:
       - src/losh/train/micro_batch.py
       - src/losh/train/monitor.py
       - src/losh/train/optimizers.py
+      - src/losh/train/start_weights.py
       - src/losh/train/stopped.py
       - src/losh/train/trainer.py
       - src/losh/train/training.py

@@ -79,7 +79,11 @@ def edit(monkeypatch, name):
         ({}, "masking/tracking/follower.py", set()),
         ({"evaluate__refine": "sam2"}, "masking/tracking/follower.py", {"evaluate"}),
         ({"train__start_from": "sam3", "train__epochs": 0}, "evaluate/outcomes.py", {"evaluate"}),
-        ({"train__start_from": "given.safetensors"}, "bases/objects/network.py", {"evaluate"}),
+        (
+            {"train__start_from": "given.safetensors", "train__epochs": 0},
+            "bases/objects/network.py",
+            {"evaluate"},
+        ),
         ({"model__base": "objects"}, "masking/candidates/rules.py", {"evaluate"}),
         ({"train__fallback": "losh_sam2"}, "bases/objects/network.py", {"train", "evaluate"}),
         (

@@ -18,6 +18,7 @@ from losh.commands.models import (
     is_flow_file,
     is_path,
     loaded_models,
+    require_fitting_start,
     scored_bases,
     trained_chooser,
     warned,
@@ -77,7 +78,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     Raises:
         UserError: a file is missing, a model cannot be fetched, an environment variable is not a
             number, OpenCV cannot be imported, a folder of outputs is a link out of the
-            repository, edits of a file under `dvc add` are not stored, or a disk is too small.
+            repository, edits of a file under `dvc add` are not stored, a disk is too small, or
+            `train.start_from` does not fit the model.
     """
     require_watched_params()
     _prepare_trial(params)
@@ -99,6 +101,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     check_features(params)
     fetch_from_libraries(params)
     models = fetch_models(params)
+    require_fitting_start(params)
     scored = scored_bases(params)
     read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
     digest_of = {file.key: content_digest(read.get(file.key) or file.path) for file in named}
@@ -291,11 +294,11 @@ def named_files(params: Params) -> Iterator[NamedFile]:
         )
     name = params.model.text_encoder
     encoder = resolve_in_repo(Path(name))
-    if name != "embedded" and (encoder.is_dir() or is_path(name)):
+    if name != "embedded" and (encoder.is_dir() or (is_path(name) and params.train.epochs > 0)):
         yield NamedFile(
             "model.text_encoder",
             encoder,
-            ("train", "evaluate"),  # the tokenizer is read from it each time
+            ("train", "evaluate"),  # an earlier release's model file reads its tokenizer there
             "Give embedded, the folder of a Hugging Face encoder, or a name such as roberta-base",
         )
     for model in zero_shot_models(params):

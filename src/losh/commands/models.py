@@ -16,7 +16,7 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
 from losh.masking.zero_shot import MODELS
-from losh.networks.losh.header import CHOOSES_FOR, config_in, is_zero_shot_file
+from losh.networks.losh.header import CHOOSES_FOR, TOKENIZER, config_in, is_zero_shot_file
 from losh.train.features.plan import SCENE_NETWORKS
 
 
@@ -106,6 +106,18 @@ def scored_bases(params: Params) -> list[str]:
     return bases + [TOOL] * has_tool
 
 
+def require_fitting_start(params: Params) -> None:
+    """Refuse, by a UserError, a model file in `train.start_from` that train would refuse."""
+    start = params.train.start
+    if start.file is None or params.train.epochs == 0 or not params.pipeline.reads_frames:
+        return
+    if start.is_embedded and not params.train.start_without:
+        return  # it is dropped where its parameters differ, and the default should begin at once
+    from losh.train.start_weights import check_start  # imports the networks
+
+    check_start(params)
+
+
 def _config_of(path: Path) -> dict[str, Any]:
     """Return a model file's configuration. What is wrong with it is left for loading to say."""
     with suppress(OSError, SafetensorError, KeyError, ValueError), safe_open(path, "np") as file:
@@ -117,7 +129,8 @@ def _named_in(config: dict[str, Any], key: str, stage: str) -> Iterator[NamedMod
     frozen = {k: name for k, name in config.get("frozen_encoders", {}).items() if "@" in name}
     for inner, name in frozen.items():
         yield NamedModel(f"{key}: {inner}", name, stage)
-    if (name := config.get("model", {}).get("text_encoder")) and name not in frozen.values():
+    name = config.get("model", {}).get("text_encoder")
+    if name and name not in frozen.values() and TOKENIZER not in config:
         yield NamedModel(f"{key}: model.text_encoder", name, stage, CHOOSES_FOR in config)
 
 

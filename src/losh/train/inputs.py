@@ -3,16 +3,14 @@
 import json
 import shutil
 from collections import Counter
-from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
 import torch
-from pydantic import ValidationError
 from safetensors.torch import save_file
 
 from losh.core.media.stores import FrameStore
-from losh.core.params import EMBEDDED_START, ModelParams, Params, PipelineParams
+from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import (
     atomic_write,
@@ -28,19 +26,23 @@ from losh.core.runtime.stage import fingerprint, library_versions, stage_params
 from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
-from losh.legacy.model_files import match_cross_blocks
 from losh.masking.inference.predictor import TextCache
 from losh.networks.losh.checkpoint import (
     FORMAT,
     METADATA,
     read_model_file,
-    require_same_encoders,
-    sections_of,
 )
+from losh.networks.losh.header import GIVEN_MASKS
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import SentenceFeatures
 from losh.short_text.sides import mirror_words
 from losh.train.curves import draw_curves, write_empty_curves
+from losh.train.start_weights import ADVICE as ADVICE
+from losh.train.start_weights import EMBEDDED_NAME as EMBEDDED_NAME
+from losh.train.start_weights import PARTS_OF_LOSH as PARTS_OF_LOSH
+from losh.train.start_weights import embedded_misfit as embedded_misfit
+from losh.train.start_weights import start_file as start_file
+from losh.train.start_weights import start_from as start_from
 
 BATCH = 64
 """Sentences encoded at once. The last bits of a sentence's features depend on its batch, so the
@@ -235,100 +237,10 @@ def training_inputs(params: Params, root: Path, code: str) -> dict[str, Any]:
     }
 
 
-PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
-"""Parts that only one of model and file may have: parameters switch them on or off."""
-ADVICE = "Set the parameters of that file, or start from another"
-EMBEDDED_NAME = "the embedded SgMg without LoSh (recipe moving_shapes_pretrain)"
-
-
-def start_file(params: Params) -> Path | None:
-    """Return the model file that `train.start_from` names; None if no file is started from.
-
-    The embedded one counts only where it fits, so that the default also runs with other sizes.
-    """
-    return None if embedded_misfit(params) else params.train.start.file
-
-
-def embedded_misfit(params: Params) -> str | None:
-    """Say in which parameter the embedded start differs, if it is named and training follows."""
-    if not params.train.start.is_embedded or params.train.epochs == 0:
-        return None
-
-    def network(model: ModelParams, pipeline: PipelineParams) -> dict[str, Any]:
-        # The start would silently replace the weights that two of these name.
-        return _sizes(model, pipeline) | {
-            "model.backbone.motion_channels": model.backbone.motion_channels,
-            "model.backbone.checkpoint": model.backbone.checkpoint,
-            "model.text_encoder": model.text_encoder,
-        }
-
-    there = network(*sections_of(read_model_file(EMBEDDED_START, weights=False)[0]))
-    here = network(params.model, params.pipeline)
-    return next((f"{key} {there.get(key)}" for key in here if here[key] != there.get(key)), None)
-
-
-def start_from(model: LoSh, params: Params) -> list[str]:
-    """Load the weights of `train.start_from` into `model`, without `train.start_without`.
-
-    This includes the text encoder, which a pretraining may have changed (published).
-
-    Returns:
-        Lines that say which weights were loaded, which were left out, and which start afresh.
-
-    Raises:
-        UserError: the file cannot be read, is of another base or of other sizes, or does not hold
-            a name in `start_without`.
-    """
-    if misfit := embedded_misfit(params):
-        return [
-            f"note: the embedded start has {misfit}, so this model trains without it. That takes "
-            "more clips and steps than the quick default has: `losh recipe moving_shapes`"
-        ]
-    if (path := params.train.start.file) is None:
-        return []
-    config, state = read_model_file(path)
-    _require_same_sizes(path, config, params)
-    require_same_encoders(config, params.model)
-    unwanted = set()
-    for part in params.train.start_without:
-        matching = {name for name in state if _is_of(name, part)}
-        if not matching:
-            raise UserError(
-                f"train.start_without names {part!r}, and {path} has no such weights",
-                f"Its parts are {', '.join(sorted(_parts(state)))}",
-            )
-        unwanted |= matching
-    match_cross_blocks(model, state.keys() - unwanted)
-    current = model.state_dict()
-    surplus = state.keys() - current.keys()
-    fresh = (current.keys() - state.keys()) | (unwanted & current.keys())
-    taken = {name: state[name] for name in state.keys() - surplus - unwanted}
-    faults = [
-        name
-        for name in sorted((surplus | fresh) - unwanted)
-        if not any(_is_of(name, part) for part in PARTS_OF_LOSH)
-    ]
-    faults += sorted(name for name in taken if taken[name].shape != current[name].shape)
-    if faults:
-        raise UserError(
-            f"train.start_from: {path} does not fit this model: {faults[0]} is missing in one of "
-            "them or has another size",
-            ADVICE,
-        )
-    model.load_state_dict(taken, strict=False)
-    name = EMBEDDED_NAME if params.train.start.is_embedded else path
-    notes = [f"train: starts from {name}, {len(taken)} of its {len(state)} weights"]
-    if surplus | unwanted:
-        notes.append(f"train: left out of it: {_summary(surplus | unwanted)}")
-    if fresh:
-        notes.append(f"train: newly initialised: {_summary(fresh)}")
-    return notes
-
-
 def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
     """Copy the model of `train.start_from` to `out`, as a training of 0 epochs; return the summary.
 
-    For a zero-shot model the file holds only the name.
+    For a zero-shot model or given masks the file holds only the name.
 
     Raises:
         UserError: it is not a model file, or one of another base pipeline.
@@ -346,7 +258,9 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
         if path:
             shutil.copyfile(path, part)  # not a link: DVC protects its outputs
         else:
-            config = {"format": FORMAT, "zero_shot_model": start.zero_shot}
+            masks = {"path": start.name, "whole_videos": bool(params.train.fallback)}
+            named = {GIVEN_MASKS: masks} if start.masks else {"zero_shot_model": start.zero_shot}
+            config = {"format": FORMAT, **named}
             save_file({}, part, {METADATA: json.dumps(config)})
     link(out / "model.safetensors", out / "last.safetensors")
     write_empty_curves(metrics / "train")
@@ -355,45 +269,3 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
     summary |= {"start_from": start.name, "sha256": sha256_of(out / "model.safetensors")}
     write_json(metrics / "train.json", summary)
     return summary
-
-
-def _require_same_sizes(path: Path, config: dict[str, Any], params: Params) -> None:
-    """Refuse a file of another base pipeline or backbone, or of other sizes, naming the key."""
-    try:
-        there = _sizes(*sections_of(config))
-    except (KeyError, ValidationError) as error:
-        raise UserError(
-            f"train.start_from: {path} does not fit this model ({str(error).splitlines()[0]})",
-            ADVICE,
-        ) from None
-    for key, here in _sizes(params.model, params.pipeline).items():
-        if there.get(key) != here:
-            raise UserError(
-                f"train.start_from: {path} was trained with {key} {there.get(key)}, and "
-                f"params.yaml has {here}",
-                ADVICE,
-            )
-
-
-def _sizes(model: ModelParams, pipeline: PipelineParams) -> dict[str, Any]:
-    """Return the parameters that decide which weights there are, by their keys in params.yaml."""
-    sizes = {"model.base": model.base, "model.backbone.name": model.backbone.name}
-    if model.backbone.name == "video_swin":
-        for key in ("embed_dim", "depths", "num_heads", "window_size"):
-            sizes[f"model.backbone.{key}"] = getattr(model.backbone, key)
-    own = pipeline.model_dump(exclude={"dropout", "epochs", "losses"})
-    return sizes | {f"{model.base}.{key}": value for key, value in own.items()}
-
-
-def _is_of(name: str, part: str) -> bool:
-    return name == part or name.startswith(f"{part}.")
-
-
-def _parts(names: Iterable[str]) -> Counter[str]:
-    """Count the weights of each part of a model: `cross_blocks`, `base.class_heads`, ..."""
-    parts = (name.split(".") for name in names)
-    return Counter(".".join(part[: 1 + (part[0] == "base")]) for part in parts)
-
-
-def _summary(names: Iterable[str]) -> str:
-    return ", ".join(f"{part} ({n} weights)" for part, n in sorted(_parts(names).items()))

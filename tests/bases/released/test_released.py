@@ -175,7 +175,7 @@ def test_a_training_takes_the_released_file(made: tuple, tmp_path: Path) -> None
 def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
     base, _, state = made
     path = written(base, state, tmp_path / "in.pth")
-    params = tiny_params(train__start_from=str(path))
+    params = tiny_params(train__epochs=0, train__start_from=str(path))
 
     def watched():
         check_inputs(params, tmp_path / "inputs")

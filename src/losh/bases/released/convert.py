@@ -8,6 +8,7 @@ integer buffer more.
 
 import argparse
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
 
@@ -188,6 +189,8 @@ def import_checkpoint(
     model, config = import_released(source, text_config)
     if text_encoder is not None:
         config["model"]["text_encoder"] = text_encoder
+        with suppress(UserError):  # the tokenizer can still be supplied later, under that name
+            model.text_encoder.use_tokenizer(text_encoder)
     config |= {"resize_filter": "pil_bilinear"}
     chosen = {name: value for name, value in given.items() if value is not None}
     origin = {"code": _code(), "source": sha256_of(source), "text_encoder": text_encoder}

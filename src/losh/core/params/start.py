@@ -15,7 +15,7 @@ EMBEDDED_START = PACKAGE / "train" / "embedded_start.safetensors"
 
 @dataclass(frozen=True)
 class Start:
-    """Nothing, the embedded SgMg, a model file, a released checkpoint, or a zero-shot model."""
+    """Nothing, our small SgMg, a model file, released checkpoint or zero-shot model, or masks."""
 
     name: str | None
     """As in params.yaml."""
@@ -38,7 +38,13 @@ class Start:
         return EMBEDDED_START if self.is_embedded else resolve_in_repo(Path(self.name))
 
     @property
+    def masks(self) -> Path | None:
+        """The folder or zip of another method's masks, scored in place of a model; else None."""
+        path = self.source
+        return path if path and (path.is_dir() or path.suffix.lower() == ".zip") else None
+
+    @property
     def file(self) -> Path | None:
         """The model file: `source`, or what the stage check writes beside a released checkpoint."""
-        path = self.source
+        path = None if self.masks else self.source
         return path.with_suffix(".safetensors") if path and path.suffix in RELEASED else path

@@ -21,6 +21,8 @@ class Backbone(nn.Module):
     """Channels of each level, finest first."""
     strides: list[int]
     """Pixels that a cell of each level covers: 4, 8, 16, ..."""
+    origin: str | None = None
+    """`checkpoint_identity` of the pretrained weights that it had before any training of ours."""
 
     def forward(self, frames: Tensor) -> list[Tensor]:
         """Compute all levels of normalised frames [B, T, 3, H, W], of any size.

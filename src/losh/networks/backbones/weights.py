@@ -15,7 +15,7 @@ from torchvision.models import ResNet50_Weights, ResNet101_Weights
 from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
 
 from losh.core.params import BackboneParams
-from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo
+from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo, sha256_of
 from losh.errors import UserError
 from losh.networks.backbones.backbone import RESNETS, UNUSABLE, Backbone, ResNet, TimmBackbone
 from losh.networks.backbones.frozen import FrozenBackbone
@@ -72,6 +72,7 @@ def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
         model = TimmBackbone(name.removeprefix("timm/"), stages, pretrained=checkpoint == "timm")
         if checkpoint not in (None, "timm"):
             load_timm(model, name.removeprefix("timm/"), read_weights(checkpoint), checkpoint)
+        model.origin = checkpoint_identity(checkpoint)
         return model
     backbone = ResNet(name, stages) if name in RESNETS else VideoSwin(params, stages)
     if checkpoint == "torchvision":
@@ -79,7 +80,16 @@ def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
     elif checkpoint is not None:
         path = EMBEDDED if checkpoint == "embedded" else checkpoint
         load_published(backbone, read_weights(path), str(path))
+    backbone.origin = checkpoint_identity(checkpoint)
     return backbone
+
+
+def checkpoint_identity(checkpoint: str | None) -> str | None:
+    """Return the SHA-256 of the file that `model.backbone.checkpoint` names, or else the name."""
+    if checkpoint is None or checkpoint in ("torchvision", "timm"):
+        return checkpoint
+    path = EMBEDDED if checkpoint == "embedded" else resolve_in_repo(Path(checkpoint))
+    return sha256_of(path) if path.is_file() else checkpoint
 
 
 def torchvision_weights(name: str) -> Weights:

@@ -3,7 +3,7 @@
 The file's metadata has the one key `losh`: JSON of the configuration (its sections `model` and
 `pipeline` build the model) and of the text encoder's Hugging Face configuration. So a model
 rebuilds without flags and without a download. The text encoder's weights are in the file even where
-they were frozen. Its tokenizer is not: that is loaded by the name in `model.text_encoder`.
+they were frozen. So is its tokenizer; a file without one loads that of `model.text_encoder`.
 
 DINOv2 and SigLIP are the exception: the file only names them, with a commit or a folder's digest.
 """
@@ -19,14 +19,21 @@ from losh.core.params import ModelParams, PipelineParams
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks, translate_config
 from losh.networks.backbones.weights import misfits
-from losh.networks.losh.files import ADVICE, FROZEN, not_ours, read_stored, write_stored
+from losh.networks.losh.files import (
+    ADVICE,
+    FROZEN,
+    not_ours,
+    other_parameters,
+    read_stored,
+    write_stored,
+)
 from losh.networks.losh.files import FORMAT as FORMAT
 from losh.networks.losh.files import sections_of as sections_of
 from losh.networks.losh.frozen_text import FrozenText
-from losh.networks.losh.header import CHOOSES_FOR
+from losh.networks.losh.header import CHOOSES_FOR, ORIGINS, TOKENIZER
 from losh.networks.losh.header import METADATA as METADATA
 from losh.networks.losh.losh import LoSh
-from losh.networks.losh.text_encoder import TextEncoder, load_tokenizer
+from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.named import identities
 
 TEXT_CONFIG = "text_encoder_config"
@@ -58,12 +65,17 @@ def model_from(config: dict[str, Any]) -> LoSh:
     """
     params, pipeline = sections_of(config)
     require_same_encoders(config, params)
-    if not params.backbone.is_frozen:
-        # The weights come from the file; what the backbone started from may be gone.
-        backbone = params.backbone.model_copy(update={"checkpoint": None})
-        params = params.model_copy(update={"backbone": backbone})
     text_encoder = pipeline_class(params.base).make_text_encoder(params, config[TEXT_CONFIG])
-    return build_model(params, pipeline, text_encoder)
+    # The weights come from the file; what the backbone started from may be gone.
+    return build_model(without_backbone_weights(params), pipeline, text_encoder)
+
+
+def without_backbone_weights(params: ModelParams) -> ModelParams:
+    """Return the section with a backbone of random weights, unless that is a frozen encoder."""
+    if params.backbone.is_frozen:
+        return params
+    backbone = params.backbone.model_copy(update={"checkpoint": None})
+    return params.model_copy(update={"backbone": backbone})
 
 
 def require_same_encoders(config: dict[str, Any], params: ModelParams) -> None:
@@ -86,9 +98,15 @@ def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
         config: JSON values; `config["model"]` is the `model` section of params.yaml, and
             `config["pipeline"]` that of the base pipeline.
     """
-    frozen = identities(sections_of(config)[0])
-    whole = {**config, TEXT_CONFIG: text_config(model.text_encoder)}
-    write_stored(path, model, whole | ({FROZEN: frozen} if frozen else {}))
+    encoder = model.text_encoder
+    origins = {"backbone": model.base.backbone.origin, "text_encoder": encoder.origin}
+    optional = {
+        FROZEN: identities(sections_of(config)[0]),
+        ORIGINS: {part: origin for part, origin in origins.items() if origin},
+        TOKENIZER: encoder.tokenizer_files,
+    }
+    whole = {**config, TEXT_CONFIG: text_config(encoder)}
+    write_stored(path, model, whole | {key: value for key, value in optional.items() if value})
 
 
 def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
@@ -108,7 +126,7 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
     """Rebuild a model, on the CPU and in eval mode, with the configuration it was saved with.
 
     Args:
-        tokenizer: also load the text encoder's tokenizer, by the name in `model.text_encoder`.
+        tokenizer: also load the text encoder's tokenizer.
 
     Raises:
         UserError: a missing file, one that is not a LoSh model file, one whose weights do not fit
@@ -122,18 +140,43 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         )
     try:
         model = model_from(config)
-    except (KeyError, ValidationError) as error:
+    except ValidationError as error:
+        raise other_parameters(path, config, error) from None
+    except KeyError as error:
         raise not_ours(path, error) from None
     match_cross_blocks(model, state)
     faults = misfits(model.state_dict(), state)
     if faults:
         raise UserError(
-            f"{path}: weights do not fit the configuration in it: {'; '.join(faults)}", ADVICE
+            f"{path}: weights do not fit the configuration in it: {'; '.join(faults)}",
+            "If the network's code has changed, use the code that trained it, or fine-tune it by "
+            "train.start_from and train.start_without. Otherwise restore the file",
         )
     model.load_state_dict(state, assign=True)
-    if tokenizer and not isinstance(model.text_encoder, FrozenText):
-        model.text_encoder.tokenizer = load_tokenizer(config["model"]["text_encoder"])
+    encoder, origins = model.text_encoder, config.get(ORIGINS, {})
+    model.base.backbone.origin = origins.get("backbone")
+    encoder.origin = origins.get("text_encoder")
+    encoder.tokenizer_files = config.pop(TOKENIZER, None)  # megabytes, which nobody wants printed
+    if tokenizer and not isinstance(encoder, FrozenText):
+        _load_tokenizer(path, encoder, config["model"]["text_encoder"])
     return model.eval(), config
+
+
+def _load_tokenizer(path: Path, encoder: TextEncoder, name: str) -> None:
+    """Give `encoder` the tokenizer that the file at `path` holds, or else the one that it names."""
+    if encoder.tokenizer_files:
+        try:
+            encoder.restore_tokenizer(encoder.tokenizer_files)
+        except UserError as error:
+            raise UserError(f"{path}: {error}", ADVICE) from None
+        return
+    try:
+        encoder.use_tokenizer(name)
+    except UserError as error:
+        raise UserError(
+            f"{path} holds no tokenizer, and needs that of {error.what}",
+            f"Put the encoder's config.json and tokenizer files into a folder {name}",
+        ) from None
 
 
 def text_config(encoder: TextEncoder) -> dict[str, Any]:

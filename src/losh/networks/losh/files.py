@@ -4,12 +4,14 @@ import json
 from pathlib import Path
 from typing import Any
 
+from pydantic import ValidationError
 from safetensors import SafetensorError, safe_open
 from safetensors.torch import save_file
 from torch import Tensor, nn
 
 from losh.bases import names, parameters_class
 from losh.core.params import ModelParams, PipelineParams
+from losh.core.params.section import Section, explain
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.networks.losh.header import METADATA, config_in
@@ -47,11 +49,43 @@ def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[
 
 
 def sections_of(config: dict[str, Any]) -> tuple[ModelParams, PipelineParams]:
-    """Return the checked `model` section of a configuration and that of its base pipeline."""
+    """Return the checked `model` section of a configuration and that of its base pipeline.
+
+    Loss weights are not checked, since no prediction depends on them: those that the code does not
+    know are dropped, and those that the file lacks get their default, or 0.
+    """
     params = ModelParams.model_validate(config["model"])
     if params.base not in names():
         raise KeyError(f"unknown base pipeline {params.base}; known: {', '.join(names())}")
-    return params, parameters_class(params.base).model_validate(config["pipeline"])
+    schema, pipeline = parameters_class(params.base), config["pipeline"]
+    losses = field.annotation if (field := schema.model_fields.get("losses")) else None
+    if isinstance(losses, type) and issubclass(losses, Section) and isinstance(pipeline, dict):
+        stored = pipeline.get("losses") or {}
+        weights = {
+            name: stored.get(name, 0.0)
+            for name, weight in losses.model_fields.items()
+            if name in stored or weight.is_required()
+        }
+        pipeline = pipeline | {"losses": losses.model_construct(**weights)}
+    return params, schema.model_validate(pipeline)
+
+
+def other_parameters(path: Path, config: dict[str, Any], error: ValidationError) -> UserError:
+    """Make the error about a file whose configuration `sections_of` refuses, naming the keys."""
+    section = "model" if error.title == ModelParams.__name__ else config["model"]["base"]
+    kind = error.errors()[0]["type"]
+    places = (fault["loc"] for fault in error.errors() if fault["type"] == kind)
+    keys = ", ".join(".".join(map(str, (section, *place))) for place in places)
+    if kind == "missing":
+        return UserError(
+            f"{path} was trained without {keys}, which this code requires",
+            "Give each new parameter a default in its class: the value that keeps the old network",
+        )
+    if kind == "extra_forbidden":
+        what = f"was trained with {keys}, which this code does not have"
+    else:
+        what = f"has a value that this code refuses ({explain(error, section)})"
+    return UserError(f"{path} {what}", "Use the branch or release that trained it")
 
 
 def not_ours(path: Path, error: Exception) -> UserError:

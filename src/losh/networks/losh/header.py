@@ -16,6 +16,12 @@ FALLBACK = "fallback"
 """Only a file of `train.fallback` has this key: the subjects, and the model for all others."""
 SCALES = "scales"
 """Beside FALLBACK: `Predictor.scales`. Files of earlier releases lack it."""
+TOKENIZER = "tokenizer"
+"""`TextEncoder.tokenizer_files`. Files of earlier releases lack it, and only name a tokenizer."""
+GIVEN_MASKS = "given_masks"
+"""Only a file without weights has it: the masks' path, and whether whole videos are scored."""
+ORIGINS = "origins"
+"""The `origin` of `backbone` and `text_encoder`, where it is known."""
 
 
 def config_in(file: safe_open) -> dict[str, Any]:

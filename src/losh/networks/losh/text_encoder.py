@@ -5,9 +5,14 @@ B sentences, S tokens of the longest, D channels.
 
 from __future__ import annotations
 
+import hashlib
+import json
+import re
+from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -24,6 +29,13 @@ if TYPE_CHECKING:
 
 EMBEDDED = Path(__file__).parent / "embedded_text_encoder"
 """Our small RoBERTa for MovingShapes, trained by scripts/train_text_encoder.py."""
+_TOKENIZER_FILES = (
+    "tokenizer.json",
+    "tokenizer_config.json",
+    "special_tokens_map.json",
+    "added_tokens.json",
+)
+"""Those of any tokenizer; its class names further ones."""
 
 
 @dataclass(frozen=True)
@@ -48,7 +60,13 @@ class TextEncoder(nn.Module):
         width: D, channels of a word's features.
         pooled: whether it also returns the sentence vector of BERT-like models: the first token's
             features through one more layer, the pooler.
+        origin: digest of the pretrained weights and the vocabulary, as they were loaded.
+        tokenizer_files: name -> content in Base64, for the model file. They are the source's own
+            bytes: what a tokenizer saves depends on its last call and on the library's version.
     """
+
+    origin: str | None = None
+    tokenizer_files: dict[str, str] | None = None
 
     def __init__(
         self, source: str | PretrainedConfig | dict[str, Any], pooled: bool = False
@@ -70,10 +88,11 @@ class TextEncoder(nn.Module):
         super().__init__()
         self.tokenizer: PreTrainedTokenizerBase | None = None
         if isinstance(source, str):
-            model, self.tokenizer = load_encoder(source, pooled), load_tokenizer(source)
-            if len(self.tokenizer) > model.config.vocab_size:
+            model, tokenizer = load_encoder(source, pooled), self.use_tokenizer(source)
+            self.origin = _digest(model, tokenizer)
+            if len(tokenizer) > model.config.vocab_size:
                 raise UserError(
-                    f"model.text_encoder: the tokenizer of {source} has {len(self.tokenizer)} "
+                    f"model.text_encoder: the tokenizer of {source} has {len(tokenizer)} "
                     f"tokens, but the encoder has only {model.config.vocab_size}",
                     "Use the tokenizer that belongs to the encoder",
                 )
@@ -99,6 +118,34 @@ class TextEncoder(nn.Module):
     def train(self, mode: bool = True) -> TextEncoder:
         """Set the mode; a frozen encoder stays in eval mode."""
         return super().train(mode and not self.frozen)
+
+    def use_tokenizer(self, name_or_path: str) -> PreTrainedTokenizerBase:
+        """Take and return the tokenizer that `load_tokenizer` loads, and keep its files."""
+        self.tokenizer = load_tokenizer(name_or_path)
+        folder = _files(name_or_path).folder
+        self.tokenizer_files = {
+            name: b64encode((folder / name).read_bytes()).decode()
+            for name in (*_TOKENIZER_FILES, *self.tokenizer.vocab_files_names.values())
+            if (folder / name).is_file()
+        }
+        return self.tokenizer
+
+    def restore_tokenizer(self, files: dict[str, str]) -> None:
+        """Take the tokenizer of stored `tokenizer_files`; a UserError if they are damaged."""
+        from transformers import AutoTokenizer
+
+        with TemporaryDirectory() as folder:
+            try:
+                for name, content in files.items():
+                    if not re.fullmatch(r"\w[\w.-]*", name):  # a model file may be a stranger's
+                        raise ValueError(name)
+                    Path(folder, name).write_bytes(b64decode(content))
+                self.tokenizer = Weights(folder, None, "").load(
+                    AutoTokenizer, config=self.model.config, trust_remote_code=False
+                )
+            except (UserError, ValueError, TypeError, AttributeError) as error:
+                raise UserError("its tokenizer is damaged") from error
+        self.tokenizer_files = files
 
     def tokenize(self, sentences: Sequence[str]) -> tuple[Tensor, Tensor]:
         """Tokenize sentences, padded to the longest -> ids and mask (0 = padding), int64 [B, S].
@@ -226,6 +273,15 @@ def with_pooler(pooled: bool, make: Any, *args: Any, **options: Any) -> Any:
                 "Use a BERT-like one, such as roberta-base",
             ) from None
         return make(*args, **options)
+
+
+def _digest(model: PreTrainedModel, tokenizer: PreTrainedTokenizerBase) -> str:
+    """Return a SHA-256 that is the same for any copy of an encoder, in any file format."""
+    digest = hashlib.sha256(json.dumps(tokenizer.get_vocab(), sort_keys=True).encode())
+    for name, value in sorted(model.named_parameters()):
+        if not name.startswith("pooler."):  # not always loaded, and often random
+            digest.update(value.detach().contiguous().numpy().data)
+    return digest.hexdigest()
 
 
 def _files(name_or_path: str, with_network: bool = False) -> Weights:

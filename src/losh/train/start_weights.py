@@ -1,0 +1,327 @@
+"""Give a new model the weights of `train.start_from`, or say why they do not fit."""
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from losh.core.params import EMBEDDED_START, Params
+from losh.core.runtime.files import resolve_in_repo
+from losh.errors import UserError
+from losh.legacy.model_files import match_cross_blocks
+from losh.networks.backbones.weights import checkpoint_identity
+from losh.networks.losh.checkpoint import (
+    build_model,
+    read_model_file,
+    require_same_encoders,
+    without_backbone_weights,
+)
+from losh.networks.losh.header import ORIGINS, TOKENIZER
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.text_encoder import TextEncoder
+from losh.networks.pretrained.weights import is_at_hand
+
+PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
+"""Parts that only one of model and file may have: parameters switch them on or off."""
+ADVICE = "Set the parameters of that file, or start from another"
+EMBEDDED_NAME = "the embedded SgMg without LoSh (recipe moving_shapes_pretrain)"
+_BACKBONE, _TEXT = "base.backbone", "base.text_encoder"
+_CHECKPOINT, _ENCODER = "model.backbone.checkpoint", "model.text_encoder"
+_MOTION = "model.backbone.motion_channels"
+
+
+def start_file(params: Params) -> Path | None:
+    """Return the model file that `train.start_from` names; None if no file is started from.
+
+    The embedded one counts only where it fits, so that the default also runs with other sizes.
+    """
+    return None if embedded_misfit(params) else params.train.start.file
+
+
+def embedded_misfit(params: Params) -> str | None:
+    """Say in which parameter the embedded start differs, if it is named and training follows.
+
+    Sizes of single parts do not count once `train.start_without` names parts: the user then wants
+    the rest, and `start_from` checks it as that of any file.
+    """
+    if not params.train.start.is_embedded or params.train.epochs == 0:
+        return None
+    config, without = read_model_file(EMBEDDED_START, weights=False)[0], params.train.start_without
+    for key, (there, _) in _changes(config, params).items():
+        if key.startswith("model.backbone.") and key not in (_CHECKPOINT, "model.backbone.name"):
+            counts = not any(_is_of(part, [_BACKBONE]) for part in without)
+        else:
+            counts = not without or key.startswith("model.") or key.endswith(".d_model")
+        if counts:
+            return f"{key} {there}"
+    return None
+
+
+def check_start(params: Params) -> None:
+    """Raise now, before the data stages, the UserError that `start_from` would raise in train."""
+    if path := start_file(params):
+        _require_fitting_parameters(path, read_model_file(path, weights=False)[0], params)
+        start_from(build_model(without_backbone_weights(params.model), params.pipeline), params)
+
+
+def start_from(model: LoSh, params: Params) -> list[str]:
+    """Load the weights of `train.start_from` into `model`, without `train.start_without`.
+
+    This includes backbone and text encoder, which a pretraining may have changed (published).
+
+    Returns:
+        Lines that say which weights were loaded, which were left out, and which start afresh.
+
+    Raises:
+        UserError: the file cannot be read or is of another base; it would replace pretrained
+            weights that it was not made from; a part is new, gone or resized, and
+            `start_without` does not name it; or a name there is of no part.
+    """
+    if misfit := embedded_misfit(params):
+        return [
+            f"note: the embedded start has {misfit}, so this model trains without it. That takes "
+            "more clips and steps than the quick default has: `losh recipe moving_shapes`"
+        ]
+    if (path := params.train.start.file) is None:
+        return []
+    config, state = read_model_file(path)
+    _require_fitting_parameters(path, config, params)
+    _require_same_text_encoder(path, config, state, model.text_encoder, params)
+    without = params.train.start_without
+    wanted = {name for name in state if not _is_of(name, without)}
+    match_cross_blocks(model, wanted)
+    current = model.state_dict()
+    changes = _changes(config, params)
+    sizes = "; ".join(_said(k, *changes[k]) for k in changes if k not in (_CHECKPOINT, _ENCODER))
+    _require_fitting_weights(path, state, current, without, sizes)
+    taken = {name: state[name] for name in wanted & current.keys()}
+    model.load_state_dict(taken, strict=False)
+    if not _is_of(_BACKBONE, without):
+        model.base.backbone.origin = _backbone_origin(config)
+
+    title = EMBEDDED_NAME if params.train.start.is_embedded else path
+    notes = [f"train: starts from {title}, {len(taken)} of its {len(state)} weights"]
+    if sizes:
+        notes.append(f"train: it was trained with {sizes}")
+    if left_out := state.keys() - taken.keys():
+        notes.append(f"train: left out of it: {_summary(left_out)}")
+    return notes + _notes_on_the_rest(current.keys() - taken.keys(), params)
+
+
+def _notes_on_the_rest(names: set[str], params: Params) -> list[str]:
+    """Say where the weights come from that the start does not give."""
+    notes, backbone = [], params.model.backbone
+    for part, key, source in (
+        (_BACKBONE, _CHECKPOINT, None if backbone.is_frozen else backbone.checkpoint),
+        (_TEXT, _ENCODER, params.model.text_encoder),
+    ):
+        own = {name for name in names if _is_of(name, [part])}
+        if source != "embedded":  # published backbones have no motion branch
+            own = {name for name in own if not _is_of(name, PARTS_OF_LOSH)}
+        if source and own:
+            notes.append(f"train: from {key} {source}: {_summary(own)}")
+            names = names - own
+    if names:
+        notes.append(f"train: newly initialised: {_summary(names)}")
+    return notes
+
+
+def _changes(config: dict[str, Any], params: Params) -> dict[str, tuple[Any, Any]]:
+    """Return key -> (the file's value, that of params.yaml) where the networks differ.
+
+    Keys that only one of them has do not count, since the code may have changed, and neither do
+    those of a backbone or text encoder that is left out.
+    """
+    there = _network(config["model"], config["pipeline"])
+    here = _network(params.model.model_dump(), params.pipeline.model_dump())
+    return {
+        key: (there[key], value)
+        for key, value in here.items()
+        if there.get(key, value) != value
+        and not (
+            _is_of(key, ["model.backbone", _ENCODER])
+            and _is_of(_TEXT if key == _ENCODER else _BACKBONE, params.train.start_without)
+        )
+    }
+
+
+def _network(model: dict[str, Any], pipeline: dict[str, Any]) -> dict[str, Any]:
+    """Return the parameters that decide which weights there are, by their keys in params.yaml."""
+    base, backbone = model["base"], model["backbone"]
+    sizes = ["embed_dim", "depths", "num_heads", "window_size"]
+    keys = ["name", *sizes] if backbone["name"] == "video_swin" else ["name"]
+    free = ("dropout", "epochs", "losses")
+    return {
+        "model.base": base,
+        **{f"model.backbone.{key}": backbone[key] for key in keys if key in backbone},
+        **{f"{base}.{key}": value for key, value in pipeline.items() if key not in free},
+        _MOTION: backbone.get("motion_channels", 0),
+        _CHECKPOINT: backbone["checkpoint"],
+        _ENCODER: model["text_encoder"],
+    }
+
+
+def _said(key: str, there: Any, here: Any) -> str:
+    return f"{key} {there}, and params.yaml has {here}"
+
+
+def _require_fitting_parameters(path: Path, config: dict[str, Any], params: Params) -> None:
+    """Refuse differences that the weights' shapes would not show."""
+    try:
+        changes = _changes(config, params)
+    except (KeyError, TypeError, AttributeError):
+        raise UserError(f"train.start_from: {path} holds no network", "Name another") from None
+    for key, values in changes.items():
+        if key in ("model.base", "model.backbone.name") or key.endswith(".num_heads"):
+            advice = ADVICE
+            if key.startswith("model.backbone."):
+                advice += f". To take the rest of it, add {_BACKBONE} to train.start_without"
+            raise UserError(
+                f"train.start_from: {path} was trained with {_said(key, *values)}", advice
+            )
+    require_same_encoders(config, params.model)
+    backbone = params.model.backbone
+    if backbone.is_frozen or _is_of(_BACKBONE, params.train.start_without):
+        return
+    if checkpoint_identity(backbone.checkpoint) not in (None, _backbone_origin(config)):
+        raise UserError(
+            f"{_CHECKPOINT} names {backbone.checkpoint}, but train.start_from would replace it: "
+            f"the backbone of {path} was not made from these weights",
+            f"To use them, add {_BACKBONE} to train.start_without. To use the start's backbone, "
+            f"set {_CHECKPOINT} to null",
+        )
+
+
+def _backbone_origin(config: dict[str, Any]) -> str | None:
+    """Return `Backbone.origin` of a model file. Those of earlier releases hold only a name."""
+    if origin := config.get(ORIGINS, {}).get("backbone"):
+        return str(origin)
+    if "imported" in config:  # the released codes start from Kinetics or ImageNet
+        return "torchvision"
+    return checkpoint_identity(config["model"]["backbone"]["checkpoint"])
+
+
+def _require_same_text_encoder(
+    path: Path,
+    config: dict[str, Any],
+    state: Mapping[str, Tensor],
+    encoder: TextEncoder,
+    params: Params,
+) -> None:
+    """Refuse to put the file's text encoder in the place, and behind the tokenizer, of another."""
+    ours, theirs = params.model.text_encoder, config["model"]["text_encoder"]
+    if encoder.origin is None or _is_of(_TEXT, params.train.start_without):
+        return
+    if _is_made_from(encoder, ours, config, state):
+        return
+    if ours == theirs:
+        other, keep = "other files of that name", "restore those files"
+    else:
+        other, keep = theirs, f"set {_ENCODER} to {theirs}"
+    if "imported" in config:
+        keep += f", or, if it was trained from {ours}, import it with `--text-encoder {ours}`"
+    raise UserError(
+        f"{_ENCODER} names {ours}, but train.start_from would replace its weights: the text "
+        f"encoder of {path} was made from {other}",
+        f"To use {ours}, add {_TEXT} to train.start_without. To use the start's encoder, {keep}",
+    )
+
+
+def _is_made_from(
+    encoder: TextEncoder, name: str, config: dict[str, Any], state: Mapping[str, Tensor]
+) -> bool:
+    """Whether a model file's text encoder began as `encoder`, which was loaded by `name`."""
+    if origin := config.get(ORIGINS, {}).get("text_encoder"):
+        return bool(origin == encoder.origin)
+    # Imported files and those of earlier releases hold only a name.
+    theirs = config["model"]["text_encoder"]
+    weights = encoder.state_dict(prefix=f"{_TEXT}.", keep_vars=True)
+    same_shapes = all(k in state and state[k].shape == x.shape for k, x in weights.items())
+    if name == theirs and resolve_in_repo(Path(name)).is_dir():  # it may have been overwritten
+        if TOKENIZER in config:
+            return bool(config[TOKENIZER] == encoder.tokenizer_files)
+        # Training moves a token's embedding a little; that of another token is unrelated.
+        words = encoder.model.get_input_embeddings().weight
+        key = next(key for key, value in weights.items() if value is words)
+        return same_shapes and bool(torch.cosine_similarity(state[key], weights[key]).mean() > 0.8)
+    short = name.removeprefix("FacebookAI/")  # the hub has RoBERTa under both names
+    if theirs.removeprefix("FacebookAI/") in (short, short.partition("@")[0]):
+        return True
+    with suppress(UserError):
+        if theirs == "embedded" or is_at_hand(theirs):
+            return TextEncoder(theirs).origin == encoder.origin
+    return same_shapes and all(torch.equal(state[key], value) for key, value in weights.items())
+
+
+def _require_fitting_weights(
+    path: Path,
+    state: Mapping[str, Tensor],
+    current: Mapping[str, Tensor],
+    without: list[str],
+    sizes: str,
+) -> None:
+    """Refuse new, removed and resized weights that `without` does not name; say how to name them.
+
+    Args:
+        state, current: the weights of the file and of the model.
+        sizes: the parameters that differ, in words.
+    """
+    names, common = state.keys() | current.keys(), state.keys() & current.keys()
+    for part in without:
+        if not any(_is_of(name, [part]) for name in names):
+            raise UserError(
+                f"train.start_without names {part!r}, and neither {path} nor this model has such "
+                "weights",
+                f"Their parts are {', '.join(sorted(_parts(names)))}",
+            )
+    fitting = {name for name in common if state[name].shape == current[name].shape}
+    kinds = {
+        "new": {n for n in current.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
+        "only in the file": {n for n in state.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
+        "of another size": common - fitting,
+    }
+    faults = {
+        kind: parts
+        for kind, found in kinds.items()
+        if (parts := _largest_parts((n for n in found if not _is_of(n, without)), fitting))
+    }
+    if not faults:
+        return
+    parts = sorted({part for found in faults.values() for part in found})
+    if len(parts) > 12:  # too many to type: name whole modules
+        faults = {kind: sorted(_parts(found)) for kind, found in faults.items()}
+        parts = sorted(_parts(parts))
+    listed = "; ".join(f"{kind}: {', '.join(found)}" for kind, found in faults.items())
+    cause = f". It was trained with {sizes}" if sizes else ""
+    raise UserError(
+        f"train.start_from: {path} does not fit this model ({listed}){cause}",
+        f"To start without these parts, set train.start_without to [{', '.join(without + parts)}]",
+    )
+
+
+def _largest_parts(names: Iterable[str], kept: Collection[str]) -> list[str]:
+    """Return the shortest prefixes that cover `names` and none of `kept`."""
+
+    def prefixes(name: str) -> list[str]:
+        return [name.rsplit(".", cut)[0] for cut in range(name.count("."), -1, -1)]
+
+    needed = {prefix for name in kept for prefix in prefixes(name)}
+    return sorted({next((p for p in prefixes(name) if p not in needed), name) for name in names})
+
+
+def _is_of(name: str, parts: Iterable[str]) -> bool:
+    return any(name == part or name.startswith(f"{part}.") for part in parts)
+
+
+def _parts(names: Iterable[str]) -> Counter[str]:
+    """Count the weights of each part of a model: `cross_blocks`, `base.class_heads`, ..."""
+    parts = (name.split(".") for name in names)
+    return Counter(".".join(part[: 2 if part[0] == "base" else 1]) for part in parts)
+
+
+def _summary(names: Iterable[str]) -> str:
+    return ", ".join(f"{part} ({n} weights)" for part, n in sorted(_parts(names).items()))
