@@ -178,8 +178,8 @@ def chooser() -> str:
             keys = ("box_accuracy", "box_accuracy_of_rules", "right_candidate")
             true_boxes = scores[f"{split}_true_boxes"]["box_accuracy"]
             rows.append([f"{name} {split}", *(scores[split][key] for key in keys), true_boxes])
-    head = "box accuracy | on detections | the hand-set rules on them | some detection is right"
-    return table(f"{head} | on true boxes, without pixels", rows)
+    head = "box accuracy | chooser | hand-set rules | upper bound"
+    return table(f"{head} | chooser on true boxes", rows)
 
 
 def jhmdb() -> str:

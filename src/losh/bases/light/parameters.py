@@ -11,16 +11,16 @@ class Losses(Section):
     """Weights of one stream's losses; 0 switches a loss off."""
 
     reference: NotNegative
-    """Cross-entropy of the choice among the queries (proposals)."""
+    """Cross-entropy of the choice among the queries (head: proposals)."""
     focal: NotNegative
-    """Focal loss of masks (proposals)."""
+    """Focal loss of masks (head: proposals)."""
     entropy: NotNegative = 0.0
-    """Cross-entropy of masks (dense)."""
+    """Cross-entropy of masks (head: dense)."""
     dice: NotNegative
     """Dice loss of masks."""
     objectness: NotNegative
-    """Cross-entropy of "an annotated object covers this patch", which places the queries
-    (proposals)."""
+    """Cross-entropy of "an object covers this patch", which places the queries
+    (head: proposals)."""
 
 
 class Parameters(PipelineParams):
@@ -44,14 +44,13 @@ class Parameters(PipelineParams):
     decoder_layers: int = Field(ge=1, le=64)
     """Decoder layers."""
     num_queries: int = Field(ge=1, le=100)
-    """Objects proposed in a frame (proposals)."""
+    """Objects proposed in a frame (head: proposals)."""
     kernel_dim: int = Field(ge=1, le=1024)
     """Channels of the pixel features and of a mask kernel."""
     mask_stride: Literal[2, 4] = 4
-    """Pixels of the input per cell of a mask; 2 suits small and thin things (dense)."""
+    """Pixels of the input per cell of a mask; 2 suits small and thin objects (head: dense)."""
     alignment: NotNegative
-    """Weight, in a query's score, of SigLIP's cosine between the object and the sentence
-    (proposals)."""
+    """Weight of SigLIP's similarity to the sentence in a query's score (head: proposals)."""
     losses: Losses
     """Weights of one stream's losses; 0 switches a loss off."""
 

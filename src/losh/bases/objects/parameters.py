@@ -34,16 +34,16 @@ class Parameters(PipelineParams):
     decoder_layers: int = Field(ge=1, le=64)
     """Layers of the heads that score objects."""
     num_queries: int = Field(ge=2, le=100)
-    """Most objects of a scene in training; the largest are kept."""
+    """Maximum number of objects per scene in training; the largest are kept."""
     crop_side: int = Field(ge=32, le=1024, multiple_of=16)
     """Side in px at which zero_shot.matcher sees an object."""
     pictures: Fraction
-    """Share of the training pictures in which objects are detected. The others train on their true
+    """Share of the training pictures on which the detector runs. The others train on their true
     boxes."""
     picture_repeats: int = Field(ge=1, le=1000)
     """How often an epoch repeats the sentences of those pictures."""
     layouts: Fraction
-    """Share of the sentences on true boxes that an epoch uses."""
+    """Share of the examples without pixels (true boxes only) that an epoch uses."""
     generated: NotNegative
     """Generated sentences per human one: plurals, ordinals, negation, motion and parts."""
     absent: Fraction

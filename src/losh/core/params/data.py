@@ -38,7 +38,7 @@ class MovingShapesParams(Section):
     width: int = Field(ge=64, le=576, multiple_of=8)
     """Frame width in px."""
     ambiguous: float = Field(default=0.33, ge=0, le=0.5)
-    """Share of sentences whose described appearance fits two objects."""
+    """Share of sentences whose object looks the same as another one."""
     misleading: Fraction = 0.33
     """Share of training sentences that mention another object or a shared action."""
     training_actions: Fraction = 0.0

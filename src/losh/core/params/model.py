@@ -41,8 +41,8 @@ class BackboneParams(Section):
     """Layers whose outputs are concatenated, counted from 1 (dinov2, siglip); null: the last. Each
     is normalised first."""
     aligned: str | None = None
-    """SigLIP model for the text-aligned embeddings of the base light. A hub name@commit or a
-    folder."""
+    """With model.base light: the SigLIP model that gives text-aligned embeddings. A hub name@commit
+    or a folder."""
     aligned_side: Side = 192
     """Short side in px of that model's input."""
 
@@ -82,7 +82,7 @@ class ModelParams(Section):
     short_stream: bool
     """Also run the short expression through the network. Published: true"""
     cross_attention: bool
-    """Long-short cross-attention; needs short_stream. Published: true"""
+    """Long-short cross-attention; needs short_stream. Published: in the paper, not in its code"""
     cross_attention_blocks: Count
     """Number of encoder layers that are followed by a cross-attention block (ours). At most the
     base's encoder_layers."""

@@ -22,7 +22,10 @@ PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
 QUICK = Path("recipes/moving_shapes_shortcut.yaml")
 TABLE = Path("docs/reference/parameters.md")
-HEADER = "# Ranges and details: docs/reference/parameters.md. `make params` writes the comments."
+HEADER = """\
+# Ranges and details: docs/reference/parameters.md. `make params` writes the comments.
+# "Published" is the authors' value: in a base's section that base's, elsewhere LoSh's on
+# A2D-Sentences. "Ours" marks our additions, and "embedded" weights ship in the package."""
 KEY = re.compile(r"( *)([\w-]+):")
 ABOUT = """# Parameters
 
