@@ -325,17 +325,20 @@ stages:
       - src/losh/core/configuration.py
       - src/losh/core/media/images.py
       - src/losh/core/media/masks.py
-      - src/losh/core/media/patches.py
       - src/losh/core/media/resizing.py
       - src/losh/core/media/stores.py
-      - src/losh/core/media/tiles.py
       - src/losh/core/media/windows.py
       - src/losh/core/params/model.py
       - src/losh/core/params/start.py
       - src/losh/core/params/training.py
       - src/losh/core/runtime/distributed.py
       - src/losh/core/runtime/precision.py
-      - src/losh/data/clips
+      - src/losh/data/clips/augmentation.py
+      - src/losh/data/clips/batches.py
+      - src/losh/data/clips/dataset.py
+      - src/losh/data/clips/samples.py
+      - src/losh/data/clips/shared_memory.py
+      - src/losh/data/clips/transform.py
       - src/losh/data/identity.py
       - src/losh/data/validation.py
       - src/losh/legacy/model_files.py
@@ -352,7 +355,9 @@ stages:
       - src/losh/short_text/sides.py
       - src/losh/short_text/words.py
       - src/losh/train/clip_task.py
+      - src/losh/train/clip_training.py
       - src/losh/train/consistency.py
+      - src/losh/train/continuation.py
       - src/losh/train/criterion.py
       - src/losh/train/curves.py
       - src/losh/train/inputs.py

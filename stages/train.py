@@ -6,7 +6,6 @@ of all processes.
 """
 
 import sys
-from functools import partial
 from pathlib import Path
 
 # The package next to this file: an experiment in another folder runs its own code.
@@ -16,16 +15,8 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.distributed import launch, processes_wanted
-from losh.core.runtime.stage import run_stage, scratch_of
-from losh.train.training import train
+from losh.core.runtime.stage import run_stage
+from losh.train.training import run_training
 
 if __name__ == "__main__":
-    # On two cores two processes of one thread train faster than one of two threads: small
-    # operations do not divide well.
-    run_stage(
-        lambda params: launch(
-            partial(train, params, Path("data/model"), Path("metrics"), scratch=scratch_of(params)),
-            processes_wanted(on_cpu=2, batch_size=params.train.batch_size),
-        )
-    )
+    run_stage(run_training)

@@ -16,6 +16,7 @@ from losh.core.media.resizing import InputSize
 from losh.core.runtime.distributed import launch
 from losh.data.clips.augmentation import AugmentedClips, draw_transform
 from losh.data.clips.samples import group_samples
+from losh.masking.inference.predictor import Predictor
 from losh.train import micro_batch, training
 from losh.train.inputs import load_train_samples
 from losh.train.trainer import Trainer
@@ -168,3 +169,84 @@ def test_no_draw_is_larger_than_the_clip_that_is_tried(crop, tiny_data):
     alone, padded = micro_batch._largest_sizes(dataset)
     assert padded == tuple(np.max(drawn, 0)) == (640, 640)
     assert 0.99 * math.prod(alone) <= max(map(math.prod, drawn)) <= 1.002 * math.prod(alone)
+
+
+@pytest.mark.parametrize(
+    ("asked", "fitting", "wanted", "why"),
+    [
+        (3, (4, 4), (3, False), None),
+        (3, (2, 3), (3, True), None),
+        (3, (1, 2), (2, True), "did not fit"),
+        (6, (4, 4), (4, False), "no more clips"),
+    ],
+)
+def test_the_asked_micro_batch_is_kept_if_possible(
+    asked, fitting, wanted, why, tiny_data, tmp_path, monkeypatch, capsys
+):
+    """`fitting`: clips without and with checkpointing."""
+    events = []
+
+    def fits(_, one, *__):
+        events.append("try")
+        return one.micro_batch <= fitting[one.checkpointing]
+
+    monkeypatch.setattr(micro_batch.MicroBatching, "_fits", fits)
+    monkeypatch.setattr("torch.cuda.empty_cache", lambda: events.append("empty"))
+    monkeypatch.setattr(Trainer, "run_epoch", lambda x, _: sys.exit(x.micro_batching.chosen))
+    with pytest.raises(SystemExit) as stop:
+        run(tmp_path, tiny_data, train__micro_batch=asked)
+    assert setting(stop.value.code) == wanted and events == ["try", "empty"] * events.count("try")
+    note = capsys.readouterr().out.partition(f"train.micro_batch is {asked}")[2]
+    assert why in note if why else not note
+
+
+def test_a_gpu_tries_several_clips_at_their_padded_size(tiny_data, tmp_path, monkeypatch):
+    tried = []
+
+    def attempt(trainer, loaded):
+        tried.append((trainer.task.micro_batch, *loaded[0].frames.shape[1:3]))
+        raise RuntimeError("cuFFT error: CUFFT_ALLOC_FAILED")
+
+    monkeypatch.setattr(micro_batch, "_largest_sizes", lambda _: ((48, 64), (64, 64)))
+    monkeypatch.setattr(Trainer, "_attempt", attempt)
+    with pretend_gpu("cuda"), one_line_error("memory ran out"):
+        run(tmp_path, tiny_data)
+    assert tried == [(4, 64, 64), (2, 64, 64), (1, 48, 64), (1, 48, 64)]
+
+
+@pytest.mark.parametrize(
+    ("message", "free", "expected"),
+    [
+        ("cuDNN error: CUDNN_STATUS_INTERNAL_ERROR_DEVICE_ALLOCATION_FAILED", 50, True),
+        ("ncclUnhandledCudaError: Call failed.\nFailed to CUDA calloc 8388608 bytes", 50, True),
+        ("GET was unable to find an engine to execute this computation", 1, True),
+        ("GET was unable to find an engine to execute this computation", 50, False),
+    ],
+)
+def test_the_libraries_words_for_a_lack_of_memory(message, free, expected, monkeypatch):
+    monkeypatch.setattr("torch.cuda.is_initialized", lambda: True)
+    monkeypatch.setattr("torch.cuda.mem_get_info", lambda: (free, 100))
+    assert micro_batch.is_out_of_memory(RuntimeError(message)) == expected
+
+
+@pytest.mark.integration
+def test_validation_halves_its_batch_and_loses_no_sample(tiny_data, tmp_path, monkeypatch, capsys):
+    whole, seen = Predictor.run, []
+
+    def validated(most):
+        def limited(self, clips, long, short):
+            if len(long) > most:
+                raise RuntimeError("CUDA out of memory")
+            seen.extend(long)
+            return whole(self, clips, long, short)
+
+        seen.clear()
+        monkeypatch.setattr(Predictor, "run", limited)
+        changes = {"train__validation_fraction": 0.4, "train__steps_per_epoch": 1}
+        return run(tmp_path / str(most), tiny_data, **changes)["validation"], list(seen)
+
+    scores, sentences = validated(8)
+    assert validated(1) == (pytest.approx(scores, abs=1e-3), sentences)
+    assert "predicted in batches of 1" in capsys.readouterr().out
+    with pytest.raises(RuntimeError, match="out of memory"):
+        validated(0)

@@ -108,10 +108,10 @@ def test_an_edit_keeps_the_trainings_of_bases_that_do_not_run_it(file, readers, 
             (name, stages.stage_digest("train", model={"base": name})) for name in bases.names()
         }
 
-    monkeypatch.setattr(stages, "content_digest", str)
+    monkeypatch.setattr(stages, "code_digest", str)
     before, edited = digests(), code.PACKAGE / file
     assert edited.is_file()
-    monkeypatch.setattr(stages, "content_digest", lambda p: str(p) * (1 + edited.is_relative_to(p)))
+    monkeypatch.setattr(stages, "code_digest", lambda p: str(p) * (1 + edited.is_relative_to(p)))
     assert {name for name, _ in digests() - before} == readers
 
 

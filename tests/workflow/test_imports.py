@@ -69,7 +69,8 @@ def edit(monkeypatch, name):
     """Let digests of code be those of the files' names, and another for the file `name`."""
     file = code.PACKAGE / name
     assert file.exists()
-    monkeypatch.setattr(stage, "content_digest", lambda p: str(p) * (1 + file.is_relative_to(p)))
+    for digest in ("content_digest", "code_digest"):  # for DVC, and for scratch/
+        monkeypatch.setattr(stage, digest, lambda p: str(p) * (1 + file.is_relative_to(p)))
 
 
 @pytest.mark.integration
@@ -133,3 +134,27 @@ def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_
         edit(monkeypatch, edited)
         evaluate("tiny", params, copied_data, tmp_path, tuned, start=untrained, scratch=tmp_path)
         assert len([*tmp_path.glob("evaluate/*/scores.json")]) == kept
+
+
+WORKFLOW = (
+    *(f"core/media/{name}.py" for name in ("images", "masks", "resizing", "stores", "windows")),
+    *("core/params/", "core/runtime/", "core/configuration.py", "legacy/"),
+)
+ALLOWED = {
+    "compute_flow": ("data/flow/",),
+    "train": (
+        *(f"bases/{name}/" for name in (*BASES, "deformable")),
+        *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
+        *(f"masking/inference/{n}.py" for n in ("cached", "overlap", "predictor", "text_cache")),
+        *("networks/backbones/", "networks/losh/"),
+        *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
+        *(f"short_text/{name}.py" for name in ("colours", "sides", "words")),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", ALLOWED)
+def test_flow_and_training_import_only_what_is_listed(name):
+    """An edit of any file here can cost days of work: think twice before you extend a list."""
+    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES)
+    assert not [file for file in watched if not file.startswith(WORKFLOW + ALLOWED[name])]

@@ -51,7 +51,7 @@ NOT_OF_ITEMS = {
     "compute_flow": ["flow.on_error", "flow.batch_size"],
     "compute_features": ["model.text_encoder"],  # the chooser's word vectors are not kept
     "find_candidates": [],
-    "train": ["train.on_error", "train.checkpoint_blocks"],
+    "train": ["train.on_error", "train.checkpoint_blocks", "train.keep_every"],
 }
 """The stages with a cache in scratch/ -> the keys that change no finished item."""
 

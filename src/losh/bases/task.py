@@ -1,6 +1,6 @@
 """What the trainer needs to know of a model's data and losses.
 
-Bases that read frames share one task, `losh.train.clip_task`. A base that reads something else
+Bases that read frames share one, `losh.train.clip_training`. A base that reads something else
 brings its own, as the class `Training` of its module `task.py`.
 """
 
@@ -15,6 +15,9 @@ from torch.utils.data import Dataset
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
 from losh.networks.losh.streams import TwoStreams
+
+HeldOut = dict[str, dict[str, list[str]]]
+"""Dataset -> split -> the videos that validation uses."""
 
 
 class Task(ABC):
@@ -54,10 +57,20 @@ class OwnTraining(Task, Dataset):
     """Items for validation."""
     summary: str
     """One line about the items."""
+    held_out_videos: HeldOut | None = None
+    """For metrics/train.json."""
 
     @abstractmethod
     def __init__(self, params: Params, root: Path) -> None:
         """Build the model and read the items; `root` is the folder data/."""
+
+    def prepare_items(self, work: Path, processes: Processes) -> Dataset:
+        """Do what needs the device or the other processes; return the dataset of the items.
+
+        Args:
+            work: the training's folder in scratch/.
+        """
+        return self
 
     @abstractmethod
     def validate(self, processes: Processes) -> dict[str, float]:

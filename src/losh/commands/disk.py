@@ -124,6 +124,7 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
             for name, table in tables.items()
         )
         model, state = training_sizes(params, expressions)
+        model += model / 2 * len(params.train.kept_epochs)
         work = resolve_in_repo(scratch / "train")
         stopped = [folder for folder in work.glob("[!.]*") if not (folder / LAST).exists()]
         yield _Need("model", model, work)

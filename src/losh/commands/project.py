@@ -16,7 +16,7 @@ from losh.core.configuration import read_yaml
 from losh.core.params import load_params
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import ROOT, SOURCE
-from losh.core.runtime.stage import STAGES, stage_digest
+from losh.core.runtime.stage import STAGES, watched_digest
 from losh.core.runtime.stopping import stop_quietly
 from losh.core.runtime.way_back import way_back
 from losh.errors import UserError, friendly
@@ -121,7 +121,7 @@ def write_code_digests() -> None:
         print(f"note: this project is of another version of losh{risk}. Run {UPGRADE}")
     sections = load_params().model_dump()
     for name in _our_graph()["stages"]:
-        write_json(Path(_digest_file(name)), {"code": stage_digest(name, **sections)})
+        write_json(Path(_digest_file(name)), {"code": watched_digest(name, **sections)})
 
 
 def _links(graph: dict[str, Any]) -> set[str]:

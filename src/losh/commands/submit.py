@@ -17,6 +17,7 @@ from pathlib import Path
 from losh.commands.experiments import dvc
 from losh.core.configuration import load_params
 from losh.core.params import Params
+from losh.core.runtime.stage import SCRATCH
 from losh.errors import UserError, friendly
 
 SCRIPT = Path("scripts/slurm/stage.sbatch")
@@ -69,6 +70,7 @@ def check_job(processes: int, stage: str, dataset: str = "") -> None:
     params = load_params()
     if stage == "train":
         _require_a_clip_each(params, processes)
+        _refuse_to_start_over(params)
     elif stage == "evaluate" and dataset not in params.datasets:
         raise UserError(
             f"evaluate takes a dataset of params.yaml ({', '.join(params.datasets)}), "
@@ -79,6 +81,13 @@ def check_job(processes: int, stage: str, dataset: str = "") -> None:
             "data/model is not the model of the current parameters, code and data",
             "Run `losh submit`, which evaluates after training",
         )
+
+
+def _refuse_to_start_over(params: Params) -> None:
+    if params.train.epochs and (SCRATCH / "train").is_dir():
+        from losh.train.training import planned_run  # imports torch
+
+        planned_run(params)
 
 
 def _require_a_clip_each(params: Params, processes: int) -> None:

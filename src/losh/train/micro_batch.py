@@ -69,7 +69,7 @@ class MicroBatching:
         self.chosen: dict[str, Any] = processes.gather(found)[0]
         """The setting in use, as the record and metrics/train.json have it."""
         before = _Setting(**self.chosen) if self.chosen else None
-        self._settings = _settings(share, params.checkpoint_blocks, before)
+        self._settings = _settings(share, params.checkpoint_blocks, before, params.micro_batch)
         self._checkpointing = params.checkpoint_blocks
         self._kept: dict[bool, float] = {}
         self._room = _room_on_host(list(task.model.parameters()))
@@ -87,8 +87,13 @@ class MicroBatching:
         clip = _heaviest_clip(self.dataset, self.params.seed)
         if clip.features:  # they have the size of their own frames, and are never padded
             alone = padded = clip.frames.shape[1], clip.frames.shape[2]
-        tried = (self._fits(one, attempt, clip, alone, padded) for one in self._settings)
-        first = next((i for i, fits in enumerate(tried) if fits), len(self._settings))
+        first = 0
+        for setting in self._settings:
+            fits = self._fits(setting, attempt, clip, alone, padded)
+            torch.cuda.empty_cache()  # cuDNN, cuFFT and NCCL need memory outside PyTorch's cache
+            if fits:
+                break
+            first += 1
         first = max(self.processes.gather(first))
         height, width = alone
         largest = f"{len(clip.frames)} frames of {width} x {height}"
@@ -104,6 +109,22 @@ class MicroBatching:
                 f"largest clip has {largest}",
                 flush=True,
             )
+            self._note_if_not_as_asked()
+
+    def _note_if_not_as_asked(self) -> None:
+        asked, used = self.params.micro_batch, self._settings[0].micro_batch
+        if asked in (None, used):
+            return
+        why = "more did not fit into memory"
+        if whole_number(_VARIABLE):
+            why = f"{_VARIABLE} is set"
+        elif used == self.share:
+            why = "a process has no more clips in a step"
+        print(
+            f"note: train.micro_batch is {asked}, but this run takes {used}, because {why}. Clips "
+            "of different sizes are then padded differently, which changes the loss",
+            flush=True,
+        )
 
     def resume_smaller(self, where: str) -> NoReturn:
         """Record the next smaller setting, and have all processes resume from the last save.
@@ -168,12 +189,16 @@ class MicroBatching:
             return False
 
 
-def _settings(share: int, checkpointing: bool, before: _Setting | None) -> list[_Setting]:
+def _settings(
+    share: int, checkpointing: bool, before: _Setting | None, wanted: int | None = None
+) -> list[_Setting]:
     """List the settings from the fastest to the smallest, none above that of an earlier start.
 
     Micro-batches divide the share evenly: 5 + 5 + 2 clips need more memory than 4 + 4 + 4, and are
-    no faster.
+    no faster. The `wanted` size is tried with checkpointing before a smaller one, since that keeps
+    the result.
     """
+    share = min(share, wanted or share)
     sizes = sorted({math.ceil(share / passes) for passes in range(1, share + 1)}, reverse=True)
     if asked := whole_number(_VARIABLE):
         sizes = [min(asked, share)]
@@ -181,6 +206,8 @@ def _settings(share: int, checkpointing: bool, before: _Setting | None) -> list[
         most = min(before.micro_batch, share)
         sizes = [most, *(size for size in sizes if size < most)]
     checkpointing |= bool(before and before.checkpointing and sizes[0] <= before.micro_batch)
+    if wanted and not checkpointing:
+        return [_Setting(sizes[0], False), *(_Setting(size, True) for size in sizes)]
     settings = [_Setting(size, checkpointing) for size in sizes]
     return settings if checkpointing else [*settings, _Setting(sizes[-1], True)]
 

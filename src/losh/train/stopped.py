@@ -1,18 +1,181 @@
-"""Stopped trainings in scratch/train: why a new training does not resume one of them."""
+"""The trainings in scratch/train: what each was made of, and how it differs from a new one."""
 
 import json
+import os
+import re
+from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import write_json
-from losh.core.runtime.stage import locked
+from losh.core.runtime.machine import is_restarted, whole_number
+from losh.core.runtime.stage import RESUME, changed_files, locked, resume_value
+from losh.core.runtime.way_back import ABSENT, edits
+from losh.errors import UserError
 
 STATE = "state.pt"
+BEST = "best.safetensors"
 LAST = "last.safetensors"
 """A training that has it is finished."""
 INPUTS = "inputs.json"
+MICRO_BATCH = "micro_batch.json"
+_RECORD = "run.json"
 SHOWN = 5
 """Differences that a note names."""
+_LIBRARIES = "versions of libraries"
+_SCHEDULE = re.compile(r"\w+\.epochs|train\.(milestones|gamma)")
+"""The parameters that may leave the first steps as they are."""
+
+
+@dataclass
+class Run:
+    """A training's folder and its records."""
+
+    folder: Path
+    inputs: dict[str, Any]
+    """Its `training_inputs`; empty for the first releases."""
+    files: dict[str, str] = field(default_factory=dict)
+    """Its `stage_files`; empty up to 0.6.0."""
+    job: str | None = None
+    """The Slurm job that ran it last."""
+    code_changes: list[dict[str, Any]] = field(default_factory=list)
+    """Each `step` after which the user went on with other `files`."""
+
+    @classmethod
+    def read(cls, folder: Path) -> "Run":
+        """Read a folder's records; one that is missing or damaged is empty."""
+        return cls(folder, _read(folder / INPUTS), **_read(folder / _RECORD))
+
+    def write(self) -> None:
+        """Write the records."""
+        write_json(self.folder / INPUTS, self.inputs)
+        record = {"files": self.files, "job": self.job, "code_changes": self.code_changes}
+        write_json(self.folder / _RECORD, record)
+
+    @property
+    def saved(self) -> float:
+        """The time at which its state was saved; 0 without one."""
+        with suppress(OSError):
+            return (self.folder / STATE).stat().st_mtime
+        return 0.0
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether all its epochs are done."""
+        return (self.folder / LAST).exists()
+
+    def others(self) -> list["Run"]:
+        """Return the other trainings that have a state, the newest first."""
+        folders = {state.parent for state in self.folder.parent.glob(f"*/{STATE}")} - {self.folder}
+        return sorted(map(Run.read, folders), key=lambda run: run.saved, reverse=True)
+
+    def similar(self) -> list["Run"]:
+        """Return those `others` that differ only in code, libraries, length and milestones."""
+        return [run for run in self.others() if self._is_similar(run)]
+
+    def _is_similar(self, other: "Run") -> bool:
+        if not other.inputs or self._changed_parts(other):
+            return False
+        is_edited = bool(self.edited_since(other))  # an edit may add or remove a parameter
+        return all(
+            _SCHEDULE.fullmatch(key) or (is_edited and ABSENT in values)
+            for key, *values in self._changed_values(other, "parameters")
+        )
+
+    def edited_since(self, other: "Run") -> list[str]:
+        """Name the source files and libraries that differ from those of another training."""
+        names = [name for name, _, _ in self._changed_values(other, _LIBRARIES)]
+        if other.inputs.get("code") == self.inputs["code"]:
+            return names
+        files = changed_files(other.files, self.files) if other.files and self.files else []
+        return [*(files or ["the code"]), *names]
+
+    def differences(self, other: "Run") -> list[str]:
+        """Describe what differs. A key that one side lacks follows from another change."""
+        if not other.inputs:
+            return ["the code changed"]
+        found = [
+            f"{key} was {json.dumps(old)} and is {json.dumps(new)}"
+            for key, old, new in self._changed_values(other, "parameters")
+            if ABSENT not in (old, new)
+        ]
+        found += [f"the {part} changed" for part in self._changed_parts(other)]
+        if edited := self.edited_since(other):
+            found.append(f"{', '.join(edited)} changed")
+        return found
+
+    def _changed_values(self, other: "Run", part: str) -> list[tuple[str, Any, Any]]:
+        return list(edits("", other.inputs.get(part, {}), self.inputs.get(part, {})))
+
+    def _changed_parts(self, other: "Run") -> list[str]:
+        parts = (part for part in self.inputs if part not in ("parameters", "code", _LIBRARIES))
+        return [part for part in parts if other.inputs.get(part) != self.inputs[part]]
+
+    def resume_setting(self, other: "Run") -> str:
+        """Return the variable and value by which a user goes on from another training's state."""
+        return f"{RESUME}={resume_value(other.inputs['code'], self.inputs['code'])}"
+
+    def may_follow(self, other: "Run") -> bool:
+        """Whether a similar training has this code, or the user has accepted the edits."""
+        is_accepted = f"{RESUME}={os.environ.get(RESUME, '').strip()}" == self.resume_setting(other)
+        return is_accepted or not self.edited_since(other)
+
+
+def _read(path: Path) -> dict[str, Any]:
+    with suppress(OSError, ValueError):
+        return json.loads(path.read_bytes())
+    return {}
+
+
+def may_reuse() -> bool:
+    """Whether a finished training is reused, and another one continued."""
+    return whole_number("LOSH_REUSE", least=0) != 0
+
+
+def recently_stopped(runs: list[Run]) -> list[Run]:
+    """Return those that were stopped since the last of them finished."""
+    finished = max((run.saved for run in runs if run.is_finished), default=0.0)
+    return [run for run in runs if run.saved > finished and _is_free(run.folder)]
+
+
+def _is_free(folder: Path) -> bool:
+    with locked(folder) as is_free:
+        return is_free
+
+
+def refuse_unattended_start(run: Run) -> None:
+    """Refuse to start over where nobody reads a note: in a Slurm job, or after a restart.
+
+    Raises:
+        UserError: names what changed, and the ways to go on.
+    """
+    before = Run.read(run.folder)
+    if not (run.job or is_restarted()) or (before.files and before.job == run.job):
+        return
+    similar, left = run.similar(), []
+    if any(run.edited_since(one) and run.may_follow(one) for one in similar):
+        return
+    if is_restarted():
+        edited = [one for one in similar if run.edited_since(one)]
+        of_job = (one for one in run.others() if one.job == run.job)
+        left = [one for one in of_job if not one.is_finished or one in edited]
+    if may_reuse() and not (left or run.saved):
+        left = [one for one in recently_stopped(similar)[:1] if run.edited_since(one)]
+    if not left:
+        return
+    other = left[0]
+    ways = "Undo that to resume it, or start the job again to train with the change"
+    if other in similar and run.edited_since(other):
+        ways = (
+            f"Start the job again with {run.resume_setting(other)} to go on from the saved state, "
+            "or with LOSH_REUSE=0 to start over"
+        )
+    raise UserError(
+        f"this job does not start over unattended: {_listed(run.differences(other))} since the "
+        f"training in {other.folder} was saved",
+        ways,
+    )
 
 
 def note_start(work: Path, inputs: dict[str, Any]) -> None:
@@ -25,54 +188,16 @@ def note_start(work: Path, inputs: dict[str, Any]) -> None:
         inputs: its `training_inputs`.
     """
     write_json(work / INPUTS, inputs)
-    if (work / STATE).exists():
-        return
-    finished = max(map(_changed, work.parent.glob(f"*/{LAST}")), default=0.0)
-    states = sorted(work.parent.glob(f"*/{STATE}"), key=_changed, reverse=True)
-    stopped = {
-        state.parent: _differences(state.with_name(INPUTS), inputs)
-        for state in states
-        if _changed(state) > finished and _is_stopped(state.parent)
-    }
-    if stopped:
-        folder, differences = min(stopped.items(), key=lambda item: len(item[1]))
-        more = f"; and {len(differences) - SHOWN} more" if len(differences) > SHOWN else ""
+    run = Run.read(work)
+    if not run.saved and (stopped := recently_stopped(run.others())):
+        other = min(stopped, key=lambda one: len(run.differences(one)))
         print(
             "train: starts over, because a stopped training differs: "
-            f"{'; '.join(differences[:SHOWN])}{more}. It is kept in {folder}, and resumes if "
+            f"{_listed(run.differences(other))}. It is kept in {other.folder}, and resumes if "
             "that is undone"
         )
 
 
-def _changed(file: Path) -> float:
-    try:
-        return file.stat().st_mtime
-    except OSError:  # another experiment has just removed it
-        return 0.0
-
-
-def _is_stopped(folder: Path) -> bool:
-    with locked(folder) as is_free:
-        return is_free and not (folder / LAST).exists()
-
-
-def _differences(record: Path, now: dict[str, Any]) -> list[str]:
-    try:
-        before = json.loads(record.read_text(encoding="utf-8"))
-    except (OSError, ValueError):  # earlier releases wrote none
-        return ["the code changed"]
-    changes = _changed_keys(before["parameters"], now["parameters"])
-    others = [part for part in now if part != "parameters" and before.get(part) != now[part]]
-    return changes + [f"the {part} changed" for part in others]
-
-
-def _changed_keys(before: dict[str, Any], now: dict[str, Any], prefix: str = "") -> list[str]:
-    """Describe the values that differ. A key that one side lacks follows from another's change."""
-    changes = []
-    for key in filter(before.__contains__, now):
-        old, new = before[key], now[key]
-        if isinstance(old, dict) and isinstance(new, dict):
-            changes += _changed_keys(old, new, f"{prefix}{key}.")
-        elif old != new:
-            changes.append(f"{prefix}{key} was {json.dumps(old)} and is {json.dumps(new)}")
-    return changes
+def _listed(differences: list[str]) -> str:
+    more = f"; and {len(differences) - SHOWN} more" if len(differences) > SHOWN else ""
+    return "; ".join(differences[:SHOWN]) + more

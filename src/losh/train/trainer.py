@@ -25,7 +25,7 @@ from losh.core.runtime.machine import pick_precision, seconds
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
-from losh.errors import UserError, is_out_of_memory
+from losh.errors import UserError, first_line, is_out_of_memory
 from losh.masking.inference.predictor import TextCache
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.streams import TwoStreams
@@ -34,6 +34,7 @@ from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching
 from losh.train.monitor import Monitor
 from losh.train.optimizers import make_optimizer
+from losh.train.stopped import MICRO_BATCH
 
 SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
@@ -80,6 +81,25 @@ class Progress:
     points: list[dict[str, float]] = field(default_factory=list)
     """The rows that `Monitor` has logged."""
 
+    def drop_final_validation(self, every: int, steps: int) -> None:
+        """Forget a validation that was made only because a shorter training ended here.
+
+        Args:
+            every: epochs between validations.
+            steps: of an epoch.
+        """
+        key = "validation/mean_iou"
+        if self.epoch % every == 0 or key not in self.history[-1]:
+            return
+        self.history[-1] = {
+            k: v for k, v in self.history[-1].items() if not k.startswith("validation/")
+        }
+        self.points[:] = [p for p in self.points if key not in p or p["step"] < self.epoch * steps]
+        self.best_epoch, self.best_score = -1, -1.0
+        for epoch, row in enumerate(self.history, 1):
+            if row.get(key, -1.0) > self.best_score:
+                self.best_epoch, self.best_score = epoch, row[key]
+
 
 class Trainer:
     """Runs epochs of optimiser steps; its caller validates and saves between them.
@@ -111,7 +131,8 @@ class Trainer:
         if task is None:
             assert isinstance(model, LoSh) and texts is not None
             task = ClipTask(model, texts, params)
-            self.criterion = task.criterion
+        if isinstance(task, ClipTask):
+            self.criterion, self.texts = task.criterion, task.texts
         self.task = task
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
@@ -120,7 +141,7 @@ class Trainer:
         self.micro_batching = None
         if isinstance(task, ClipTask) and isinstance(dataset, AugmentedClips):
             share = math.ceil(batches.batch_size / processes.world)
-            record = state_path.with_name("micro_batch.json")
+            record = state_path.with_name(MICRO_BATCH)
             self.micro_batching = MicroBatching(task, dataset, share, params, processes, record)
         state = load_state(state_path) if processes.main_sees(state_path) else None
         self.progress = Progress(**state["progress"]) if state else Progress()
@@ -129,9 +150,7 @@ class Trainer:
             self._try_a_step()
         total = params.epochs * batches.steps
         if state:
-            self.model.load_state_dict(state["model"], strict=False)
-            self.optimizer.load_state_dict(state["optimizer"])
-            self.scaler.load_state_dict(state["scaler"])
+            self._restore(state)
             if processes.is_main and self.progress.epoch < params.epochs:
                 print(f"train: resuming at step {self._global_step} of {total}", flush=True)
         if processes.world > 1:
@@ -146,6 +165,35 @@ class Trainer:
         self._save_every = seconds("LOSH_SAVE_EVERY", SAVE_EVERY)
         self._saved = time.monotonic()
         self._unread: tuple[list[str], Callable[[], list[float]], str] | None = None
+
+    def _weights(self) -> dict[str, Tensor]:
+        trained = {n: p for n, p in self.model.named_parameters() if p.requires_grad}
+        return trained | dict(self.model.named_buffers())
+
+    def _restore(self, state: dict[str, Any]) -> None:
+        """Load a saved state.
+
+        Raises:
+            UserError: it is of other weights, as after an edit of the network.
+        """
+        # In order: the optimiser knows its weights by their positions.
+        saved, ours = (
+            [(name, x.shape) for name, x in weights.items() if x.requires_grad]
+            for weights in (state["model"], self._weights())
+        )
+        try:
+            if saved != ours:
+                other = sorted(name for name, _ in {*saved} ^ {*ours}) or ["the layers' order"]
+                raise ValueError(f"{other[0]} differs")
+            self.optimizer.load_state_dict(state["optimizer"])
+        except ValueError as error:
+            raise UserError(
+                f"the saved state does not fit the edited network ({first_line(error)})",
+                "Undo the edit to resume. To start over, unset LOSH_RESUME and remove "
+                f"{self.state_path}",
+            ) from None
+        self.model.load_state_dict(state["model"], strict=False)
+        self.scaler.load_state_dict(state["scaler"])
 
     def _try_a_step(self) -> None:
         """Choose the micro-batch, and print which parameters no loss reaches.
@@ -239,10 +287,9 @@ class Trainer:
         """Save the state for a resume, whole or not at all; frozen weights are not in it."""
         self._read_losses()
         if self.processes.is_main:
-            trained = {n: p for n, p in self.model.named_parameters() if p.requires_grad}
             state = {
                 "progress": asdict(self.progress),
-                "model": trained | dict(self.model.named_buffers()),
+                "model": self._weights(),
                 "optimizer": self.optimizer.state_dict(),
                 "scaler": self.scaler.state_dict(),
             }

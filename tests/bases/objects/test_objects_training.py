@@ -173,8 +173,8 @@ def test_an_edit_of_what_the_search_runs_detects_again(
     prepared, tmp_path, monkeypatch, file, counts
 ):
     data = shutil.copytree(prepared[1].parent, tmp_path / "copy") / "data"
-    digest = compute.content_digest
-    monkeypatch.setattr(compute, "content_digest", lambda p: digest(p) * (1 + p.match(file)))
+    digest = compute.code_digest
+    monkeypatch.setattr(compute, "code_digest", lambda p: digest(p) * (1 + p.match(file)))
     assert searched_again(prepared, data, objects__pictures=0.0) == counts
 
 

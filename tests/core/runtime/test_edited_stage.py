@@ -3,6 +3,7 @@
 import shutil
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -50,3 +51,29 @@ def test_an_edit_of_its_code_fails_the_stage(run, capsys):
 def test_comments_and_parameters_of_other_stages_may_be_edited(run):
     run("train.py", "params.yaml", yaml.safe_dump(shipped(evaluate__threshold=0.1)))
     assert "train" in stage.read_records()
+
+
+def test_a_comment_may_be_added_while_it_runs(run):
+    Path("stages/train.py").write_text("rate = 1\n")
+    run("train.py", "stages/train.py", "rate = (1)  # as published\n")
+    assert "train" in stage.read_records()
+
+
+def test_the_failure_names_the_file_and_the_way_to_keep_the_training(run, capsys):
+    before = stage.stage_digest("train", **shipped())
+    with pytest.raises(SystemExit, match="1"):
+        run("train.py", "stages/train.py", "rate = 2")
+    value = stage.resume_value(before, stage.stage_digest("train", **shipped()))
+    said = capsys.readouterr().err
+    assert "stages/train.py" in said and f"LOSH_RESUME={value} dvc repro" in said
+
+
+def test_an_edit_of_the_drawing_runs_the_stage_again_without_training(run, monkeypatch):
+    Path("stages/train.py").write_text("import losh.train.curves")
+    (curves := Path("src/losh/train/curves.py")).parent.mkdir(parents=True)
+    curves.write_text("dpi = 90")
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    monkeypatch.setattr("os.execve", again := Mock())
+    run("train.py", curves, "dpi = 300")
+    _, command, environment = again.call_args.args
+    assert command[1:] == ["train.py"] and environment["LOSH_REUSE"] == "1"

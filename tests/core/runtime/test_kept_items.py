@@ -116,7 +116,7 @@ def test_an_edit_makes_frames_and_flow_again_and_nothing_else_does(
     items, calls = both()
     assert calls > 0
     assert both() == (items, calls)
-    digest = stage.content_digest
-    monkeypatch.setattr(stage, "content_digest", lambda path: digest(path) + "edited")
+    digest = stage.code_digest
+    monkeypatch.setattr(stage, "code_digest", lambda path: digest(path) + "edited")
     again, more = both()
     assert len(again) == len(items) and not again & items and more == 2 * calls

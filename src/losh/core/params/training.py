@@ -177,6 +177,9 @@ class TrainParams(Section):
     """Steps of an epoch, however much data there is (ours); null: one pass over the data."""
     batch_size: BatchSize
     """Windows per step over all devices. Published: 12 (LoSh on A2D), 6 (MTTR)"""
+    micro_batch: BatchSize | None = None
+    """Clips that are padded and computed together; null: as many as fit. Padding changes the loss,
+    so a run that must take fewer says so. Published: 3 (A2D)"""
     last_batch: Literal["keep", "drop"]
     """Keep or drop an incomplete last batch. Published: keep (MTTR, LoSh), drop (ReferFormer,
     SgMg)"""
@@ -238,6 +241,9 @@ class TrainParams(Section):
     split valid, that is used instead. 0: keep the last epoch. Published: 0"""
     validation_every: Epochs
     """Epochs between validations; the last epoch always has one."""
+    keep_every: Epochs | None = None
+    """Keep the model of every Nth epoch; null: only the best and the last. They are
+    data/model/epoch_N.safetensors."""
     on_error: OnError
     """Stop at a non-finite loss, or skip the step. Training fails if it skips a whole epoch, or
     most of all steps."""
@@ -274,6 +280,12 @@ class TrainParams(Section):
     def start(self) -> Start:
         """What `start_from` means."""
         return Start(self.start_from)
+
+    @property
+    def kept_epochs(self) -> range:
+        """The epochs whose models `keep_every` asks for, counted from 1."""
+        every = self.keep_every
+        return range(every, self.epochs + 1, every) if every else range(0)
 
     @property
     def consistency_has_weights(self) -> bool:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from losh import bases
 from losh.core.runtime.layout import EARLIER_READERS, PACKAGE
+from losh.core.runtime.program import program_text
 from losh.legacy.imports import current_name, successors
 
 HARMLESS = {
@@ -18,12 +19,14 @@ HARMLESS = {
     *("core/configuration.py", "core/params/__init__.py", "core/params/section.py"),
     *(f"core/runtime/{name}.py" for name in ("code", "files", "gpus", "hub", "layout", "limits")),
     *(f"core/runtime/{name}.py" for name in ("machine", "memory", "parallel", "progress")),
-    *("core/runtime/digests.py", "core/runtime/stage.py", "core/runtime/tagger.py"),
+    *(f"core/runtime/{name}.py" for name in ("digests", "program", "stage", "tagger")),
     *(f"core/runtime/{name}.py" for name in ("git", "items", "startup", "stopping", "way_back")),
 }
 """They decide no result. A name that one of them only passes on counts where it is defined."""
 HARMLESS_TO = dict.fromkeys(("compute_flow", "parse_text"), ("core/params/data.py",))
 """The sections of these stages have no default and no derived value."""
+ONLY_REPORTING = {"train": ("train/curves.py", "train/monitor.py", "train/stopped.py")}
+"""They log or draw. After an edit DVC runs the stage again, and its work in scratch/ is kept."""
 OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
 TOOL = "tool"
@@ -31,21 +34,21 @@ TOOL = "tool"
 OF_THE_TOOL = (
     *(f"masking/{name}/" for name in ("candidates", "trained_head", "tracking", "zero_shot")),
     *(f"evaluate/{name}.py" for name in ("boxes", "outcomes", "subjects")),
-    *("bases/objects/", "masking/segmenters/refined.py"),
+    *("bases/objects/", "masking/segmenters/refined.py", "train/own_clips.py"),
 )
 """What a network that reads frames does not import (tests/workflow/test_imports.py)."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""
 
 
-def stage_code(script: Path, base_names: Collection[str]) -> set[str]:
-    """Return the code that a stage's script runs with these base pipelines."""
+def stage_code(script: Path, base_names: Collection[str], without: Iterable[str] = ()) -> set[str]:
+    """Return the code that a stage's script runs with these base pipelines; see `imported_code`."""
     stage = script.stem
     if stage not in OF_A_BASE:
-        return imported_code([script], HARMLESS_TO.get(stage, ()))
+        return imported_code([script], [*without, *HARMLESS_TO.get(stage, ())])
     folders = [PACKAGE / "bases" / name for name in bases.names() if name in base_names]
     own = [file for folder in folders for file in folder.rglob("*.py")]
-    found = imported_code([script], () if TOOL in base_names else OF_THE_TOOL)
+    found = imported_code([script], without if TOOL in base_names else [*without, *OF_THE_TOOL])
     # Reading params.yaml settles train.epochs.
     return found | imported_code(own) | ({"core/configuration.py"} if stage == "train" else set())
 
@@ -67,23 +70,28 @@ def imported_code(files: Iterable[Path], without: Iterable[str] = ()) -> set[str
         if (file, wanted) in seen or name.startswith(left_out) or not file.is_file():
             continue
         seen.add((file, wanted))
-        text, imports = _read(file)
-        for module, member, alias in imports:
+        for module, member, alias in _read(file)[1]:
             if name not in HARMLESS or alias == wanted:
                 waiting += [(other, member) for other in _files_of(module, member)]
         if name == READER:
             readers = [*file.parent.rglob("*.py"), *EARLIER_READERS.rglob("*.py")]
             waiting += [(reader, "") for reader in readers]
         if name and name not in HARMLESS and has_code(file):
-            data = [path for path in file.parent.iterdir() if f'"{path.name}"' in text]
-            data = [path for path in data if not (path / "__init__.py").exists()]
-            found |= {name, *(path.relative_to(PACKAGE).as_posix() for path in data)}
+            found |= {name, *(path.relative_to(PACKAGE).as_posix() for path in _data_of(file))}
     return found
+
+
+def _data_of(file: Path) -> Iterator[Path]:
+    text = _read(file)[0].replace("'", '"')  # searched first, since few modules have data
+    for path in file.parent.iterdir():
+        is_quoted = f'"{path.name}"' in text and not (path / "__init__.py").exists()
+        if is_quoted and ascii(path.name) in program_text(file.read_bytes()):
+            yield path
 
 
 def has_code(file: Path) -> bool:
     """Whether a module holds more than a docstring."""
-    return bool(_read(file)[0].split('"""', 2)[-1].strip()) or file.name != "__init__.py"
+    return file.name != "__init__.py" or bool(program_text(file.read_bytes()))
 
 
 def _files_of(module: str, member: str) -> Iterator[Path]:

@@ -140,7 +140,7 @@ def restart(processes: Processes, why: str) -> NoReturn:
     print(f"note: {why}", flush=True)
     if processes.world > 1 and RENDEZVOUS in os.environ:
         _restart_mark().touch()  # now: another process may fail first, when this one leaves
-    raise Restart("this process ends so that all start again", "Else run the same command again")
+    raise Restart("restarting all workers", "If they do not restart, run the same command again")
 
 
 def _restart_mark() -> Path:
@@ -238,8 +238,13 @@ def launch(work: Callable[[], object], count: int) -> None:
     os.environ.setdefault("NCCL_SOCKET_IFNAME", loopback)
     os.environ["WORLD_SIZE"] = os.environ["LOCAL_WORLD_SIZE"] = str(count)
     logging.getLogger("torch.multiprocessing.spawn").setLevel(logging.ERROR)
-    while not _launch_once(work, count):
-        pass
+    restarts = 0
+    try:
+        while not _launch_once(work, count):
+            restarts += 1
+            os.environ["LOSH_RESTART_COUNT"] = str(restarts)
+    finally:
+        os.environ.pop("LOSH_RESTART_COUNT", None)
 
 
 def _launch_once(work: Callable[[], object], count: int) -> bool:

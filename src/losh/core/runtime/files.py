@@ -133,11 +133,17 @@ def content_digest(path: Path) -> str:
     if path.is_file():
         return sha256_of(path)
     digest = hashlib.sha256()
-    for file in sorted(path.rglob("*")):
-        name = file.relative_to(path)
-        if file.is_file() and not any(part.startswith((".", "__pycache__")) for part in name.parts):
-            digest.update(f"{name.as_posix()}\0{sha256_of(file)}\0".encode())
+    for name, file in folder_files(path):
+        digest.update(f"{name}\0{sha256_of(file)}\0".encode())
     return digest.hexdigest()
+
+
+def folder_files(folder: Path) -> Iterator[tuple[str, Path]]:
+    """Yield the files below a folder in order, by name and path; no hidden ones or __pycache__."""
+    for file in sorted(folder.rglob("*")):
+        name = file.relative_to(folder)
+        if file.is_file() and not any(part.startswith((".", "__pycache__")) for part in name.parts):
+            yield name.as_posix(), file
 
 
 def quoted(video: str) -> str:

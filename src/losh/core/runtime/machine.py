@@ -147,6 +147,12 @@ def _set_malloc(settings: dict[int, int]) -> None:
             mallopt(setting, value)
 
 
+def is_restarted() -> bool:
+    """Whether Slurm, torchrun or `launch` has started this work again, and not the user."""
+    counts = (f"{starter}_RESTART_COUNT" for starter in ("SLURM", "TORCHELASTIC", "LOSH"))
+    return any(whole_number(name, least=0) for name in counts)
+
+
 def check_numbers() -> None:
     """Raise a UserError if a variable that must hold a number does not."""
     for name in ("LOSH_PROCESSES", "LOSH_CLIPS_PER_DEVICE"):

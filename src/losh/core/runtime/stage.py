@@ -2,7 +2,8 @@
 
 DVC deletes a stage's outputs before it runs the stage again, but not scratch/: finished items wait
 in scratch/<stage>/, named by a fingerprint of inputs, parameters and code. A stage that was killed
-resumes. The code of a stage is what its script imports (`stage_digest`).
+resumes. The code of a stage is what its script imports (`stage_digest`). After an edit that changes
+no behaviour, DVC runs the stage again, and it finds its work done.
 """
 
 import contextlib
@@ -27,10 +28,11 @@ import yaml
 
 from losh.core.configuration import check_params, read_yaml
 from losh.core.params import Params
-from losh.core.runtime.code import OF_A_BASE, TOOL, stage_code
-from losh.core.runtime.files import content_digest, write_json
+from losh.core.runtime.code import OF_A_BASE, ONLY_REPORTING, TOOL, has_code, stage_code
+from losh.core.runtime.files import content_digest, folder_files, write_json
 from losh.core.runtime.layout import ROOT, SOURCE, code_path
 from losh.core.runtime.machine import core_count, keep_freed_memory
+from losh.core.runtime.program import code_digest
 from losh.core.runtime.progress import listening
 from losh.core.runtime.stopping import Stopped, say_stopped
 from losh.core.runtime.way_back import ABSENT, as_edit, edits, way_back
@@ -43,6 +45,8 @@ CODE = ("stages/", "src/")
 """Folders of code and embedded weights; other deps are a stage's inputs."""
 RECORDS = SCRATCH / "stages"
 TRIAL = SCRATCH / "trial"
+RESUME = "LOSH_RESUME"
+"""Environment variable by which a user lets a training go on after an edit: `resume_value`."""
 STAGES = (
     *("check", "download", "extract_frames", "compute_flow", "parse_text", "compute_features"),
     *("find_candidates", "train_data", "train", "evaluate", "report"),
@@ -106,19 +110,56 @@ def _unedited(values: dict[str, Any]) -> Iterator[None]:
         yield
         return
     keys = [key.replace("${key}", dataset) for key in _of_stage(stage, "params", values)]
-    code = stage_digest(stage, **values)
+    code, environment = stage_files(stage, **values), dict(os.environ)
+    paths = (code_path(ROOT, f"{SOURCE}/{name}") for name in ONLY_REPORTING.get(stage, ()))
+    reporting = {path: code_digest(path) for path in paths if path.exists()}
     yield
     now = read_yaml(PARAMS)
     changed = (one for key in keys for one in edits(key, _value(values, key), _value(now, key)))
     edited = [as_edit(key, old) for key, old, _ in changed]
-    if stage_digest(stage, **values) != code:
-        edited.append("the code")
+    new_code = stage_files(stage, **values)
+    advice = (
+        "Undo that and run it again to take the finished work from scratch/, or run it again with "
+        "the change"
+    )
+    if files := changed_files(code, new_code):
+        if stage == "train" and not edited:
+            value = resume_value(fingerprint(code), fingerprint(new_code))
+            advice = (
+                f"`{RESUME}={value} dvc repro` keeps the finished training and records the edit; "
+                "`dvc repro` trains again"
+            )
+        edited.append(f"{', '.join(files)} of the code")
     if edited:
         raise UserError(
             f"{', '.join(edited)} changed while {stage} ran, so DVC must not record its result",
-            "Undo that and run it again to take the finished work from scratch/, or run it again "
-            "with the change",
+            advice,
         )
+    if any(path.exists() and code_digest(path) != old for path, old in reporting.items()):
+        _draw_again(stage, environment)
+
+
+def _draw_again(stage: str, environment: dict[str, str]) -> None:
+    """Replace this process by a new run of the stage, which reuses the work and draws it anew."""
+    what = f"note: code that logs or draws changed while {stage} ran"
+    if "RANK" not in environment:
+        print(f"{what}, so its curves are drawn again", flush=True)
+        os.execve(sys.executable, [sys.executable, *sys.argv], environment | {"LOSH_REUSE": "1"})
+    elif environment["RANK"] == "0":  # torchrun's processes cannot meet a second time
+        print(f"{what}. `dvc repro -f -s {stage}` draws its curves again, without training")
+
+
+def changed_files(before: dict[str, str], now: dict[str, str]) -> list[str]:
+    """Return the names in which two `stage_files` differ."""
+    return sorted({name for name, _ in before.items() ^ now.items()})
+
+
+def resume_value(before: str, now: str) -> str:
+    """Name one edit by the `stage_digest` before and after it.
+
+    A variable that stays set, as in a requeued job, then accepts no later edit.
+    """
+    return f"{before[:8]}-{now[:8]}"
 
 
 def run_dataset_stage(work: Callable[[Params, str], object]) -> None:
@@ -259,7 +300,12 @@ def library_versions(*names: str) -> dict[str, str]:
 
 
 def stage_digest(stage: str, **sections: Any) -> str:
-    """Digest the code and weight files that a stage runs: 16 hex digits.
+    """Digest the `stage_files`: 16 hex digits that name a stage's work in scratch/."""
+    return fingerprint(stage_files(stage, **sections))
+
+
+def stage_files(stage: str, **sections: Any) -> dict[str, str]:
+    """Return the code and weight files that decide a stage's results, each with its `code_digest`.
 
     Args:
         stage: its name in dvc.yaml.
@@ -268,15 +314,38 @@ def stage_digest(stage: str, **sections: Any) -> str:
     Raises:
         UserError: there is no dvc.yaml next to src/.
     """
+    bases = _bases(stage, sections)
+    code, files = _code(stage, bases), {}
+    for name in _watched(stage, sections, code):
+        if (path := code_path(ROOT, name)).is_file():
+            files[name] = path
+        else:
+            files |= {f"{name}/{inner}": file for inner, file in folder_files(path)}
+    idle = code - _code(stage, bases, ONLY_REPORTING[stage]) if stage in ONLY_REPORTING else ()
+    # An empty __init__.py would count only while dvc.yaml names its whole folder.
+    return {n: code_digest(path) for n, path in files.items() if n not in idle and has_code(path)}
+
+
+def watched_digest(stage: str, **sections: Any) -> str:
+    """Digest the bytes of all of a stage's code, as DVC would; arguments as for `stage_files`."""
+    return _digest(_watched(stage, sections, _code(stage, _bases(stage, sections))))
+
+
+def _bases(stage: str, sections: dict[str, Any]) -> list[str]:
     base = sections.get("model", {}).get("base")
+    bases = [base] if base else []
     # What evaluate runs depends on the model file too, which is not known here.
-    has_tool = stage == "evaluate" or bool(sections.get("train", {}).get("fallback"))
-    bases = [base] * bool(base) + [TOOL] * has_tool
-    code, names = _code(stage, bases), _named_code(stage, sections)
+    if stage == "evaluate" or sections.get("train", {}).get("fallback"):
+        bases.append(TOOL)
+    return bases
+
+
+def _watched(stage: str, sections: dict[str, Any], code: set[str]) -> set[str]:
+    names = _named_code(stage, sections)
     if stage in OF_A_BASE:  # dvc.yaml names what the default's base shares with others
         idle = (name for name in names if not any(_holds(name, file) for file in code))
         names -= {name for name in idle if _holds(f"{SOURCE}/bases", name)}
-    return _digest(names | _unnamed(code, names))
+    return names | _unnamed(code, names)
 
 
 def unnamed_code(stage: str, params: Params, other_bases: Iterable[str] = ()) -> str | None:
@@ -292,8 +361,9 @@ def unnamed_code(stage: str, params: Params, other_bases: Iterable[str] = ()) ->
     return _digest(unnamed) if unnamed else None
 
 
-def _code(stage: str, bases: list[str]) -> set[str]:
-    return {f"{SOURCE}/{name}" for name in stage_code(ROOT / "stages" / f"{stage}.py", bases)}
+def _code(stage: str, bases: list[str], without: Iterable[str] = ()) -> set[str]:
+    script = ROOT / "stages" / f"{stage}.py"
+    return {f"{SOURCE}/{name}" for name in stage_code(script, bases, without)}
 
 
 def _named_code(stage: str, sections: dict[str, Any]) -> set[str]:

@@ -89,7 +89,7 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     trained = " to ".join(dict.fromkeys(map(_px, (sides[0], sides[-1]))))
     note = (
         f"training had frames of {trained}. These of {_px(size)} are read {how}, as they then "
-        f"look most alike. If things are missed or cut up, pass --scale {instead}"
+        f"look most alike. If objects are missed or split, pass --scale {instead}"
     )
     return _Choice(network, best, note, bool(alike[int(best is options[1])] >= footage.least))
 

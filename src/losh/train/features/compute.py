@@ -24,7 +24,6 @@ from losh.core.params import BackboneParams, Params, ZeroShotParams
 from losh.core.runtime.code import imported_code
 from losh.core.runtime.files import (
     atomic_write,
-    content_digest,
     reason_of,
     resolve_in_repo,
     sha256_of,
@@ -34,6 +33,7 @@ from losh.core.runtime.items import gather_output, link_item, shared_items
 from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.machine import pick_device, pick_precision
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
+from losh.core.runtime.program import code_digest
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest, library_versions
 from losh.data.clips.samples import fold_text, read_expressions
@@ -142,7 +142,7 @@ def _scene_code(module: str) -> set[str]:
 @contextmanager
 def _items_folder(parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
     """Make and lock the folder of a recipe's items; these files of the package compute them."""
-    digests = {name: content_digest(PACKAGE / name) for name in code}
+    digests = {name: code_digest(PACKAGE / name) for name in code}
     mark = fingerprint(recipe, digests, library_versions(*LIBRARIES))
     with shared_items(parent / mark) as folder:
         os.utime(folder)

@@ -1,0 +1,87 @@
+"""Digest what source code computes, without its comments, docstrings, formatting and messages."""
+
+import ast
+import hashlib
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from losh.core.runtime.files import content_digest, folder_files
+
+_PRINTS = ("print", "tqdm.write", "bar.write", "warnings.warn")
+_STREAMS = ("sys.stdout", "sys.stderr")
+_ERRORS = ("UserError", "ValueError", "damaged")
+"""Their arguments are only shown."""
+_PURE = {"len", "str", "repr", "int", "float", "round", "item", "tolist"}
+"""Functions and methods that a message may call without changing anything."""
+_ACTING = (ast.Call, ast.NamedExpr, ast.Await, ast.Yield, ast.YieldFrom, ast.Starred)
+_LOOPS = (ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
+
+
+def code_digest(path: Path) -> str:
+    """Digest a file or folder as `content_digest` does, but each module by its `program_text`."""
+    if path.is_dir():
+        text = str([(name, code_digest(file)) for name, file in folder_files(path)])
+    elif path.suffix == ".py":
+        text = program_text(path.read_bytes())
+    else:
+        return content_digest(path)
+    return hashlib.sha256(text.encode()).hexdigest()
+
+
+@cache
+def program_text(source: bytes) -> str:
+    """Write a module's syntax tree without what cannot change a result; "" if nothing is left.
+
+    Left out are docstrings, `print` to the terminal, and the wording of errors. A call inside a
+    message stays: it may draw a random number. So does the `raise`, with its condition.
+    """
+    try:
+        return _text(ast.parse(source).body)
+    except (SyntaxError, ValueError):  # importing it says so
+        return repr(source)
+
+
+def _text(node: Any) -> str:
+    if isinstance(node, list):
+        return ",".join(filter(None, map(_text, node)))
+    match node:
+        case ast.Name():
+            return f"${node.id}"
+        case ast.Constant():
+            return ascii(node.value)
+        case ast.Expr(ast.Constant()) | ast.Pass():
+            return ""
+        case ast.Expr(ast.Call() as call) if _is_print(call):
+            return _effects_of_arguments(call)
+        case ast.Raise(ast.Call(ast.Name(name)) as call) if name in _ERRORS:
+            return f"Raise({name};{_effects_of_arguments(call)})"
+        case ast.AST():
+            # Without empty fields, which differ between versions of Python.
+            given = ((key, value) for key, value in ast.iter_fields(node) if value is not None)
+            fields = {key: text for key, value in given if (text := _text(value))}
+            if isinstance(node, ast.If) and len(fields) == 1 and not any(_effects(node.test)):
+                return ""  # it only prints
+            return f"{type(node).__name__}({';'.join(map('='.join, fields.items()))})"
+    return f"${node}"
+
+
+def _is_print(call: ast.Call) -> bool:
+    files = (ast.unparse(one.value) for one in call.keywords if one.arg in ("file", None))
+    return ast.unparse(call.func) in _PRINTS and all(file in _STREAMS for file in files)
+
+
+def _effects_of_arguments(call: ast.Call) -> str:
+    return _text([one for part in (*call.args, *call.keywords) for one in _effects(part)])
+
+
+def _effects(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield the parts of an expression that may change something, with their conditions."""
+    inner = [one for child in ast.iter_child_nodes(node) for one in _effects(child)]
+    if isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in _PURE:
+        yield from inner
+    elif isinstance(node, _ACTING + _LOOPS) or (inner and isinstance(node, ast.IfExp | ast.BoolOp)):
+        yield node
+    else:
+        yield from inner

@@ -1,0 +1,161 @@
+"""The training of bases that read frames: samples, model, clips, validation, model file."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+from losh.bases.task import HeldOut, OwnTraining
+from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FrameStore
+from losh.core.params import Params
+from losh.core.runtime.distributed import Processes
+from losh.core.runtime.precision import pick_precision
+from losh.data.clips.augmentation import AugmentedClips
+from losh.data.clips.samples import (
+    Sample,
+    group_samples,
+    read_expressions,
+    without_copies,
+)
+from losh.data.validation import valid_videos
+from losh.masking.inference.cached import open_features
+from losh.masking.inference.overlap import Overlap
+from losh.masking.inference.predictor import Predictor
+from losh.networks.losh.checkpoint import build_model, save_model
+from losh.networks.losh.header import FINE_TUNED
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.structures import FrameSizes, size_of
+from losh.train.clip_task import ClipTask
+from losh.train.inputs import (
+    load_train_samples,
+    load_validation,
+    read_sentences,
+    start_file,
+    start_from,
+    without_held_out,
+)
+
+NAMED = 10
+"""Held-out videos of a dataset that are printed; train.json has all of them."""
+
+
+class ClipTraining(ClipTask, OwnTraining):
+    """See OwnTraining. An item is a window of frames with its expressions."""
+
+    model: LoSh
+
+    def __init__(self, params: Params, root: Path) -> None:
+        self.params, self.root, options = params, root, params.train
+        self.size = InputSize(options.short_side, options.long_side, options.resize_filter)
+        is_dense = params.pipeline.is_dense
+        self.samples, left_out = load_train_samples(options.datasets, root, dense=is_dense)
+        self.held_out = [without_copies(s) for s in load_validation(params, self.samples, root)]
+        videos = {(s.dataset, s.video) for s in self.held_out}
+        self.held_out_videos = _by_split(videos, root)
+        drawn = self.samples
+        if options.augmentation.clips == "sparse" and not is_dense:
+            drawn, left_out = load_train_samples(options.datasets, root, sparse=True)
+        self.trained = without_held_out(drawn, videos)
+        self.summary = f"{len(self.trained)} samples, {len(self.held_out)} held out for validation"
+        notes = [f"{n} expressions left out: {why}" for why, n in sorted(left_out.items())]
+        notes += _validation_notes(self.held_out_videos, params, root)
+        self.notes = [f"train: {note}" for note in notes]
+
+        self.model = build_model(params.model, params.pipeline)
+        self.notes += start_from(self.model, params)
+        if options.checkpoint_blocks:
+            self.model.checkpoint_blocks()
+        self.model.base.backbone.freeze_stages(options.backbone_frozen_stages)
+        self.config: dict[str, Any] = {
+            "model": params.model.model_dump(),
+            # An epoch's file is the same in a longer training.
+            "pipeline": params.pipeline.model_dump() | {"epochs": None},
+            "window": len(self.trained[0].window),
+            "datasets": {name: params.datasets[name].kind for name in options.datasets},
+            **asdict(self.size),
+            **({FINE_TUNED: True} if start_file(params) else {}),
+        }
+        self.make_clips: Callable[..., AugmentedClips] = AugmentedClips
+
+    def prepare_items(self, work: Path, processes: Processes) -> AugmentedClips:
+        params, options, root, model = self.params, self.params.train, self.root, self.model
+        groups = group_samples(self.trained, options.expressions_per_window)
+        self.sources = [group[0].dataset for group in groups]
+        if options.batch_size > len(groups):
+            self.notes.append(
+                f"train.batch_size is {options.batch_size}, but there are only {len(groups)} "
+                f"training windows: a step takes all {len(groups)}"
+            )
+        if processes.is_main and self.notes:
+            print("\n".join(self.notes))
+        cached = open_features(model, self.size, root, options.datasets)
+        texts = read_sentences(model, params, self.samples + self.held_out, root, work, processes)
+        ClipTask.__init__(self, model, texts, options)
+        dtype = pick_precision(options.precision, processes.device)
+        self.predictor = Predictor(model, texts, self.size, dtype)
+        has_flow = options.losses.consistency > 0
+        return self.make_clips(
+            root, groups, self.size, options.flip, options.augmentation, has_flow, cached
+        )
+
+    def validate(self, processes: Processes) -> dict[str, float]:
+        return validate(self.predictor, self.held_out, self.root, processes)
+
+    def save(self, path: Path) -> None:
+        save_model(path, self.model, self.config)
+
+
+def validate(
+    predictor: Predictor, samples: list[Sample], root: Path, processes: Processes
+) -> dict[str, float]:
+    """Return mean and overall IoU and the precisions of the best query on held-out samples.
+
+    A sample counts once per annotated frame that shows its instance.
+    """
+    stores = {name: FrameStore(root / "frames" / name) for name in {s.dataset for s in samples}}
+    overlap = Overlap()
+    share = slice(processes.rank, None, processes.world)
+    for batch, predictions in predictor.windows(samples, root, best_only=True, share=share):
+        padded = size_of(batch.clips.frames.shape[-2:])
+        for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
+            store = stores[sample.dataset]
+            for k, position in enumerate(sample.annotated):
+                truth = store.masks(sample.video, sample.window[position]).get(sample.instance)
+                if truth is None or not truth.any():
+                    continue
+                sizes = FrameSizes(padded, size_of(clip.frames.shape[1:3]), size_of(truth.shape))
+                mask = predictor.masks(prediction, k, sizes, store.index["protocol"])[0]
+                overlap.add(f"{sample.dataset}/{sample.sample_id}/{k}", mask, truth)
+    total = Overlap()
+    for part in processes.gather(overlap):
+        total.merge(part)
+    return total.scores()
+
+
+def _by_split(videos: set[tuple[str, str]], root: Path) -> HeldOut:
+    stores = {name: FrameStore(root / "frames" / name) for name in {name for name, _ in videos}}
+    named: HeldOut = {}
+    for name, video in sorted(videos):
+        split = stores[name].videos[video]["split"]
+        named.setdefault(name, {}).setdefault(split, []).append(video)
+    return named
+
+
+def _validation_notes(held_out: HeldOut, params: Params, root: Path) -> Iterator[str]:
+    """Say which videos choose the epoch, and why none does where a user would expect it."""
+    asked = params.train.validation_fraction > 0
+    for name in params.train.datasets:
+        for split, videos in held_out.get(name, {}).items():
+            what = "videos held out of train" if split == "train" else f"the split {split}"
+            more = len(videos) - NAMED
+            rest = f" and {more} more (see metrics/train.json)" if more > 0 else ""
+            yield f"the epoch is chosen on {what} of {name}: {', '.join(videos[:NAMED])}{rest}"
+        table = root / "short_text" / f"{name}.csv"
+        if not asked and valid_videos(name, read_expressions(table), params):
+            yield (
+                f"the split valid of {name} does not choose the epoch, and the last one is kept. "
+                "To use it, set train.validation_fraction above 0"
+            )
+    if asked and not held_out:
+        yield "no video with masks can be held out for validation, so the last epoch is kept"

@@ -1,0 +1,103 @@
+"""Go on from the state of another training: a shorter one, or one from before an edit.
+
+The new training links the files of the other, which stays as it is: each file is replaced whole.
+"""
+
+import os
+from contextlib import suppress
+
+from losh.core.params import TrainParams
+from losh.core.runtime.files import UNREADABLE, link, load_tensors
+from losh.core.runtime.stage import RESUME
+from losh.errors import UserError
+from losh.train.stopped import BEST, MICRO_BATCH, STATE, Run, note_start, recently_stopped
+from losh.train.trainer import rate_factor, warmup_steps
+
+
+def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
+    """Take the most advanced state that this training may go on from; else say why it does not.
+
+    Args:
+        steps: of an epoch.
+
+    Raises:
+        UserError: LOSH_RESUME is set, but not to the edit that makes this training start over.
+    """
+    if run.is_finished:
+        return
+    similar, own = run.similar(), _steps_done(run, steps)
+    done = {one.folder: _steps_done(one, steps) for one in similar}
+    ahead = [one for one in similar if done[one.folder] > own]
+    ahead.sort(key=lambda one: done[one.folder], reverse=True)
+    why_not = {one.folder: _obstacle(one, done[one.folder], params, steps) for one in ahead}
+    usable = [one for one in ahead if not why_not[one.folder]]
+    if other := next(filter(run.may_follow, usable), None):
+        _take_state(run, other, done[other.folder])
+        return
+    # A finished baseline has more steps than the stopped experiment that the user means.
+    recent = recently_stopped(similar) or [one for one in similar[:1] if not own]
+    if other := next((one for one in usable if one in recent), None):
+        what = (
+            f"{', '.join(run.edited_since(other))} changed since step {done[other.folder]} of the "
+            f"training in {other.folder}"
+        )
+        way = f"To go on from that state, run `{run.resume_setting(other)} dvc repro`"
+        if os.environ.get(RESUME) and not own:
+            raise UserError(
+                f"{RESUME} does not name this edit: {what}", f"{way}. To start over, unset it"
+            )
+        print(
+            f"train: {'has started' if own else 'starts'} over, because {what}. {way}", flush=True
+        )
+    elif not own and (other := next(filter(run.may_follow, ahead), None)):
+        print(
+            f"train: starts over instead of continuing {other.folder}, "
+            f"because {why_not[other.folder]}",
+            flush=True,
+        )
+    else:
+        note_start(run.folder, run.inputs)
+
+
+def _steps_done(run: Run, steps: int) -> int:
+    with suppress(*UNREADABLE):
+        progress = load_tensors(run.folder / STATE, mmap=True)["progress"]
+        return progress["epoch"] * steps + progress["step"]
+    return 0
+
+
+def _obstacle(other: Run, done: int, new: TrainParams, steps: int) -> str:
+    """Say why a similar training's `done` steps are not the first of `new`; "" if they are."""
+    values = other.inputs["parameters"]["train"]
+    old = new.model_copy(update={key: values[key] for key in ("epochs", "milestones", "gamma")})
+    if old.epochs != new.epochs:
+        if done >= new.epochs * steps:
+            return f"that training has already reached the end of epoch {new.epochs}"
+        if new.schedule != "milestones":
+            return f"under train.schedule {new.schedule} every rate depends on train.epochs"
+        if not other.files:  # its best epoch may be one that a longer training does not validate
+            return "an earlier release trained it"
+    before, now = (max(1, warmup_steps(one.epochs * steps, one)) for one in (old, new))
+    if before != now:
+        return f"its warm-up took {before} step(s), and this one takes {now}"
+    for step in range(done):
+        epoch = step // steps
+        if len({rate_factor(step, epoch, one.epochs * steps, one) for one in (old, new)}) > 1:
+            return f"train.milestones or train.gamma give epoch {epoch + 1} another learning rate"
+    return ""
+
+
+def _take_state(run: Run, other: Run, done: int) -> None:
+    # The state goes first and comes last: without it, the other files count for nothing.
+    (run.folder / STATE).unlink(missing_ok=True)
+    for pattern in (BEST, "epoch_*.safetensors", MICRO_BATCH):
+        for file in list(run.folder.glob(pattern)):
+            file.unlink()
+        for file in other.folder.glob(pattern):
+            link(file, run.folder / file.name)
+    run.code_changes = list(other.code_changes)
+    if edited := run.edited_since(other):
+        run.code_changes.append({"step": done, "files": edited})
+    run.write()
+    link(other.folder / STATE, run.folder / STATE)
+    print(f"train: continues the training in {other.folder}, which has done {done} step(s)")
