@@ -150,7 +150,7 @@ def test_the_readme_quotes_the_recorded_scores():
     assert "{j_and_f:.2f} to {trained_j_and_f:.2f}".format(**same_pictures) in text
     before, after = (scores["test"]["j_and_f"] for scores in (larynx["untrained"], larynx))
     assert f"from {before:.2f} to {after:.2f}" in text
-    several, one, *_ = csv.DictReader(recorded("held_back.csv").splitlines())
+    several, one, *_ = csv.DictReader(recorded("real_video/held_back.csv").splitlines())
     assert all(f"**{float(row['score']):.2f}** on {row['data']}" in text for row in (several, one))
 
 

@@ -154,7 +154,7 @@ def failures() -> str:
 
 def held_back() -> str:
     """List the scores of `losh_sam2` on data on which nothing was tuned."""
-    rows = recorded("held_back.csv")
+    rows = recorded("real_video/held_back.csv")
     return table(" | ".join(rows[0]), (row.values() for row in rows))
 
 
