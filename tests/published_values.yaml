@@ -146,3 +146,9 @@ pretrain:
 sgmg_pretrain:
   train: {epochs: 11, batch_size: 4, text_encoder_learning_rate: 2.5e-6}
   evaluate.precision: fp32
+
+# Clips on each GPU.
+youtube_vos|joint: {train.micro_batch: 1}
+_a2d: {train.micro_batch: 3}
+(referformer|sgmg)_a2d|pretrain: {train.micro_batch: 2}
+a2d.*scratch: {train.micro_batch: 1}

@@ -45,6 +45,7 @@ FREE = (
     *("model.backbone.aligned", "model.backbone.feature_dropout", "train.cache_"),
     *("model.backbone.layers", "train.fallback", "train.steps_per_epoch", "evaluate.untrained"),
     "train.muon_learning_rate",  # null in the default: AdamW, as published
+    "train.keep_every",  # only keeps more files
     "train.scale",  # null: whole frames, as published
     "trial",  # null: the whole run
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
