@@ -7,6 +7,7 @@ import stat
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import cache
 from pathlib import Path
 
 from losh.core.runtime.files import atomic_write, project_folder, resolve_in_repo, sha256_of
@@ -23,21 +24,25 @@ class Digests:
 
     No copying tool can set the time of change, so a file whose date was restored is read too. That
     time does not count for read-only links, as into DVC's cache: each checkout changes it.
+
+    exFAT, SMB and FUSE disks renumber their inodes. So another inode counts only if one of the
+    file's folders has changed too, as it has after two folders were swapped.
     """
 
     def __init__(self, known: dict[str, str]) -> None:
         self.known, self.is_changed = known, False
+        self._folder_time = cache(_change_time)
         self.project = os.fspath(project_folder())
 
     def of(self, files: Iterable[tuple[str, str | Path]]) -> str:
         """Digest files, each a name and a path, in order: 16 hex digits. Missing ones count not."""
         digest = hashlib.sha256()
         for name, path in files:
-            if content := self._content(os.fspath(path)):
+            if content := self._content(os.fspath(path), name.count("/")):
                 digest.update(os.fsencode(f"{name}\0{content}\0"))
         return digest.hexdigest()[:16]
 
-    def _content(self, path: str) -> str:
+    def _content(self, path: str, depth: int) -> str:
         try:
             status = os.stat(path)
             if not stat.S_ISREG(status.st_mode):
@@ -48,14 +53,25 @@ class Digests:
             # A copy's links are the project's files; its other files are its own.
             name = os.path.join(self.project if is_link else os.getcwd(), path)
             before, _, content = self.known.get(name, "").rpartition(" ")
-            if before != stamp:
-                is_settled = abs(time.time_ns() - changed) > SETTLED
+            by_inode, _, by_place = before.partition(";")
+            moved = 0 if is_link else self._folder_time(os.path.dirname(name), depth)
+            place = f"{status.st_size} {status.st_mtime_ns} {changed} {moved}"
+            now = time.time_ns()
+            if is_link or abs(now - moved) <= SETTLED:
+                place = ""
+            if by_inode != stamp and not (place and place == by_place):
                 content = sha256_of(Path(path))[:32]
-                if is_settled:
-                    self.known[name], self.is_changed = f"{stamp} {content}", True
+            if before != f"{stamp};{place}" and abs(now - changed) > SETTLED:
+                self.known[name], self.is_changed = f"{stamp};{place} {content}", True
         except OSError:  # the stage that reads it says why
             return ""
         return content
+
+
+def _change_time(folder: str, depth: int) -> int:
+    """Return when a folder, or one of `depth` above it, was last changed, moved or linked anew."""
+    folders = [Path(folder), *Path(folder).parents[:depth]]
+    return max(status.st_ctime_ns for one in folders for status in (one.stat(), one.lstat()))
 
 
 @contextmanager
