@@ -1,5 +1,5 @@
-# The workflow: one script, one stage, one section of params.yaml, one package of src/losh
-# (docs/design.md). `make deps` writes the lines of src/losh from the imports.
+# The workflow. Each stage runs the script of its name, and runs again when its params or deps change
+# (docs/design.md). `make deps` writes the lines of src/losh from the scripts' imports.
 
 # Names are those of metrics/train.json; epochs count from 1. dvc_plots/ opens without a network.
 plots:

@@ -14,7 +14,8 @@ from losh.core.runtime.stopping import stop_quietly
 stop_quietly()  # before the imports that take seconds
 
 from losh.commands.check import check_inputs
-from losh.core.runtime.stage import run_stage
+from losh.core.runtime.stage import running_stage
 
 if __name__ == "__main__":
-    run_stage(check_inputs)
+    with running_stage() as params:
+        check_inputs(params)

@@ -13,10 +13,9 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_dataset_stage, scratch_of
+from losh.core.runtime.stage import dataset_stage, scratch_of
 from losh.train.features.compute import compute_features
 
 if __name__ == "__main__":
-    run_dataset_stage(
-        lambda params, name: compute_features(name, params, scratch=scratch_of(params))
-    )
+    with dataset_stage() as (params, name):
+        compute_features(name, params, scratch=scratch_of(params))

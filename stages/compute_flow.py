@@ -13,16 +13,11 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_dataset_stage, scratch_of
+from losh.core.runtime.stage import dataset_stage, scratch_of
 from losh.data.flow.compute import compute_flow
 
 if __name__ == "__main__":
-    run_dataset_stage(
-        lambda params, name: compute_flow(
-            Path("data/frames") / name,
-            Path("data/flow") / name,
-            params.flow,
-            scratch_of(params),
-            name in params.flow_datasets,
-        )
-    )
+    with dataset_stage() as (params, name):
+        frames, out = Path("data/frames") / name, Path("data/flow") / name
+        is_wanted = name in params.flow_datasets
+        compute_flow(frames, out, params.flow, scratch_of(params), is_wanted)

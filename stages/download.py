@@ -10,13 +10,13 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_dataset_stage
+from losh.core.runtime.stage import dataset_stage
 from losh.data.download import download
 from losh.data.download.trial import Trial
 
 if __name__ == "__main__":
-    run_dataset_stage(
-        lambda params, name: download(
+    with dataset_stage() as (params, name):
+        download(
             name,
             params.datasets[name],
             Path("data/raw") / name,
@@ -25,4 +25,3 @@ if __name__ == "__main__":
             watched=Path(f"data/inputs/sources/{name}.json"),
             trial=Trial.of(params),
         )
-    )

@@ -13,12 +13,10 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_dataset_stage, scratch_of
+from losh.core.runtime.stage import dataset_stage, scratch_of
 from losh.data.frames import extract_frames
 
 if __name__ == "__main__":
-    run_dataset_stage(
-        lambda params, name: extract_frames(
-            Path("data/raw") / name, Path("data/frames") / name, params.frames, scratch_of(params)
-        )
-    )
+    with dataset_stage() as (params, name):
+        raw, out = Path("data/raw") / name, Path("data/frames") / name
+        extract_frames(raw, out, params.frames, scratch_of(params))

@@ -13,13 +13,10 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_dataset_stage
+from losh.core.runtime.stage import dataset_stage
 from losh.short_text.parse import parse_text
 
 if __name__ == "__main__":
-    raw, short_text = Path("data/raw"), Path("data/short_text")
-    run_dataset_stage(
-        lambda params, name: parse_text(
-            raw / name / "expressions.csv", short_text / f"{name}.csv", params.short_text
-        )
-    )
+    with dataset_stage() as (params, name):
+        expressions = Path("data/raw") / name / "expressions.csv"
+        parse_text(expressions, Path(f"data/short_text/{name}.csv"), params.short_text)

@@ -10,8 +10,9 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_stage
+from losh.core.runtime.stage import running_stage
 from losh.evaluate.report.page import write_stage_page
 
 if __name__ == "__main__":
-    run_stage(write_stage_page)
+    with running_stage() as params:
+        write_stage_page(params)

@@ -6,6 +6,7 @@ of all processes.
 """
 
 import sys
+from functools import partial
 from pathlib import Path
 
 # The package next to this file: an experiment in another folder runs its own code.
@@ -15,8 +16,15 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_stage
-from losh.train.training import run_training
+from losh.core.runtime.distributed import launch, processes_wanted
+from losh.core.runtime.stage import running_stage, scratch_of
+from losh.train.training import train
 
 if __name__ == "__main__":
-    run_stage(run_training)
+    with running_stage() as params:
+        # On two cores two processes of one thread train faster than one of two threads: small
+        # operations do not divide well.
+        processes = processes_wanted(on_cpu=2, batch_size=params.train.batch_size)
+        out, metrics = Path("data/model"), Path("metrics")
+        work = partial(train, params, out, metrics, scratch=scratch_of(params))
+        launch(work, processes)

@@ -13,10 +13,9 @@ from losh.core.runtime.stopping import stop_quietly
 
 stop_quietly()  # before the imports that take seconds
 
-from losh.core.runtime.stage import run_stage
+from losh.core.runtime.stage import running_stage
 from losh.data.train_data import describe_train_data
 
 if __name__ == "__main__":
-    run_stage(
-        lambda params: describe_train_data(params.train.datasets, Path("data/train_data.json"))
-    )
+    with running_stage() as params:
+        describe_train_data(params.train.datasets, Path("data/train_data.json"))

@@ -1,7 +1,6 @@
 """The one error for a user's mistakes, and how entry points show it."""
 
 import errno
-import functools
 import os
 import re
 import shutil
@@ -132,17 +131,18 @@ def disk_advice(*folders: Path) -> Iterator[None]:
         ) from None
 
 
+@contextmanager
+def one_line_errors() -> Iterator[None]:
+    """Turn an error of the block that has a `failure_line` into that line and exit code 1."""
+    try:
+        yield
+    except Exception as error:
+        if (line := failure_line(error)) is None:
+            raise
+        print(f"error: {line}", file=sys.stderr)
+        raise SystemExit(1) from None
+
+
 def friendly(main: Callable[P, R]) -> Callable[P, R]:
-    """Decorate an entry point: an error with a `failure_line` becomes that line and exit code 1."""
-
-    @functools.wraps(main)
-    def run(*args: P.args, **kwargs: P.kwargs) -> R:
-        try:
-            return main(*args, **kwargs)
-        except Exception as error:
-            if (line := failure_line(error)) is None:
-                raise
-            print(f"error: {line}", file=sys.stderr)
-            raise SystemExit(1) from None
-
-    return run
+    """Decorate an entry point with `one_line_errors`."""
+    return one_line_errors()(main)

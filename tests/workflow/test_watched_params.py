@@ -6,7 +6,7 @@ key of the schema that was read gets another value.
 
 import runpy
 import sys
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import get_args
@@ -167,7 +167,7 @@ class Reads(set):
 def run(name, params):
     command = [str(ROOT / "stages" / f"{name}.py"), *params.datasets]
     with (
-        patch.object(stage, "run_stage", lambda work: work(params)),
+        patch.object(stage, "running_stage", lambda: nullcontext(params)),
         patch.object(sys, "argv", command),
         patch.object(sys, "path", [*sys.path]),
     ):

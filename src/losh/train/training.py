@@ -5,7 +5,6 @@ import json
 import os
 import sys
 from contextlib import nullcontext, suppress
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +16,6 @@ from losh.core.params import Params, TrainParams
 from losh.core.runtime.distributed import (
     Processes,
     Restart,
-    launch,
-    processes_wanted,
     require_shared_folder,
     start,
     stop,
@@ -32,7 +29,6 @@ from losh.core.runtime.stage import (
     keep_newest,
     locked,
     prune,
-    scratch_of,
     stage_files,
 )
 from losh.data.clips.batches import GlobalBatches
@@ -320,11 +316,3 @@ def _summary(trainer: Trainer, training: OwnTraining, params: Params, root: Path
         },
         **({"held_out": held_out} if held_out else {}),
     }
-
-
-def run_training(params: Params) -> None:
-    """Run the stage in as many processes as suit this machine."""
-    work = partial(train, params, Path("data/model"), Path("metrics"), scratch=scratch_of(params))
-    # On two cores two processes of one thread train faster than one of two threads: small
-    # operations do not divide well.
-    launch(work, processes_wanted(on_cpu=2, batch_size=params.train.batch_size))

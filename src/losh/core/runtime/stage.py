@@ -37,7 +37,7 @@ from losh.core.runtime.progress import listening
 from losh.core.runtime.stopping import Stopped, say_stopped
 from losh.core.runtime.way_back import ABSENT, as_edit, edits, way_back
 from losh.core.runtime.way_back import RESTORE as RESTORE
-from losh.errors import UserError, disk_advice, friendly
+from losh.errors import UserError, disk_advice, one_line_errors
 
 SCRATCH = Path("scratch")
 PARAMS = Path("params.yaml")
@@ -54,18 +54,24 @@ STAGES = (
 """Ours. dvc.yaml may hold others, in any form that DVC accepts."""
 
 
-@friendly
 def run_stage(work: Callable[[Params], object]) -> None:
     """Run a stage without arguments, with the parameters of params.yaml."""
+    with running_stage() as params:
+        work(params)
+
+
+@contextlib.contextmanager
+def running_stage() -> Iterator[Params]:
+    """Run the block as a stage, with its errors and records; yield params.yaml's parameters."""
     keep_freed_memory()
     try:
-        with way_back(_running_stage()):
+        with one_line_errors(), way_back(_stage_name()):
             values = read_yaml(PARAMS)
             params = check_params(values)
             if params.trial:
                 _begin_trial()
             with recorded(), _unedited(values):
-                work(params)
+                yield params
     except KeyboardInterrupt:  # of a script without `stop_quietly`
         say_stopped()
         raise Stopped from None
@@ -92,7 +98,7 @@ def scratch_of(params: Params) -> Path:
     return TRIAL.absolute() if params.trial else SCRATCH
 
 
-def _running_stage() -> str:
+def _stage_name() -> str:
     return "@".join([Path(sys.argv[0]).stem, *sys.argv[1:2]])
 
 
@@ -164,17 +170,21 @@ def resume_value(before: str, now: str) -> str:
 
 def run_dataset_stage(work: Callable[[Params, str], object]) -> None:
     """Run a stage whose only argument is the name of a dataset in params.yaml."""
+    with dataset_stage() as (params, name):
+        work(params, name)
 
-    def of_dataset(params: Params) -> None:
+
+@contextlib.contextmanager
+def dataset_stage() -> Iterator[tuple[Params, str]]:
+    """As `running_stage`; also yield the dataset that the script's only argument names."""
+    with running_stage() as params:
         name = sys.argv[1] if len(sys.argv) == 2 else ""
         if name not in params.datasets:
             raise UserError(
                 f"{sys.argv[0]} takes the name of a dataset of params.yaml "
                 f"({', '.join(params.datasets)}), not {name!r}"
             )
-        work(params, name)
-
-    run_stage(of_dataset)
+        yield params, name
 
 
 @dataclass(frozen=True)
@@ -233,7 +243,7 @@ def recorded(folder: Path = RECORDS) -> Iterator[None]:
     Raises:
         UserError: a disk is full. Each process of a stage runs in this block.
     """
-    start, clock = time.monotonic(), _ItemClock(_running_stage())
+    start, clock = time.monotonic(), _ItemClock(_stage_name())
     with disk_advice(Path("data"), SCRATCH, Path(tempfile.gettempdir())), listening(clock):
         yield
     # A process that has launched others has the size of their world, and no rank.
@@ -244,7 +254,7 @@ def recorded(folder: Path = RECORDS) -> Iterator[None]:
     gpu = torch.cuda if torch and torch.cuda.is_initialized() else None
     with contextlib.suppress(OSError):  # no reason for a stage to fail
         record = StageRecord(
-            stage=_running_stage(),
+            stage=_stage_name(),
             seconds=round(time.monotonic() - start, 1),
             memory_mb=round(_peak_memory() / 1e6),
             gpu_memory_mb=round(gpu.max_memory_allocated() / 1e6) if gpu else None,
