@@ -217,7 +217,7 @@ def training_inputs(params: Params, root: Path, code: str) -> dict[str, Any]:
     values = stage_params("train", **params.by_section())
     # These change no step that was done: a training that ran out of memory, or met a loss that is
     # not finite, resumes with another value.
-    free = ("checkpoint_blocks", "on_error")
+    free = ("checkpoint_blocks", "on_error", "keep_every")
     values["train"] = {k: v for k, v in values["train"].items() if k not in free}
     data = read_json(root / "train_data.json", "dvc repro train_data")
     named = (params.model.backbone.checkpoint, params.model.text_encoder)

@@ -38,6 +38,8 @@ from losh.train.stopped import MICRO_BATCH
 
 SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
+INITIAL_SCALE = 2.0**16
+"""Of the loss under fp16: PyTorch's default."""
 LEAST_SCALE = 2.0**-8
 """Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
 
@@ -136,7 +138,7 @@ class Trainer:
         self.task = task
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
-        self.scaler = torch.amp.GradScaler(self.device.type, 2.0**16 if self.scaled else 1.0)
+        self.scaler = torch.amp.GradScaler(self.device.type, INITIAL_SCALE if self.scaled else 1.0)
         self.wrapped: nn.Module = task.step
         self.micro_batching = None
         if isinstance(task, ClipTask) and isinstance(dataset, AugmentedClips):

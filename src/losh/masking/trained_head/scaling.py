@@ -70,7 +70,7 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     if not predictor.scales:
         note = (
             f"frames of {_px(size)} are shrunk {1 / whole:.1f} times, and this model does not "
-            "record how far its training frames were. If things are missed, pass --scale 1 to "
+            "record how far its training frames were. If objects are missed, pass --scale 1 to "
             "read them in tiles, or train it again"
         )
         return _Choice(network, network, note if whole < FAR else "")
