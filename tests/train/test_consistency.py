@@ -121,6 +121,14 @@ def test_the_gradient_of_features_without_direction_is_finite() -> None:
     assert torch.isfinite(video.levels[0].grad).all() and video.levels[0].grad.any()
 
 
+def test_the_gradient_of_zero_features_beside_others_fits_into_half_precision() -> None:
+    video = moving_video()
+    video.levels[0][0, 0, :, 12:] = 0.0
+    video.levels[0].requires_grad_()
+    loss(video, moving_flow(1, 0)).backward()
+    assert torch.isfinite(video.levels[0].grad.half()).all()
+
+
 def test_nothing_visible_and_no_pair_cost_nothing() -> None:
     assert loss(moving_video(), moving_flow(100, 0)) == 0
     flow = moving_flow()
@@ -142,3 +150,14 @@ def test_stop_gradient(side: str, expected: list[bool]) -> None:
 def test_a_level_that_is_not_there() -> None:
     with pytest.raises(UserError, match=r"train\.consistency\.levels.*2"):
         loss(moving_video(), moving_flow(), levels=[2])
+    with pytest.raises(UserError, match=r"level 3.*0 to 2"):
+        loss(moving_video((1, 2, 4)), moving_flow(), levels=[0, 3])
+
+
+def test_flow_is_pooled_by_the_stride_whatever_the_size_of_the_level() -> None:
+    """A backbone may round its sizes down, and a stride of 10 may give the size of one of 8."""
+    flow, seen = torch.arange(3.0).expand(1, 2, 3, 3), torch.ones(1, 3, 3, dtype=torch.bool)
+    assert to_stride(flow, seen, 8, (1, 1))[0].tolist() == [[[[0.25]], [[0.25]]]]
+    for stride, means in ((10, [8 / 10, 2]), (11, [10 / 11, 2])):
+        pooled, _ = to_stride(flow, seen, stride, (2, 2))
+        assert pooled[0, 0, 0].tolist() == pytest.approx([4 / stride * mean for mean in means])

@@ -86,6 +86,7 @@ def test_covered_counts_what_lies_beyond_the_edge_as_empty() -> None:
     mask[..., 0, 0] = False
     assert covered(mask, 2).tolist() == [[[[0.75, 1, 0.5], [0.5, 0.5, 0.25]]]]
     assert covered(torch.zeros(0, 2, 3, 5), 2).shape == (0, 2, 2, 3)
+    assert covered(torch.ones(1, 2, 4), 2).tolist() == [[[1, 1]]]
 
 
 def test_cell_loss_by_hand() -> None:
@@ -183,6 +184,35 @@ def test_one_assignment_serves_both_streams() -> None:
     alone = dataclasses.replace(both, short=None)
     assert criterion().match(alone, [target])[0][0].tolist() == [0]
     assert criterion().match(both, [target])[0][0].tolist() == [1]
+
+
+def test_the_intersection_alone_can_decide_between_two_queries() -> None:
+    """The queries have the same two masks, but only the second one's long mask is the smaller."""
+    masks = logit([[0.9, 0.1], [0.1, 0.9]]).view(2, 1, 1, 2, 1, 1)
+    layers = ([LayerPred(torch.zeros(1, 1, 2, 2), x)] for x in masks)
+    video = VideoFeats([], [], [], torch.zeros(1, 1, 1, 1, dtype=torch.bool))
+    output = LoShOutput(*layers, video, torch.tensor([[0]]), video, [(), ()])
+    assert criterion().match(output, [one_pixel_target(0, [True])])[0][0].tolist() == [1]
+
+
+@pytest.mark.parametrize(("width", "is_kept"), [(1024, True), (1025, False)])
+def test_masks_count_as_large_above_two_million_compared_pixels(width: int, is_kept: bool) -> None:
+    """Two instances in two frames, with one decoder layer and no short stream."""
+    pred = LayerPred(torch.zeros(1, 2, 2, 2), torch.zeros(1, 2, 2, 2, 2, requires_grad=True))
+    video = VideoFeats([], [], [], torch.zeros(1, 2, 512, width, dtype=torch.bool))
+    output, kept = LoShOutput([pred], None, video, torch.tensor([[0, 1]]), video, [()]), []
+    with torch.autograd.graph.saved_tensors_hooks(lambda x: kept.append(x) or x, lambda x: x):
+        losses = criterion()(output, [one_pixel_target(0, [True, True], n=2)])
+    assert any(width in x.shape for x in kept) == is_kept
+    assert losses["total"].requires_grad
+
+
+def test_each_loss_is_filed_under_its_part() -> None:
+    """`losh ablation shares` reads them. A consistency loss of weight 0 is not computed."""
+    step = run(small_model()), random_targets((2, 1)), random_flow(small_clips())
+    parts = {part for part, _ in criterion(encoder_reference=1).losses_by_part(*step)}
+    assert parts == {"long", "short", "encoder", "intersection", "consistency"}
+    assert ("consistency", "consistency") not in criterion(consistency=0).losses_by_part(*step)
 
 
 def test_what_the_short_stream_learns_where_its_text_fits_two_objects() -> None:

@@ -7,17 +7,19 @@ from collections import defaultdict
 from dataclasses import replace
 from functools import cache
 from itertools import permutations, product
+from types import SimpleNamespace
 
 import pytest
 import torch
 import torch.nn.functional as F
 from fixtures.formulas import consistency, inside, with_gradients
+from fixtures.pretend_gpu import pretend_gpu
 from fixtures.small_models import consistency_params, loss_params, small_model
 
-from losh.networks.losh.losses import intersection_loss
+from losh.networks.losh.losses import Loss, encoder_loss, frame_chunks, intersection_loss
 from losh.networks.losh.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
 from losh.train.consistency import consistency_loss
-from losh.train.criterion import Criterion
+from losh.train.criterion import Criterion, TrainingStep
 
 ANNOTATED = torch.tensor([[0, 2], [1, 2], [3, 1]])
 """Three clips of four frames."""
@@ -94,6 +96,48 @@ def test_intersection_and_its_gradients_follow_the_formula(form):
         assert_close(with_gradients(found, logits), with_gradients(expected, logits))
 
 
+@pytest.mark.parametrize("streams", ["long", "both"])
+def test_the_encoder_loss_and_its_gradients_follow_the_formula(streams):
+    """The clips are padded to 6 x 8 px. One has no referred instance, and one no instance."""
+    torch.manual_seed(0)
+    clips = (((2, 2, 3, 5), 1), ((1, 2, 1, 2), 0), ((1, 2, 5, 3), -1), ((0, 2, 6, 8), -1))
+    targets = [Targets(torch.rand(shape) > 0.4, i, torch.ones(2) > 0) for shape, i in clips]
+    log_p = [torch.randn(2, 4, 2, *cells, 2, requires_grad=True) for cells in ((3, 4), (2, 2))]
+    strides, options = [2, 4, 8], {"encoder_reference": 3.0, "encoder_reference_streams": streams}
+    by_stream = [[level[stream] for level in log_p] for stream in range(2)]
+    losses = encoder_loss(by_stream, targets, strides, SimpleNamespace(**options))
+    expected = 0
+    for stream, level, b, k in product(
+        [0, 1] if streams == "both" else [0], *map(range, (2, 4, 2))
+    ):
+        cells, side, target = log_p[level][stream, b, k], strides[level], targets[b]
+        total = weights = 0
+        for y, x in product(*map(range, cells.shape[:2])):
+            pixels = target.masks.numpy()[
+                :, k, y * side : (y + 1) * side, x * side : (x + 1) * side
+            ]
+            unpadded = pixels[0].size / side**2 if len(pixels) else 1
+            wanted = float(pixels[target.referred].sum()) / side**2 if target.referred >= 0 else 0
+            weight = unpadded * (wanted + 0.2 * (1 - wanted))
+            total = total - weight * (wanted * cells[y, x, 0] + (1 - wanted) * cells[y, x, 1])
+            weights += weight
+        expected = expected + total / weights / len(log_p)
+    found = losses["encoder_reference"]
+    assert (found.divisor, found.weight) == ("frames", 3.0)
+    assert_close(with_gradients(found.sum, log_p), with_gradients(expected, log_p))
+
+
+def test_a_loss_is_divided_by_its_count_unless_that_is_zero():
+    loss = Loss(torch.tensor(6.0), "pairs", 5.0)
+    assert [loss.mean({"pairs": count}).item() for count in (0, 1, 3)] == [6, 6, 2]
+
+
+def test_the_matching_enlarges_as_many_frames_at_once_as_fit_into_32_mb():
+    for queries, runs in ((16, [[0, 1], [2]]), (50, [[0], [1], [2]])):
+        chunks = frame_chunks(torch.empty(3, queries, 1, 1), (360, 640))
+        assert [[0, 1, 2][chunk] for chunk in chunks] == runs
+
+
 class Step:
     """Random predictions and targets of a training step, and what the formulas make of them."""
 
@@ -108,8 +152,8 @@ class Step:
         first, last = torch.rand(2, 2, 12, 24) > 0.6, torch.rand(1, 2, 16, 16) > 0.6
         first[1, 0] = False
         self.targets = [
-            Targets(first, 0, torch.tensor([True, True]), alike=(1,)),
-            Targets(first, 1, torch.tensor([False, True])),
+            Targets(first, 0, torch.tensor([True, True])),
+            Targets(first, 1, torch.tensor([False, True]), alike=(0,)),
             Targets(torch.zeros(0, 2, *SIZE, dtype=torch.bool), -1, torch.tensor([False, False])),
             Targets(last, 0, torch.tensor([True, True])),
         ]
@@ -141,8 +185,8 @@ class Step:
         """Yield the prediction and the target of one expression: long, then short."""
         target = for_short = self.targets[e]
         if self.weights.ambiguous_short == "union" and target.alike:
-            own, other = target.masks
-            for_short = replace(target, masks=torch.stack([own | other, other]))
+            other, own = target.masks
+            for_short = Targets(torch.stack([other, own | other]), 1, torch.tensor([True, True]))
         for stream, one in ((self.long, target), (self.short, for_short)):
             yield stream[layer].each(lambda x: x[[e]]), self.objective.prepare_targets([one], SIZE)
 
@@ -204,7 +248,7 @@ STEPS = {
     "mttr": {},
     "mttr union": {"ambiguous_short": "union", "intersection_form": "soft", "intersection": 7.0},
     "mttr skip": {"ambiguous_short": "skip", "auxiliary": False, "consistency": 3.0},
-    "sgmg": {},
+    "sgmg union": {"ambiguous_short": "union"},
     "sgmg skip": {"ambiguous_short": "skip", "auxiliary": False, "intersection_form": "soft"},
 }
 
@@ -237,6 +281,54 @@ def test_every_loss_and_the_gradient_of_the_total_follow_the_formula(name, divis
     found = added([criterion(*batch, counts) for batch in batches])
     assert_close(found, step.losses)
     assert_close(with_gradients(found["total"], step.inputs), step.gradients)
+
+
+def test_a_training_step_hands_the_counts_of_the_whole_step_to_the_criterion():
+    step = step_case("mttr skip")
+    criterion = Criterion(step.pipeline, step.weights, step.options)
+    output, targets, flow = step.micro_batch([0, 1, 2])
+    outputs = {("clips", "long", "short"): output}
+    wrapped = TrainingStep(lambda *inputs: outputs[inputs], criterion)
+    twice = added([criterion.count(targets, flow)] * 2)
+    half = wrapped("clips", "long", "short", targets, flow, twice)
+    assert_close(2 * half["total"], step.losses["total"])
+
+
+def test_a_batch_without_any_flow_has_no_consistency_loss_and_adds_no_pairs():
+    step = step_case("mttr skip")
+    criterion = Criterion(step.pipeline, step.weights, step.options)
+    output, targets, _ = step.micro_batch([0, 1, 2])
+    assert criterion.count(targets, None)["flow_pairs"] == 0
+    found = criterion(output, targets)["total"] + 3 * step.losses["consistency"]
+    assert_close(found, step.losses["total"])
+
+
+def test_autocast_changes_no_loss():
+    step = step_case("sgmg skip")
+    criterion = Criterion(step.pipeline, step.weights, step.options)
+    with torch.autocast("cpu", torch.bfloat16):
+        assert_close(criterion(*step.micro_batch([0, 1, 2])), step.losses)
+
+
+def test_a_gpu_gives_the_same_consistency_at_any_stride():
+    video, flow, params, expected = consistency_case("a stride of 14")
+    with pretend_gpu("cuda") as gpu:
+        flow = replace(flow.to(gpu.device), valid=flow.valid)
+        found = consistency_loss(video.to(gpu.device), ANNOTATED.to(gpu.device), flow, params).cpu()
+    assert_close(found / flow.valid.sum(), expected[0])
+
+
+def test_a_gpu_gives_the_same_total_where_a_short_text_is_skipped():
+    step = step_case("mttr skip")
+    criterion = Criterion(step.pipeline, step.weights, step.options)
+    output, targets, flow = step.micro_batch([0, 1, 2])
+    with pretend_gpu("cuda") as gpu:
+        layers = ([one.to(gpu.device) for one in of] for of in (output.long, output.short))
+        rest = (x.to(gpu.device) for x in (output.video, output.annotated, output.selected))
+        targets = [replace(one, masks=one.masks.to(gpu.device)) for one in targets]
+        flow = replace(flow.to(gpu.device), valid=flow.valid)
+        found = criterion(LoShOutput(*layers, *rest, [(), ()]), targets, flow)["total"].cpu()
+    assert_close(found, step.losses["total"])
 
 
 def added(parts):

@@ -3,15 +3,17 @@
 import pytest
 import torch
 from fixtures.formulas import attend, with_gradients
+from fixtures.pretend_gpu import pretend_gpu
 from fixtures.small_models import MODEL, MTTR
 from torch import nn
 
 from losh.bases.mttr.parameters import Parameters
 from losh.core.params import ModelParams
+from losh.networks.losh.cross_attention import tokens_of_levels
 from losh.networks.losh.streams import TwoStreams
 from losh.networks.losh.structures import Tokens
 
-ROWS, WIDTH, HEADS = 2, 8, 2
+ROWS, WIDTH, HEADS = 3, 8, 2
 SHAPES = [(1, 3), (2, 1), (1, 1)]
 KINDS = [0, 0, 0, 1, 1, 2, "word", "word", "word"]
 """Each token's level."""
@@ -41,7 +43,7 @@ def padded_tokens(count):
     """Long rows, then short ones; all differ in positions and padding."""
     x, pos = (torch.randn(2 * ROWS, count, WIDTH).double().requires_grad_() for _ in range(2))
     pad = torch.zeros(2 * ROWS, len(KINDS), dtype=torch.bool)
-    pad[1, [2, 8]] = pad[2, [7, 8]] = pad[3, [2, 4, 8]] = True
+    pad[1, [2, 8]] = pad[3, [7, 8]] = pad[4, [2, 4, 8]] = True
     return Tokens(x, pos, pad[:, :count], SHAPES)
 
 
@@ -76,6 +78,8 @@ def test_encoding_and_its_gradients_follow_the_formulas(place, blocks, levels, w
     options = {"place": place, "blocks": blocks, "levels": levels}
     model = trained(streams(**{f"cross_attention_{key}": x for key, x in options.items()}))
     tokens = padded_tokens(KINDS.index("word") + words)
+    assert model.short_stream and model.one_batch
+    assert (model.cross_after is not None) == (place == "after")
     found, expected = model.encode(model.base, tokens), tokens.x
     for i, layer in enumerate(model.base):
         expected = layer(expected, tokens)
@@ -104,3 +108,17 @@ def test_cross_attention_has_the_dropout_of_its_base():
     assert not torch.equal(model.encode(model.base, tokens), model.encode(model.base, tokens))
     model.eval()
     assert torch.equal(model.encode(model.base, tokens), model.encode(model.base, tokens))
+
+
+def test_chosen_levels_of_half_precision_tokens_take_the_float32_of_a_norm():
+    """CUDA's autocast runs LayerNorm in float32; that of a CPU does not, so a hook does here."""
+    block = streams(cross_attention_levels=[1]).cross_blocks[0].bfloat16()
+    block.long.norm.register_forward_hook(lambda _, __, normed: normed.float())
+    tokens = padded_tokens(len(KINDS)).each(lambda x: x.bfloat16() if x.is_floating_point() else x)
+    assert torch.equal(block(tokens.x, tokens), tokens.x)
+
+
+def test_chosen_levels_stay_on_the_gpu():
+    with pretend_gpu("cuda") as gpu:
+        used = tokens_of_levels(padded_tokens(len(KINDS)).to(gpu.device), [1])
+        assert used.is_cuda and not gpu.waits
