@@ -19,14 +19,18 @@ def textured(seed: int, height: int, width: int) -> np.ndarray:
 
 
 def write_frames(root: Path, videos: dict[str, dict]) -> Path:
-    """Write a frame folder: id -> {"split", "stored", "annotated", "seed"}."""
+    """Write a frame folder: id -> {"split", "stored", "annotated", "seed", "edited"}."""
     root.mkdir(parents=True, exist_ok=True)
     rows = {}
     for video, given in videos.items():
         path = root / f"{quoted(video)}.zip"
         with zipfile.ZipFile(path, "w") as archive:
             for t in given["stored"]:
-                image = textured(given.get("seed", 0) + t, HEIGHT, WIDTH)
+                image = textured(
+                    given.get("seed", 0) + t + (99 if t == given.get("edited") else 0),
+                    HEIGHT,
+                    WIDTH,
+                )
                 add_to_zip(archive, f"frames/{t:06d}.jpg", cv2.imencode(".jpg", image)[1].tobytes())
         rows[video] = given | {"sha256": sha256_of(path)}
     write_json(root / "index.json", {"protocol": "a2d", "videos": rows})

@@ -93,6 +93,22 @@ def test_only_what_changed_is_computed_again(run):
         assert run(**change)[0].pairs == ALL, change
 
 
+def test_other_weights_under_the_same_name_compute_all_again(run, tmp_path):
+    weights = tmp_path / "raft.safetensors"
+    for content, pairs in ((b"one", ALL), (b"one", 0), (b"two", ALL)):
+        weights.write_bytes(content)
+        assert run(checkpoint=str(weights))[0].pairs == pairs
+    assert run(checkpoint="things")[0].pairs == ALL
+
+
+@pytest.mark.parametrize(
+    ("frame", "pairs"), [(0, 1), (3, 1), (1, 2)], ids=["first", "second", "both"]
+)
+def test_a_pair_is_computed_again_if_either_frame_changes(run, frame, pairs):
+    run()
+    assert run(VIDEOS | {"dense": VIDEOS["dense"] | {"edited": frame}})[0].pairs == pairs
+
+
 def test_an_experiments_copy_takes_the_repositorys_flow(run, tmp_path, monkeypatch):
     run()
     copy = tmp_path / ".dvc/tmp/exps/tmp1"

@@ -3,11 +3,12 @@
 import numpy as np
 import pytest
 import torch
+from fixtures.pretend_gpu import pretend_gpu
 from fixtures.tiny_training import TINY_FLOW
 from frame_folder import textured
 from safetensors.torch import load_file, save_file
 
-from losh.data.flow.raft import EMBEDDED, FlowEstimator, load_network, run_network
+from losh.data.flow.raft import EMBEDDED, FlowEstimator, load_network, new_network, run_network
 from losh.errors import UserError
 
 PARAMS = TINY_FLOW.model_copy(update={"short_side": 96, "iterations": 8})
@@ -65,6 +66,51 @@ def test_right_and_down_are_positive_in_a_batch_of_both_directions(estimator):
         assert np.abs(sign * middle - moves[1:]).max() < 0.6
     alone = estimator.estimate(frames[2:], frames[:1])
     assert np.abs(backward[1] - alone[0]).max() < 1e-3
+
+
+def moving(count):
+    """Frames that need uneven padding."""
+    wide = textured(3, 101, 160)
+    return np.stack([wide[:, 2 * t : 2 * t + 131] for t in range(count)])
+
+
+@pytest.mark.parametrize("model", ["raft_small", "raft"])
+def test_the_flow_is_that_of_ptlflows_forward(model, tmp_path):
+    torch.manual_seed(0)
+    weights = EMBEDDED.get(model, tmp_path / "random.pt")
+    if model not in EMBEDDED:
+        torch.save(new_network(model, 1).state_dict(), weights)
+    params = PARAMS.model_copy(update={"model": model, "checkpoint": str(weights), "iterations": 3})
+    frames = moving(2)
+    images = torch.from_numpy(frames).permute(0, 3, 1, 2) / 255
+    with torch.no_grad():
+        (expected,) = run_network(load_network(model, str(weights), 3), images, images.flip(0))
+    found = np.concatenate(FlowEstimator(params).estimate_both(frames, [(0, 1)]))
+    assert np.abs(found - expected.numpy()).max() < 1e-3 and expected.abs().max() > 0.1
+
+
+def test_a_frame_is_encoded_once_and_a_pairs_bits_do_not_depend_on_its_batch():
+    estimator, frames = FlowEstimator(PARAMS.model_copy(update={"iterations": 2})), moving(4)
+    encoded = []
+    estimator.network.fnet.register_forward_hook(lambda _, __, out: encoded.append(len(out)))
+    first = estimator.estimate_both(frames[:3], [(0, 1), (1, 2)])
+    second = estimator.estimate_both(frames[2:], [(0, 1)])
+    assert sum(encoded) == 4
+    whole = estimator.estimate_both(frames, [(0, 1), (1, 2), (2, 3)])
+    assert np.array_equal(np.concatenate([first, second], 1), whole)
+
+
+def test_a_gpus_batch_is_cut_to_the_cells_that_cudnn_takes(monkeypatch):
+    params, pairs = PARAMS.model_copy(update={"iterations": 1}), [(0, 1), (1, 2)]
+    expected, batches = FlowEstimator(params).estimate_both(moving(3), pairs), []
+    monkeypatch.setattr("losh.data.flow.raft._MOST_CELLS", 4 * 16 * 17 - 1)
+    with pretend_gpu("cuda") as gpu:
+        estimator = FlowEstimator(params, gpu.device)
+        head = estimator.network.update_block.flow_head
+        head.register_forward_hook(lambda _, __, out: batches.append(len(out)))
+        found = estimator.estimate_both(moving(3), pairs)
+    assert batches == [3, 1]
+    np.testing.assert_allclose(found, expected, atol=1e-3)
 
 
 def test_a_path_to_safetensors_or_to_a_torch_file(tmp_path, estimator):

@@ -1,6 +1,6 @@
 """RAFT through ptlflow: load a checkpoint and estimate flow.
 
-ptlflow takes 8 s to import, so only `new_network` imports it.
+ptlflow takes 8 s to import, so that is left to `new_network`.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import io
 import warnings
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 import torch
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 EMBEDDED = {"raft_small": Path(__file__).parent / "weights" / "raft_small" / "model.safetensors"}
 SMALLEST_SIDE = 128  # px: 4 pyramid levels of 1/8 cells, and the sampler divides by (cells - 1)
 STRIDE = 8
+_MOST_CELLS = 2**16 - 1
+"""Of a batch: ptlflow gives grid_sample a row per cell, and cuDNN takes no more (pytorch#88380)."""
 
 
 def new_network(model: str, iterations: int) -> BaseModel:
@@ -145,10 +147,18 @@ def run_network(network: BaseModel, first: Tensor, second: Tensor) -> list[Tenso
     return [field[..., top : top + height, left : left + width] for field in fields]
 
 
+class _Encoded(NamedTuple):
+    """What RAFT's two encoders make of B frames, each [B, C, H / 8, W / 8]."""
+
+    features: Tensor
+    context: Tensor
+
+
 class FlowEstimator:
     """RAFT (Teed and Deng, ECCV 2020) with the weights that params.yaml names.
 
-    Building one imports ptlflow, which takes 8 s.
+    It gives the flow of ptlflow's `forward` from the same modules, but encodes each frame once and
+    upsamples only the last iteration. Building one imports ptlflow, which takes 8 s.
 
     Raises:
         UserError: see `load_network`.
@@ -158,8 +168,8 @@ class FlowEstimator:
         self.device = torch.device(device)
         network = load_network(params.model, params.checkpoint, params.iterations)
         self.network = network.to(self.device)
+        self._last: tuple[np.ndarray, _Encoded] | None = None
 
-    @torch.inference_mode()
     def estimate(self, first: np.ndarray, second: np.ndarray) -> np.ndarray:
         """Flow from each frame of `first` to the frame at the same index of `second`.
 
@@ -170,19 +180,67 @@ class FlowEstimator:
             float32 [B, 2, H, W]: u (right), v (down) in pixels. A network that diverges gives NaN
             or inf.
         """
-        fields = run_network(self.network, self._tensor(first), self._tensor(second))
-        return fields[-1].float().cpu().numpy()
+        pairs = [(i, len(first) + i) for i in range(len(first))]
+        return self._flow(np.concatenate([first, second]), pairs)
 
     def estimate_both(
         self, frames: np.ndarray, pairs: Sequence[tuple[int, int]]
     ) -> tuple[np.ndarray, np.ndarray]:
         """Return the flow of P pairs of indices in `frames`, and the flow back.
 
-        Both are float32 [P, 2, H, W], as in `estimate`; all run as one batch.
+        Both are float32 [P, 2, H, W], as in `estimate`.
         """
-        first, second = (frames[list(indices)] for indices in zip(*pairs, strict=True))
-        both = self.estimate(np.concatenate([first, second]), np.concatenate([second, first]))
-        return both[: len(pairs)], both[len(pairs) :]
+        both = self._flow(frames, [way for a, b in pairs for way in ((a, b), (b, a))])
+        return both[::2], both[1::2]
+
+    @torch.inference_mode()
+    def _flow(self, frames: np.ndarray, pairs: Sequence[tuple[int, int]]) -> np.ndarray:
+        """Return the flow [P, 2, H, W] of P pairs (source, target) of indices in `frames`."""
+        encoded = {t: self._encode(frames[t]) for t in sorted({t for pair in pairs for t in pair})}
+        rows, columns = encoded[pairs[0][0]].features.shape[-2:]
+        height, width = frames.shape[1:3]
+        top, left = (STRIDE * rows - height) // 2, (STRIDE * columns - width) // 2
+        # On a CPU a larger batch is slower, and its size would change a pair's last bits.
+        size = 2 if self.device.type == "cpu" else max(1, _MOST_CELLS // (rows * columns))
+        fields = []
+        for start in range(0, len(pairs), size):
+            batch = pairs[start : start + size]
+            flow = self._refine(
+                torch.cat([encoded[a].features for a, _ in batch]),
+                torch.cat([encoded[b].features for _, b in batch]),
+                torch.cat([encoded[a].context for a, _ in batch]),
+            )
+            fields.append(flow[..., top : top + height, left : left + width])
+        return torch.cat(fields).cpu().numpy()
+
+    def _encode(self, frame: np.ndarray) -> _Encoded:
+        """Encode a uint8 [H, W, 3] frame. The last one is kept: the next batch begins with it."""
+        if self._last is None or not np.array_equal(frame, self._last[0]):
+            # Channels-last rounds differently, and the iterations amplify that at occlusions.
+            image = 2 * pad_images(self._tensor(frame[None]))[0].contiguous() - 1
+            self._last = frame.copy(), _Encoded(self.network.fnet(image), self.network.cnet(image))
+        return self._last[1]
+
+    def _refine(self, source: Tensor, target: Tensor, context: Tensor) -> Tensor:
+        """Run RAFT's iterations (section 3.3) on [B, C, h, w] each -> flow [B, 2, 8 h, 8 w]."""
+        from ptlflow.models.raft.corr import CorrBlock
+        from ptlflow.models.raft.utils import coords_grid, upflow8
+
+        network, update = self.network, self.network.update_block
+        look_up = CorrBlock(source, target, network.corr_levels, network.corr_radius)
+        state = context[:, : network.hidden_dim].tanh()
+        context = context[:, network.hidden_dim :].relu()
+        cells = matches = coords_grid(len(source), *source.shape[2:], source.dtype, source.device)
+        for _ in range(network.iters - 1):
+            # The update block without its head for the weights of upsampling.
+            motion = update.encoder(matches - cells, look_up(matches))
+            state = update.gru(state, torch.cat([context, motion], 1))
+            matches = matches + update.flow_head(state)
+        _, weights, step = update(state, context, look_up(matches), matches - cells)
+        flow = matches + step - cells
+        if weights is None:  # RAFT-small interpolates
+            return upflow8(flow)
+        return network.upsample_flow(flow, weights)
 
     def _tensor(self, frames: np.ndarray) -> Tensor:
         """uint8 [B, H, W, 3] -> float [B, 3, H, W] in 0 to 1, on the device."""
