@@ -175,6 +175,15 @@ def test_a_stack_that_is_cut_short_says_so_itself(tmp_path, capfd):
     assert "damaged" in open_clip(path).notes[0] and not capfd.readouterr().err
 
 
+@pytest.mark.parametrize("lost", [1, 2 * 32 * 32, 5000])
+@pytest.mark.parametrize("read", [read_image, lambda path: next(read_labels(path))])
+def test_tiles_that_are_cut_off_are_never_read_as_black(tmp_path, read, lost):
+    path = save(tmp_path / "a.tif", np.ones((64, 80), "u2"), tile=(32, 32))
+    path.write_bytes(path.read_bytes()[:-lost])
+    with one_line_error("a.tif", "the file is cut short"):
+        read(path)
+
+
 def test_a_stack_among_frames_is_named(tmp_path):
     save(tmp_path / "0.tif", recorded(LABELS))
     save(tmp_path / "1.tif", recorded(MOMENTS))

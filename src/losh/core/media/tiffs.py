@@ -144,6 +144,10 @@ class Tiff:
     def _decoded(self, page: Any) -> np.ndarray:
         if page is None:
             raise ValueError("a page that it lists is missing")
+        # Newer versions of tifffile fill what is cut off with zeros.
+        segments = zip(page.dataoffsets, page.databytecounts, strict=False)
+        if any(size and start + size > page.parent.filehandle.size for start, size in segments):
+            raise ValueError("the file is cut short")
         try:
             return page.asarray()
         except (ValueError, NotImplementedError, ImportError) as error:
