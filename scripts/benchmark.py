@@ -3,6 +3,7 @@
     python scripts/benchmark.py --sizes small --bases mttr
     python scripts/benchmark.py --other ../losh_before
     python scripts/benchmark.py --recipes losh_refer_youtube_vos --forms checkpointing
+    python scripts/benchmark.py --model data/model/model.safetensors --input 10 360 640
 
 Prints a Markdown table. Weights and inputs are random. Every case is a process of its own, so that
 its peak memory is its own. `--other PATH` measures another checkout of this repository as well: its
@@ -13,6 +14,9 @@ Small is the model of params.yaml. Published is Video-Swin-T, RoBERTa-base and t
 at 160 x 288 a process holds up to 6 GB. Full is the same at 360 x 640; on a CUDA device it runs,
 unless options say otherwise, in fp32, in bf16, and in bf16 with checkpointing. A recipe is measured
 on one clip of 16:9 with three objects, at its largest size and annotated as its dataset is.
+
+`--model` gives a model file's parameters, FLOPs and frames per second instead.
+benchmarks/model_cost.py says what they include.
 """
 
 import argparse
@@ -281,15 +285,33 @@ def main() -> None:
     parser.add_argument("--losh-only", action="store_true", help="leave out the bases alone")
     parser.add_argument("--forms", nargs="+", choices=FORMS, help="all at once")
     parser.add_argument("--other", type=Path, help="another checkout of this repository")
+    parser.add_argument("--model", type=Path, help="a model file, in place of sizes and bases")
+    parser.add_argument(
+        "--input",
+        nargs=3,
+        type=int,
+        metavar=("FRAMES", "HEIGHT", "WIDTH"),
+        help="of --model; default: its window, and 16:9 at the size of its training",
+    )
     parser.add_argument("--worker", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.worker:
         return answer(Case(**json.loads(options.worker)))
+    if min(options.repeats, *options.threads, *(options.input or ())) < 1:
+        sys.exit("error: --repeats, --threads and --input take numbers from 1 on")
+    if options.input and not options.model:
+        sys.exit("error: --input needs --model")
+    if options.model and (options.other or options.recipes):
+        sys.exit("error: --model measures one file: leave out --other and --recipes")
     checkouts = [ROOT, *([options.other.resolve()] if options.other else [])]
     if not (checkouts[-1] / "src" / "losh").is_dir():
         sys.exit(f"error: --other {options.other} is not a checkout: it has no src/losh")
     name = torch.cuda.get_device_name() if gpu else platform.processor() or platform.machine()
     print(f"{name}, {os.cpu_count()} cores\n")
+    if options.model:
+        from benchmarks.model_cost import print_cost
+
+        return print_cost(options)
     variants = [options.forms or []] if options.forms or not gpu else ON_GPU
     print("| case | threads | training step, s | prediction, s | peak memory, GB |")
     print("|---|---|---|---|---|", flush=True)

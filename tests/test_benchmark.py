@@ -7,6 +7,10 @@ import sys
 from pathlib import Path
 
 import pytest
+import torch
+from fixtures.frozen_encoders import save_frozen_encoders
+from fixtures.small_models import save_untrained
+from safetensors.torch import load_file
 
 pytestmark = pytest.mark.integration
 
@@ -47,3 +51,46 @@ def test_the_estimate_falls_with_bf16_and_with_checkpointing():
     said = subprocess.check_output([sys.executable, "-c", code], cwd=ROOT / "scripts", text=True)
     fp32, bf16, checkpointed = map(float, said.split())
     assert 0 < checkpointed < bf16 < fp32 < 2 * bf16
+
+
+@pytest.fixture
+def cost(monkeypatch, capsys):
+    """Run the script on a model file; return the cells of its row."""
+    monkeypatch.syspath_prepend(ROOT / "scripts")
+
+    def run(path, options=""):
+        options += f" --repeats 1 --threads {torch.get_num_threads()}"
+        monkeypatch.setattr(sys, "argv", ["", "--model", str(path), *options.split()])
+        runpy.run_path(str(ROOT / "scripts/benchmark.py"), run_name="__main__")
+        (row,) = (line for line in capsys.readouterr().out.splitlines() if str(path) in line)
+        size, *numbers = row.strip("| ").split(" | ")[1:]
+        return size, *map(float, numbers)
+
+    return run
+
+
+@pytest.mark.parametrize("base", ["mttr", "sgmg", "light"])
+def test_a_model_files_cost_grows_with_its_input(base, cost, tmp_path):
+    changes = save_frozen_encoders(tmp_path) if base == "light" else {"model__base": base}
+    path = save_untrained(tmp_path / "model.safetensors", **changes)
+    size, parameters, text, flops, _, speed = cost(path)
+    stored = round(sum(x.numel() for x in load_file(path).values()) / 1e6, 3)
+    assert parameters > stored if base == "light" else parameters == stored
+    assert size == "4 x 48 x 85" and 0 < text < parameters and speed > 0
+    assert cost(path, "--input 4 96 170")[3] > 1.2 * flops > 0
+
+
+def test_a_file_without_a_network_has_no_cost(cost, capsys):
+    with pytest.raises(SystemExit, match="1"):
+        cost(ROOT / "src/losh/masking/candidates/embedded_chooser.safetensors")
+    assert "holds no network" in capsys.readouterr().err
+
+
+def test_fused_attention_is_counted():
+    count = runpy.run_path(str(ROOT / "scripts/benchmarks/model_cost.py"))["count_flops"]
+    x, layer = torch.rand(1, 10, 8), torch.nn.MultiheadAttention(8, 2, batch_first=True).eval()
+    attention, projections = 2 * 2 * 10 * 10 * 8, 4 * 2 * 10 * 8 * 8
+    with torch.no_grad():
+        heads = [x[None]] * 3
+        assert count(lambda: torch.nn.functional.scaled_dot_product_attention(*heads)) == attention
+        assert count(lambda: layer(x, x, x, need_weights=False)) == attention + projections
