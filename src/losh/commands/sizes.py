@@ -24,7 +24,7 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import snapshot
 from losh.data.datasets.folder import MASKS, VIDEOS, read_frames, read_runs
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
-from losh.data.datasets.sources import archives_in, needs_unpacking, unpacked_folder
+from losh.data.datasets.sources import archives_in, needs_unpacking, packed_parts, unpacked_folder
 from losh.data.download.fetch import MARKS
 from losh.data.download.folder_media import frames_in, label_files, visible
 from losh.data.download.versions import files_of, place_of
@@ -136,6 +136,8 @@ def _survey(name: str, params: Params) -> _Survey:
     if source and needs_unpacking(source, files.kind):
         root = unpacked_folder(owner)
         marks = {path: root / MARKS / f"{path.name}.json" for path in archives_in(source)}
+        for path in packed_parts(source, files.kind):
+            marks[path] = root / MARKS / path.relative_to(source)
         packed = [path for path, mark in marks.items() if not mark.exists()]
     members = [member for archive in packed for member in _members(archive)]
     if files.kind == "jhmdb_sentences":  # its reader opens every mask file

@@ -13,6 +13,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import PublishedParams
 from losh.data.datasets.published.mevis import NOTHING, RELEASES
 from losh.data.download import download
+from losh.data.download.versions import version_of
 from losh.data.frames import extract_frames
 
 
@@ -115,3 +116,48 @@ def test_a_training_video_of_one_frame_has_no_sentences(tmp_path):
     assert {one.split for one in reader.expressions()} == {"valid_u", "valid"}
     (note,) = reader.notes(reader.videos())
     assert note.startswith("2 training video(s)")
+
+
+def pack(root, split, form="tar", inside="JPEGImages"):
+    """Give a split the hub's layout; `inside` is the frames' folder in the archive."""
+    frames = root / split / "JPEGImages"
+    above = {".": frames, "JPEGImages": frames.parent}.get(inside, root)
+    shutil.make_archive(frames, form, above, inside)
+    shutil.rmtree(frames)
+
+
+@pytest.mark.parametrize(
+    ("form", "inside"), [("tar", "JPEGImages"), ("gztar", "."), ("zip", "valid_u/JPEGImages")]
+)
+def test_a_local_copy_of_the_hubs_layout_is_read_and_left_as_it_is(
+    root, form, inside, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("LOSH_MEVIS", str(root))
+    params, raw = PublishedParams(kind="mevis"), tmp_path / "raw/mevis"
+    expected = download("mevis", params, raw)
+    pack(root, "train")
+    download("mevis", params, raw)  # valid_u is now a link to the user's folder
+    pack(root, "valid_u", form, inside)
+    (root / "valid_u/meta_expressions.json").rename(root / "valid_u/meta_expressions_v2.json")
+    files = sorted(root.rglob("*"))
+    assert download("mevis", params, raw) == expected and sorted(root.rglob("*")) == files
+    extract_frames(raw, tmp_path / "frames", TINY_FRAMES, tmp_path / "scratch")
+    assert "valid_u" in {row["split"] for row in FrameStore(tmp_path / "frames").videos.values()}
+    before = version_of("mevis", params)
+    (root / "train/JPEGImages.tar").write_bytes(b"cut")
+    assert version_of("mevis", params)["given"] != before["given"]
+    with one_line_error("JPEGImages.tar cannot be unpacked"):
+        download("mevis", params, raw)
+
+
+def test_of_two_tables_the_one_that_is_read_is_named(root, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    pack(root, "valid_u")
+    shutil.copy(root / "valid_u/meta_expressions.json", root / "valid_u/meta_expressions_v2.json")
+    second = shutil.copytree(root, tmp_path / "second")
+    (second / "valid_u/meta_expressions.json").unlink()
+    note = "valid_u/meta_expressions.json is read, and not meta_expressions_v2.json"
+    for source in (root, second):
+        download("mevis", PublishedParams(kind="mevis", source=str(source)), tmp_path / "raw")
+        assert (note in capsys.readouterr().out) == (source == root)

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import cache, lru_cache
+from itertools import product
 from pathlib import Path
 
 import yaml
@@ -36,6 +37,22 @@ def archives_in(source: Path) -> list[Path]:
     """Return the archives that a source consists of: itself, or those directly in the folder."""
     paths = [source] if source.is_file() else sorted(source.iterdir())
     return [path for path in paths if path.is_file() and path.name.lower().endswith(ARCHIVES)]
+
+
+def packed_parts(source: Path, kind: str) -> dict[Path, Path]:
+    """Return archive -> the folder below `source` in whose place it lies, as on the hub.
+
+    valid/JPEGImages.tar stands for valid/JPEGImages, unless that exists.
+    """
+    if kind == "folder":
+        return {}
+    layout, found = reader_class(kind).layout, {}
+    for part in sorted(layout.parts.keys() - layout.locate(source).keys()):
+        for path, ending in product(layout.parts[part], ARCHIVES):
+            if "/" in path and not Path(path).suffix and (source / (path + ending)).is_file():
+                found[source / (path + ending)] = Path(path)
+                break
+    return found
 
 
 def unpacked_folder(name: str, sources: Path = SOURCES) -> Path:
@@ -70,7 +87,7 @@ def given_source(name: str, configured: str | None, sources: Path = SOURCES) -> 
 
 def needs_unpacking(source: Path, kind: str) -> bool:
     """Whether a source is an archive, or a folder with archives of parts that it lacks."""
-    if source.is_file():
+    if source.is_file() or packed_parts(source, kind):
         return True
     if kind == "folder" or not archives_in(source):
         return False

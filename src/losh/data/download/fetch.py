@@ -127,13 +127,29 @@ def fetch_repository(name: str, folder: Path) -> None:
         )
     _remove_other_revisions(folder, start)
     for archive in sorted(folder.glob("*/*.tar*")):
-        target, mark = _folder_of(archive), folder / MARKS / archive.relative_to(folder)
-        if not _is_current(target, archive, mark):
-            with _unpacked(archive, archive.with_name(f".part-{target.name}")) as part:
-                write_json(mark, None)  # a folder that is half removed fits no archive
-                _remove(target)
-                os.replace(part / target.name if (part / target.name).is_dir() else part, target)
-        write_json(mark, _identity(archive))
+        _unpack_as(archive, _folder_of(archive), folder / MARKS / archive.relative_to(folder))
+
+
+def unpack_part(archive: Path, part: Path, root: Path) -> None:
+    """Make the folder `root`/`part` of an archive that holds that folder, or its contents."""
+    for place in [*reversed(part.parents[:-1]), part]:
+        if (root / place).is_symlink():  # a folder of the user's: we never write into it
+            (root / place).unlink()
+    mark = root / MARKS / part.with_name(archive.name)
+    if not mark.exists():
+        write_json(mark, None)  # what is there came out of another archive
+    _unpack_as(archive, root / part, mark)
+
+
+def _unpack_as(archive: Path, target: Path, mark: Path) -> None:
+    """Replace the folder `target` by an archive's, unless `mark` says that it is of this one."""
+    if not _is_current(target, archive, mark):
+        with _unpacked(archive, target.with_name(f".part-{target.name}")) as part:
+            write_json(mark, None)  # a folder that is half removed fits no archive
+            _remove(target)
+            inner = (part / target.parent.name / target.name, part / target.name, part)
+            os.replace(next(filter(Path.is_dir, inner)), target)
+    write_json(mark, _identity(archive))
 
 
 def _folder_of(archive: Path) -> Path:

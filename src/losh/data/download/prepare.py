@@ -25,13 +25,14 @@ from losh.data.datasets.sources import (
     given_source,
     list_files,
     needs_unpacking,
+    packed_parts,
     unpacked_folder,
     variable_of,
     video_versions,
 )
 from losh.data.download.check_folder import Checked, check_folder
 from losh.data.download.copies import COPIES, fetch_copies
-from losh.data.download.fetch import fetch, fetch_repository, unpack_all
+from losh.data.download.fetch import fetch, fetch_repository, unpack_all, unpack_part
 from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, validate
 from losh.data.download.versions import SEEN, Version, files_of, version_of
@@ -191,12 +192,17 @@ def _unpack(source: Path, kind: str, unpacked: Path) -> Path:
     """Return the folder with a source's files: itself, or where its archives are unpacked."""
     if not needs_unpacking(source, kind):
         return source
-    archives = archives_in(source)
-    if not archives:
+    archives, parts = archives_in(source), packed_parts(source, kind)
+    if not (archives or parts):
         raise UserError(
             f"{source} is neither a folder nor a zip or tar archive",
             "Name the folder or the archive of the dataset",
         )
+    for archive, part in parts.items():
+        unpack_part(archive, part, unpacked)
+        for path in (unpacked / part.parent).iterdir():
+            if path.is_symlink():  # an earlier source's table may be of another release
+                path.unlink()
     loose = [] if source.is_file() else sorted(set(source.iterdir()) - set(archives))
     unpack_all(
         archives,

@@ -19,6 +19,7 @@ from losh.data.datasets.sources import (
     configured_source,
     given_source,
     needs_unpacking,
+    packed_parts,
     unpacked_folder,
 )
 from losh.errors import UserError
@@ -56,8 +57,10 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
     if source is not None:
         packed = archives_in(source) if needs_unpacking(source, params.kind) else []
         archives = [(path.name, str(path)) for path in packed]
+        for path in packed_parts(source, params.kind):
+            archives.append((path.relative_to(source).as_posix(), str(path)))
         places["given"] = source, [*archives, *files_below(source, parts)]
-    if params.kind != "folder" and (source is None or packed):
+    if params.kind != "folder" and (source is None or archives):
         unpacked = unpacked_folder(name, sources)
         places["unpacked"] = unpacked, files_below(unpacked, parts)
     version = {}

@@ -100,10 +100,19 @@ class Reader(MetaExpressionsReader):
         return [one for one in super().expressions() if one.video not in self._stills]
 
     def notes(self, videos: Sequence[Video]) -> list[str]:
-        """Count the videos whose expressions are left out."""
-        count = sum(video.video in self._stills for video in videos)
-        how = "as in the released code, their sentences are left out"
-        return [f"{count} training video(s) have one frame; {how}"] if count else []
+        """Say which of several tables is read, and count the videos that lose their sentences."""
+        notes = []
+        for split in self.tables:
+            taken, *others = (name for name in PARTS["text"] if (self.root / split / name).exists())
+            if others:
+                notes.append(
+                    f"{split}/{taken} is read, and not {' or '.join(others)} beside it. For that "
+                    f"release, move {taken} out of the source, and use its own mask_dict.json"
+                )
+        if count := sum(video.video in self._stills for video in videos):
+            how = "as in the released code, their sentences are left out"
+            notes.append(f"{count} training video(s) have one frame; {how}")
+        return notes
 
     @cached_property
     def _stills(self) -> set[str]:
