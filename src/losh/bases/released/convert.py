@@ -19,11 +19,11 @@ from losh.bases.released.formats import FORMATS, ReleasedFormat, Shapes
 from losh.core.runtime.files import (
     UNREADABLE,
     atomic_write,
-    content_digest,
     load_tensors,
     reason_of,
     sha256_of,
 )
+from losh.core.runtime.program import code_digest
 from losh.errors import UserError
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
 from losh.networks.backbones.weights import misfits
@@ -236,7 +236,7 @@ def refresh_import(source: Path, out: Path) -> bool:
 
 
 def _code() -> str:
-    return content_digest(Path(__file__).parent)
+    return code_digest(Path(__file__).parent)
 
 
 def export_checkpoint(source: Path, out: Path) -> None:
