@@ -39,6 +39,7 @@ def test_a_sound_gpu_agrees_with_the_cpu(capsys):
     assert "Pretend GPU" in said["device"] and said["result"] == "GPU and CPU agree"
     for row in (said["train 1 x cuda"], said["predict cuda:0"]):
         assert re.fullmatch(r"bfloat16, .*\d s, .*: ok", row)
+    assert re.fullmatch(r"float16, .*\d s, .*: ok", said["train 1 x cuda fp16"])
     assert gpu.operations > 0
 
 

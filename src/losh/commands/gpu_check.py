@@ -34,6 +34,7 @@ from losh.errors import UserError
 from losh.masking.inference.predictor import Predictor
 from losh.masking.inference.text_cache import TextCache
 from losh.networks.losh.checkpoint import load_model
+from losh.train import trainer
 from losh.train.training import train
 
 NAME = "moving_shapes"
@@ -44,6 +45,9 @@ TRAINING = {"epochs": 3, "short_side": 64, "warmup_steps": 0, "validation_fracti
 """Without a warm-up the loss falls at once, so that it shows wrong gradients too."""
 TOLERANCE = 0.1
 """Largest relative difference from the CPU's result that counts as rounding."""
+_LOSS_SCALE = 2.0**10
+"""Of fp16. From the usual scale the first steps overflow and are skipped, which a comparison after
+so few would take for a fault."""
 Row = tuple[str, str]
 
 
@@ -70,10 +74,16 @@ def check_gpus() -> Iterator[Row]:
         with _variables(LOSH_DEVICE="cpu"):
             cpu_loss, seconds = _train(params, Path("cpu"), 1)
         yield "train cpu", f"float32, loss {cpu_loss:.3f}, {seconds:.1f} s"
-        loss, seconds = _train(params, Path("gpu"), count)
-        differences.append(abs(loss / cpu_loss - 1))
-        result = f"{_precision(gpus[0])}, loss {loss:.3f}, {seconds:.1f} s"
-        yield f"train {count} x {gpus[0].type}", f"{result}, {_verdict(differences[-1])}"
+        precisions = {"": "auto"}
+        if pick_precision("auto", gpus[0]) == torch.bfloat16:
+            precisions[" fp16"] = "fp16"  # MTTR's recipes use it on every GPU
+        for label, precision in precisions.items():
+            options = params.train.model_copy(update={"precision": precision})
+            run = params.model_copy(update={"train": options})
+            loss, seconds = _train(run, Path(f"gpu{label}"), count)
+            differences.append(abs(loss / cpu_loss - 1))
+            result = f"{_precision(gpus[0], precision)}, loss {loss:.3f}, {seconds:.1f} s"
+            yield f"train {count} x {gpus[0].type}{label}", f"{result}, {_verdict(differences[-1])}"
 
         model = Path("cpu/model.safetensors")
         expected, seconds = _predict(model, CPU)
@@ -129,8 +139,13 @@ def _train(params: Params, out: Path, processes: int) -> tuple[float, float]:
 
 
 def _train_quietly(params: Params, out: Path) -> None:
-    with contextlib.redirect_stdout(io.StringIO()):
-        train(params, out, out, DATA, out / "scratch")
+    # Set here, because each process of the training has its own copy of the module.
+    usual, trainer.INITIAL_SCALE = trainer.INITIAL_SCALE, _LOSS_SCALE
+    try:
+        with contextlib.redirect_stdout(io.StringIO()):
+            train(params, out, out, DATA, out / "scratch")
+    finally:
+        trainer.INITIAL_SCALE = usual
 
 
 def _predict(path: Path, device: torch.device) -> tuple[Tensor, float]:
@@ -149,8 +164,8 @@ def _predict(path: Path, device: torch.device) -> tuple[Tensor, float]:
     return prediction.logits[0].cpu(), time.monotonic() - start
 
 
-def _precision(device: torch.device) -> str:
-    return str(pick_precision("auto", device)).removeprefix("torch.")
+def _precision(device: torch.device, precision: str = "auto") -> str:
+    return str(pick_precision(precision, device)).removeprefix("torch.")
 
 
 def _verdict(difference: float) -> str:
