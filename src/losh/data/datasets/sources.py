@@ -25,6 +25,8 @@ HUB = "hf://datasets/"
 """Of a `source` on the Hugging Face hub, which download fetches into data/sources/NAME."""
 FILES = "files.json"
 """In data/raw/<name>: video -> folder -> its files' names, joined by slashes."""
+MARKS = ".unpacked"
+"""The folder that records which version of each archive was unpacked."""
 ARCHIVES = (".zip", ".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.bz", ".tbz2", ".tar.xz")
 
 
@@ -42,7 +44,8 @@ def archives_in(source: Path) -> list[Path]:
 def packed_parts(source: Path, kind: str) -> dict[Path, Path]:
     """Return archive -> the folder below `source` in whose place it lies, as on the hub.
 
-    valid/JPEGImages.tar stands for valid/JPEGImages, unless that exists.
+    valid/JPEGImages.tar stands for valid/JPEGImages, unless that exists, or the user has removed
+    it after a fetch and kept another split.
     """
     if kind == "folder":
         return {}
@@ -52,7 +55,13 @@ def packed_parts(source: Path, kind: str) -> dict[Path, Path]:
             if "/" in path and not Path(path).suffix and (source / (path + ending)).is_file():
                 found[source / (path + ending)] = Path(path)
                 break
-    return found
+    if layout.missing(source):
+        return found
+    return {
+        archive: part
+        for archive, part in found.items()
+        if not (source / MARKS / archive.relative_to(source)).exists()
+    }
 
 
 def unpacked_folder(name: str, sources: Path = SOURCES) -> Path:

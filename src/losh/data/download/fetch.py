@@ -18,11 +18,10 @@ from losh.core.runtime.files import atomic_write, write_json
 from losh.core.runtime.hub import explained
 from losh.core.runtime.limits import MAX_ARCHIVE_FILES, MAX_UNPACKED_BYTES
 from losh.core.runtime.progress import Progress
+from losh.data.datasets.sources import MARKS as MARKS
 from losh.errors import UserError, first_line
 
 MAKE_ROOM = "Make room, or unpack it on another disk and name that folder as the source"
-MARKS = ".unpacked"
-"""The folder that records which version of each archive was unpacked."""
 PAUSES = (1, 2, 4, 8, 16)
 """Seconds before each new attempt at a download. One that gets further starts the row again."""
 TIMEOUT = 30
