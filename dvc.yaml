@@ -425,13 +425,19 @@ stages:
         - src/losh/evaluate/davis.py
         - src/losh/evaluate/diagnostics.py
         - src/losh/evaluate/evaluation.py
+        - src/losh/evaluate/finished.py
+        - src/losh/evaluate/given_masks.py
+        - src/losh/evaluate/identity.py
         - src/losh/evaluate/instances.py
         - src/losh/evaluate/main_scores.py
+        - src/losh/evaluate/mask_files.py
         - src/losh/evaluate/oracles.py
+        - src/losh/evaluate/outputs.py
         - src/losh/evaluate/protocols.py
         - src/losh/evaluate/setup.py
         - src/losh/evaluate/subset.py
         - src/losh/evaluate/untrained.py
+        - src/losh/evaluate/video_scorer.py
         - src/losh/evaluate/videos.py
         - src/losh/legacy/model_files.py
         - src/losh/legacy/parameters.py
@@ -486,7 +492,6 @@ stages:
       - stages/report.py
       - src/losh/evaluate/main_scores.py
       - src/losh/evaluate/report
-      - src/losh/evaluate/subset.py
       - src/losh/legacy/parameters.py
       - src/losh/train/curves.py
       - metrics/eval

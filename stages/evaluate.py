@@ -12,26 +12,10 @@ from losh.core.runtime.stopping import stop_quietly
 stop_quietly()  # before the imports that take seconds
 
 from losh.core.runtime.distributed import launch, processes_wanted
-from losh.core.runtime.stage import run_dataset_stage, scratch_of
-from losh.evaluate.evaluation import evaluate
-from losh.evaluate.subset import marked
+from losh.core.runtime.stage import dataset_stage
+from losh.evaluate.evaluation import evaluate_dataset
 
 if __name__ == "__main__":
-    run_dataset_stage(
-        lambda params, name: launch(
-            partial(
-                marked,
-                partial(
-                    evaluate,
-                    name,
-                    params.evaluate,
-                    zero_shot=params.zero_shot,
-                    start=params.train.start.file,
-                    scratch=scratch_of(params),
-                ),
-                name,
-                params.trial,
-            ),
-            processes_wanted(),
-        )
-    )
+    with dataset_stage() as (params, name):
+        work = partial(evaluate_dataset, params, name)
+        launch(work, processes_wanted())

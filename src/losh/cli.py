@@ -551,12 +551,16 @@ def compare(
 def report(
     against: Annotated[str, typer.Option(help="a commit, branch, tag or experiment")],
     out: Annotated[Path, Out] = Path("comparison.html"),
+    show: Annotated[
+        list[str] | None,
+        typer.Option(help="show both runs' masks of a VIDEO/EXPRESSION/FRAME, or of its beginning"),
+    ] = None,
 ) -> None:
     """Write the report's page, compared with any commit or experiment."""
     require_repository("losh report")
     from losh.commands.report import write_comparison
 
-    write_comparison(against, out)
+    write_comparison(against, out, show or ())
     print(f"wrote {out}")
 
 

@@ -182,3 +182,42 @@ def test_the_real_graph_tells_which_experiments_were_scored(tmp_path):
         rows = {one.name: one for one in experiments.read_experiments()}
     assert "flow.iterations" in rows.pop("flow").outdated["moving_shapes"]
     assert len(rows) == 3 and all(one.scores and not one.outdated for one in rows.values())
+
+
+def test_changed_source_files_are_named(params, compared):
+    put(Path("src/losh/train/criterion.py"), "weight = 1")
+    commit(Path(), "code")
+    for name in ("src/losh/train/criterion.py", "src/losh/new.py", "notes.md"):
+        put(Path(name), "weight = 2")
+    row, notes = compared()
+    assert "new.py, train/criterion.py" in row and "notes.md" not in row
+    assert "the code differs, but model and scores are those of" in notes
+    run(0.6, "b")
+    assert not compared()[1]
+    write_comparison("HEAD", Path("out.html"))
+    assert "new.py, train/criterion.py" in Path("out.html").read_text()
+
+
+def test_parameters_and_edits_during_a_training_are_shown(params, compared, capsys):
+    training = {
+        "parameters": {"all": 2_500_000, "trained": 1_000},
+        "code_changes": [{"step": 7, "files": ["train/monitor.py"]}],
+    }
+    params = run(0.6, "b", training)
+    row, notes = compared()
+    assert "2.500 M" in row and "train/monitor.py at step 7" in notes
+    print_summary()
+    for said in (capsys.readouterr().out, page_of(Path(), params)):
+        assert "2,500,000 parameters, 1,000 of them trained" in said
+        assert "train/monitor.py at step 7" in said
+
+
+def test_given_masks_are_never_shown_as_our_model(params, capsys):
+    Path("dvc.lock").unlink()
+    scores = {"mean_iou": 0.9, "samples": 3, "skipped": 0, "given_masks": "theirs.zip"}
+    params = make_root(Path(), {"folder": scores})
+    print_summary()
+    for said in (capsys.readouterr().out, page_of(Path(), params)):
+        assert "those of the masks in theirs.zip" in said and "LoSh" not in said
+    with one_line_error("--show needs", "evaluate.write_masks"):
+        write_comparison("HEAD", Path("out.html"), ["video/0"])

@@ -167,3 +167,20 @@ def test_a_sentence_is_no_formula_in_a_spreadsheet(tmp_path: Path) -> None:
     columns = ["video", "text", "short_text"]
     assert pd.read_csv(path).loc[0, columns].tolist() == ["'-abc", "'=1+1", "'@dog"]
     assert read_table(path).loc[0, columns].tolist() == ["-abc", "=1+1", "@dog"]
+
+
+def test_another_input_size_and_a_kept_epoch_are_scored_and_marked(
+    copied_data, tmp_path, untrained
+):
+    network, config = load_model(untrained)
+    save_model(best := tmp_path / "model.safetensors", network, config)
+    save_model(tmp_path / "epoch_2.safetensors", network, config | {"short_side": 40})
+    main = copied_data / "metrics/main/tiny.json"
+    plain = table_of(copied_data, best, evaluate__short_side=config["short_side"])
+    assert "scored_with" not in main.read_text()
+    smaller = table_of(copied_data, best, evaluate__short_side=40)
+    assert "input of 40 by" in main.read_text() and not smaller.equals(plain)
+    assert table_of(copied_data, best, evaluate__epoch=2).equals(smaller)
+    assert "epoch 2" in main.read_text()
+    with pytest.raises(UserError, match=r"epoch is 1, .* null, last, 2\. train.keep_every"):
+        table_of(copied_data, best, evaluate__epoch=1)

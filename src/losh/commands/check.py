@@ -97,6 +97,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     named = list(named_files(params))
     for file in named:
         require(file, out.parent / "model")
+    _check_scoring(params)
     import_released(params)
     check_features(params)
     fetch_from_libraries(params)
@@ -104,7 +105,12 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     require_fitting_start(params)
     scored = scored_bases(params)
     read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
-    digest_of = {file.key: content_digest(read.get(file.key) or file.path) for file in named}
+    digest_of = {
+        file.key: _checked_masks(file.path, out.parent)
+        if file.is_masks
+        else content_digest(read.get(file.key) or file.path)
+        for file in named
+    }
     for stage in STAGES:
         content: dict[str, Any] = {
             "files": {file.key: digest_of[file.key] for file in named if stage in file.stages}
@@ -128,6 +134,45 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     watch_sources(params, out)
     require_stored([*(file.path for file in named), *_further_files(params)])
     check_disk(params, out.parent)
+
+
+def _check_scoring(params: Params) -> None:
+    """Refuse before the training an epoch or an input size that evaluate could not score."""
+    scoring, train = params.evaluate, params.train
+    if train.start.masks:
+        return
+    if isinstance(scoring.epoch, int) and scoring.epoch not in train.kept_epochs:
+        raise UserError(
+            f"params.yaml: evaluate.epoch is {scoring.epoch}, but train.keep_every keeps no such "
+            f"epoch (kept: {', '.join(map(str, train.kept_epochs[:20])) or 'none'})",
+            "Name a kept one, last, or null for the best",
+        )
+    for key in ("short_side", "long_side") if train.epochs else ():
+        if (side := getattr(scoring, key)) and side < params.pipeline.min_side:
+            raise UserError(
+                f"params.yaml: evaluate.{key} is {side} px, but {params.model.base} needs at "
+                f"least {params.pipeline.min_side}",
+                "Raise it",
+            )
+
+
+def _checked_masks(path: Path, data: Path) -> str:
+    """Refuse a folder or zip that holds no masks or is an output; return its digest."""
+    from losh.evaluate.mask_files import MaskFiles, masks_digest  # imports OpenCV
+
+    if _lies_in(path, data / "evaluate"):
+        raise UserError(
+            f"params.yaml: train.start_from names {path}, which DVC deletes before it evaluates",
+            "Copy it to another folder, such as checkpoints/",
+        )
+    MaskFiles(path)
+    return masks_digest(path)
+
+
+def _lies_in(path: Path, output: Path) -> bool:
+    # The file itself may be a link: into this folder, or out of it into DVC's cache.
+    output = resolve_in_repo(output).resolve()
+    return any(place.resolve().is_relative_to(output) for place in (path, path.parent))
 
 
 def _prepare_trial(params: Params, script: Path = Path("stages/download.py")) -> None:
@@ -258,6 +303,8 @@ class NamedFile:
     """What the parameter takes, for the error where the file is missing."""
     is_model: bool = False
     """Whether it is the folder of a model, where the key does not tell."""
+    is_masks: bool = False
+    """Whether it is a folder or zip of masks to score."""
 
 
 def named_files(params: Params) -> Iterator[NamedFile]:
@@ -321,8 +368,10 @@ def named_files(params: Params) -> Iterator[NamedFile]:
         yield NamedFile(
             "train.start_from",
             source,
-            ("train",),
-            "Give a released checkpoint, a copy of data/model/model.safetensors, or null",
+            ("evaluate",) if params.train.start.masks else ("train",),
+            "Give a released checkpoint, a copy of data/model/model.safetensors, a folder or zip "
+            "of masks, or null",
+            is_masks=bool(params.train.start.masks),
         )
 
 
@@ -337,13 +386,13 @@ def require(named: NamedFile, replaced: Path) -> None:
     Raises:
         UserError: names the parameter, the path and what the parameter takes.
     """
-    # The file itself may be a link: into this folder, or out of it into DVC's cache.
-    places, replaced = (named.path, named.path.parent), resolve_in_repo(replaced).resolve()
-    if any(place.resolve().is_relative_to(replaced) for place in places):
+    if _lies_in(named.path, replaced):
         raise UserError(
             f"params.yaml: {named.key} names {named.path}, which DVC deletes before it trains",
             "Copy it to another folder, such as checkpoints/",
         )
+    if named.is_masks and named.path.is_dir():
+        return
     folder = named.is_model or named.key.startswith(("model.text_encoder", "zero_shot."))
     folder &= named.key != "zero_shot.chooser"
     if not (named.path.is_dir() if folder else named.path.is_file()):

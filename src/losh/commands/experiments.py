@@ -7,17 +7,21 @@ import sys
 import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any
 
+import pandas as pd
 from tabulate import tabulate
 
 from losh.core.runtime.git import git
 from losh.errors import UserError
-from losh.evaluate.report.likeness import RunData
-from losh.evaluate.report.provenance import Provenance
-from losh.evaluate.report.scores import as_text, dropped_start, flat, splits_of
-from losh.evaluate.report.unread import some_of, unread_keys, unread_notes
+from losh.evaluate.bootstrap import paired_intervals, read_table
+from losh.evaluate.main_scores import GIVEN, marks_of
+from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
+from losh.evaluate.report.provenance import Provenance, changed_code
+from losh.evaluate.report.scores import as_text, code_changes, dropped_start, flat, splits_of
+from losh.evaluate.report.unread import NAMED, some_of, unread_keys, unread_notes
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
@@ -32,6 +36,8 @@ SCORES = {
     "davis_unsupervised.mean.j_and_f": "DAVIS J&F",
 }
 """Score -> its heading; what no experiment has is left out."""
+PAIRED = ("j_and_f", "per_expression.mean.j_and_f", "mean_iou")
+"""The first of these scores that two runs have gets a paired interval."""
 NARROWEST = 20
 """Smallest width of the column of changed parameters, in characters."""
 RWLOCK = Path(".dvc/tmp/rwlock")
@@ -70,6 +76,14 @@ class Experiment:
     """`unread_keys` of its parameters."""
     dropped_start: str = ""
     """`dropped_start` of the training that was scored."""
+    code: list[str] = field(default_factory=list)
+    """The source files that differ from those of `start`; for the workspace, of HEAD."""
+    parameters: int | None = None
+    """How many the scored model has."""
+    is_given: bool = False
+    """Whether given masks were scored, and no model."""
+    remarks: list[str] = field(default_factory=list)
+    """What else its metrics say that a reader of its scores must know."""
 
 
 def compare(everything: bool = False) -> None:
@@ -77,13 +91,17 @@ def compare(everything: bool = False) -> None:
 
     A row has its name, what differs from the commit that it was started from, and its scores.
     It says so if its scored samples or training data are not those of the current commit.
-    Scores that an earlier run left are not shown. Notes follow on what could mislead.
+    Scores that an earlier run left are not shown. The differences to that commit follow, with
+    paired intervals, and notes on what could mislead.
 
     Args:
         everything: also the experiments of other commits.
     """
     experiments = read_experiments(everything)
     print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
+    if differences := list(_differences(experiments)):
+        head = ["experiment", "minus", "dataset", "difference", "paired 95 % interval"]
+        print("\n" + tabulate(differences, head, disable_numparse=True))
     for entry in experiments:
         notes = (_unlike(entry, part, experiments) for part in entry.scores)
         unlike = dict.fromkeys(line for lines in notes for line in lines.values())
@@ -91,6 +109,29 @@ def compare(everything: bool = False) -> None:
             print(f"\n{line}")
     if note := _baseline_note(experiments):
         print(f"\n{note}")
+
+
+def _differences(experiments: list[Experiment]) -> Iterator[list[str]]:
+    """Yield a row for each main score that can be paired with that of the run's start."""
+    table_of = cache(sample_table)
+    for entry in experiments:
+        start = _start_of(entry, experiments)
+        if start is None or start is entry or entry.scores == start.scores:
+            continue
+        for part in filter(start.scores.__contains__, entry.scores):
+            dataset, _, split = part.partition(" ")
+            now, before = entry.scores[part], start.scores[part]
+            key = next((key for key in PAIRED if key in now and key in before), None)
+            if not key or OTHER_SAMPLES in entry.data[dataset].unlike(start.data[dataset], split):
+                continue
+            theirs = table_of(dataset, start.rev)
+            if theirs is None or (ours := sample_table(dataset, entry.rev)) is None:
+                continue
+            for low, high in paired_intervals(
+                ours, theirs, [f"{split}.{key}".lstrip(".")]
+            ).values():
+                difference = f"{SCORES[key]} {now[key] - before[key]:+.3f}"
+                yield [entry.name, start.name, part, difference, f"({low:+.3f}, {high:+.3f})"]
 
 
 def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
@@ -106,6 +147,12 @@ def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
     is_known = entry.results and all(entry.results.values())
     if read and start and is_known and entry.results == start.results:
         yield f"{name}: {some_of(read)} changed neither the model nor any score"
+    if entry.code and start and is_known and entry.results == start.results:
+        unrun = "; `dvc repro` runs an edit that has not run" if entry.rev == "workspace" else ""
+        yield f"{name}: the code differs, but model and scores are those of {start.name}{unrun}"
+    if len(entry.code) > NAMED:
+        yield f"{name}: the changed source files are {', '.join(entry.code)}"
+    yield from (f"{name}: {remark}" for remark in entry.remarks)
     if entry.dropped_start:
         yield f"{name}: {entry.dropped_start}. Compare it with a run of `-S train.start_from=null`"
 
@@ -166,6 +213,10 @@ def _experiment_table(experiments: list[Experiment], width: int) -> str:
         + [_score(row, key) for key in scores or [""]]
         for row in rows
     ]
+    if any(row["parameters"] for row in rows):
+        head.append("params")
+        for line, row in zip(body, rows, strict=True):
+            line.append(f"{row['parameters'] / 1e6:.3f} M" if row["parameters"] else "")
     others = sum(
         max(len(line[i]) for line in [head, *body]) for i in range(len(head)) if i != 1
     ) + 2 * (len(head) - 1)
@@ -180,13 +231,17 @@ def _score(row: dict[str, Any], key: str) -> str:
 
 
 def _changes(entry: Experiment, start: Experiment | None) -> str:
-    """Return the parameters that differ from those of `start`, as `-S` takes them."""
+    """Return the parameters that differ from `start`, as `-S` takes them, and the source files."""
     words = [
         f"{key}={as_text(entry.params[key])}{' (not read)' if key in entry.unread else ''}"
         if key in entry.params
         else f"without {key}"
         for key in _changed_keys(entry, start)
     ]
+    if entry.code:
+        words.append(some_of(entry.code))
+    if entry.is_given:
+        words.append("(given masks)")
     return " ".join([*words, *(["(no embedded start)"] if entry.dropped_start else [])])
 
 
@@ -203,8 +258,9 @@ def _rows(entry: Experiment, changed: str) -> list[dict[str, Any]]:
         {"name": entry.name, "changed": changed, "dataset": name, "scores": scores, "state": state}
         for name, scores, state in parts or [("", {}, state)]
     ]
+    rows[0]["parameters"] = entry.parameters
     for row in rows[1:]:
-        row["name"] = row["changed"] = ""
+        row["name"] = row["changed"] = row["parameters"] = ""
     return rows
 
 
@@ -269,6 +325,15 @@ def cached_output(path: Path, rev: str) -> bytes | None:
         return None
 
 
+def sample_table(dataset: str, rev: str) -> pd.DataFrame | None:
+    """Return the scores of single samples of a commit or of `workspace`, if they are at hand."""
+    path = Path("data/evaluate") / dataset / "expressions.csv"
+    if rev == "workspace":
+        return read_table(path) if path.is_file() else None
+    data = cached_output(path, rev)
+    return None if data is None else read_table(data)
+
+
 def _experiment(
     name: str, state: str, baseline: str, start: str, entry: dict[str, Any]
 ) -> Experiment:
@@ -279,7 +344,7 @@ def _experiment(
     metrics = {path: content.get("data") or {} for path, content in files.items()}
     training, rev = metrics.get(TRAINING, {}), entry["rev"]
     provenance = Provenance(None if rev == "workspace" else rev)
-    of_runs, outdated = {}, {}
+    of_runs, outdated, remarks = {}, {}, []
     for path, content in metrics.items():
         if path.startswith(EVAL) and (dataset := Path(path).stem) in (params.get("datasets") or {}):
             if content and (why := provenance.outdated(dataset)):
@@ -288,6 +353,8 @@ def _experiment(
             scores |= _by_split(dataset, content)
             if content:
                 of_runs[dataset] = RunData.of(content, training)
+                remarks += [f"the scores of {dataset} {mark}" for mark in marks_of(content)]
+    training = training if of_runs else {}
     return Experiment(
         name,
         state,
@@ -300,7 +367,11 @@ def _experiment(
         outdated,
         results={dataset: provenance.result(dataset) for dataset in of_runs},
         unread=unread_keys(params),
-        dropped_start=dropped_start(training) if of_runs else "",
+        dropped_start=dropped_start(training),
+        code=changed_code("HEAD") if rev == "workspace" else changed_code(start, rev),
+        parameters=(training.get("parameters") or {}).get("all"),
+        is_given=any(GIVEN in metrics[f"{EVAL}{dataset}.json"] for dataset in of_runs),
+        remarks=[*remarks, *filter(None, [code_changes(training)])],
     )
 
 

@@ -11,6 +11,7 @@ from losh.commands.summary import recorded_scores
 from losh.core.runtime.files import link
 from losh.core.runtime.hub import MODEL
 from losh.errors import UserError, first_line
+from losh.evaluate.main_scores import VARIANT
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import numbers
 from losh.masking.segmenters.network import describe_training
@@ -55,7 +56,8 @@ def push_model(repository: str, model: Path, licence: str, folder: Path | None =
     scores = recorded_scores() if model == DEFAULT_MODEL else {}
     provenance = Provenance()
     for dataset in list(scores):
-        if why := provenance.outdated(dataset):
+        variant = scores[dataset].get(VARIANT)
+        if why := provenance.outdated(dataset) or (variant and f"they are of {variant}"):
             print(f"note: the card has no scores of {dataset}: {why}")
             del scores[dataset]
     results = [

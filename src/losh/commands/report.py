@@ -1,35 +1,47 @@
 """`losh report`: the report's page again, compared with a commit or an experiment."""
 
+from collections.abc import Sequence
+from contextlib import nullcontext, suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
-from losh.commands.experiments import cached_output, references
+from losh.commands.experiments import cached_output, references, sample_table
+from losh.core.media.stores import FrameStore
 from losh.core.params import load_params
 from losh.core.runtime.files import read_json
 from losh.core.runtime.git import git
 from losh.errors import UserError, reason
-from losh.evaluate.bootstrap import paired_intervals, read_table
+from losh.evaluate.bootstrap import paired_intervals
+from losh.evaluate.mask_files import MASKS_ZIP, MaskFiles
+from losh.evaluate.report.dataset import Case
 from losh.evaluate.report.earlier import ComparedRun
 from losh.evaluate.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
+from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import Intervals, flat
+from losh.evaluate.side_by_side import SideBySide
 
 
-def write_comparison(name: str, out: Path) -> None:
+def write_comparison(name: str, out: Path, show: Sequence[str] = ()) -> None:
     """Write the page of what was evaluated here, compared with `name`.
 
     Where the scores of single samples of both are at hand, differences are paired over clips.
+    Where both have written their masks, some samples are shown side by side.
 
     Args:
         name: of a commit, branch, tag or DVC experiment.
         out: the page, .html; not the stage's own.
+        show: those samples (`SideBySide.named`); by default the ones that differ most.
 
     Raises:
-        UserError: `out` cannot be written, nothing is called `name`, or one side has no scores.
+        UserError: `out` cannot be written, nothing is called `name`, one side has no scores, or
+            a sample of `show` cannot be shown.
     """
     _check_out(out)
     chosen, params = find_run(name), load_params()
     paired = {dataset: paired_with(chosen, dataset) for dataset in evaluated_datasets(params)}
+    cases = _side_by_side(chosen, list(paired), show)
     try:
-        write_report(params, out, chosen=chosen, paired=paired)
+        write_report(params, out, chosen=chosen, paired=paired, side_by_side=cases)
     except OSError as error:
         raise UserError(
             f"{out} cannot be written ({reason(error)})", "Name another file for -o"
@@ -66,12 +78,49 @@ def paired_with(chosen: ComparedRun, dataset: str) -> Intervals:
     Empty where one side's table of samples is missing (neither in git nor in DVC's cache), or where
     the tables hold other samples.
     """
-    path = HERE.data / "evaluate" / dataset / "expressions.csv"
-    theirs = cached_output(path, chosen.commit)
-    if theirs is None or not path.is_file():
+    ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
+    if ours is None or theirs is None:
         return {}
     scores = read_json(HERE.scores_of(dataset), f"dvc repro evaluate@{dataset}")
-    return paired_intervals(read_table(path), read_table(theirs), flat(scores))
+    return paired_intervals(ours, theirs, flat(scores))
+
+
+def _side_by_side(
+    chosen: ComparedRun, datasets: list[str], show: Sequence[str]
+) -> dict[str, list[Case]]:
+    """Draw samples of each dataset for which both runs have written masks."""
+    cases, unknown, example = {}, list(show), ""
+    provenances = Provenance(), Provenance(chosen.commit)
+    for dataset in datasets:
+        path = HERE.data / "evaluate" / dataset / MASKS_ZIP
+        if not path.is_file() or any(one.outdated(dataset) for one in provenances):
+            continue
+        ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
+        masks, frames = cached_output(path, chosen.commit), HERE.data / "frames" / dataset
+        if ours is None or theirs is None or masks is None or not (show or frames.is_dir()):
+            continue
+        both = SideBySide(FrameStore(frames), ours, theirs)
+        named = {name: both.named(name) for name in show}
+        unknown = [name for name in unknown if not named[name]]
+        example = both.name_of(both.middle_of(both.rows[0])) if both.rows else example
+        shown = [one for found in named.values() for one in found] if show else both.extremes()
+        with TemporaryDirectory() as folder:
+            (other := Path(folder, MASKS_ZIP)).write_bytes(masks)
+            runs = {"this run": MaskFiles(path), chosen.name: MaskFiles(other)}
+            # Masks of other data may have other sizes; the page says that the data differ.
+            with nullcontext() if show else suppress(UserError):
+                cases[dataset] = [both.draw(one, runs) for one in shown]
+    if unknown and not example:
+        raise UserError(
+            f"--show needs masks of the same samples, from this run and from {chosen.name}",
+            "Run both with evaluate.write_masks: true; that trains nothing again",
+        )
+    if unknown:
+        raise UserError(
+            f"--show: the two runs have no scored sample {unknown[0]}",
+            f"Give VIDEO, VIDEO/EXPRESSION or VIDEO/EXPRESSION/FRAME, such as {example}",
+        )
+    return cases
 
 
 def _check_out(out: Path) -> None:

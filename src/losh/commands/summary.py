@@ -9,22 +9,23 @@ from tabulate import tabulate
 
 from losh.commands.ablation.results import MAIN_SCORES, params_digest
 from losh.core.params import Params, load_params
-from losh.evaluate.main_scores import BRIEF, main_keys, parts_of
+from losh.evaluate.main_scores import BRIEF, GIVEN, main_keys, marks_of, parts_of
 from losh.evaluate.report.dataset import Workspace
 from losh.evaluate.report.likeness import RunData, caveat_among
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import (
     KINDS,
     UNTRAINED,
+    code_changes,
     dropped_start,
     flat,
     kind_score,
     numbers,
+    parameter_count,
     skipped_steps,
     splits_of,
 )
 from losh.evaluate.report.subjects import subject_table
-from losh.evaluate.subset import SUBSET
 
 SHOWN = (
     "mean_iou",
@@ -70,11 +71,13 @@ def print_summary(brief: bool = False) -> None:
             f"\n{dataset}: {scores['samples']} samples"
             + (f", {scores['skipped']} skipped" if scores["skipped"] else "")
         )
-        if SUBSET in scores:
-            print(f"These scores are a subset's: {scores[SUBSET]}.")
+        for mark in marks_of(scores):
+            print(f"These scores {mark}.")
         if why := provenance.outdated(dataset):
             print(f"These are the scores of an earlier run: {why}. Run `dvc repro`.")
         splits, name = splits_of(scores), "earlier run" if why else model
+        if GIVEN in scores:
+            name = "given masks"
         if brief:
             _print_main_scores(scores, name)
         elif splits:
@@ -98,6 +101,10 @@ def print_summary(brief: bool = False) -> None:
         print(f"\n{note}")
     if note := dropped_start(training):
         print(f"\nThe model was {note}.")
+    if note := code_changes(training):
+        print(f"\nThe training was {note}.")
+    if not brief and (count := parameter_count(training)):
+        print(f"\nThe model has {count}.")
     print("\nlook next:")
     if brief:
         print(f"  {'losh summary':33}all scores")
@@ -115,6 +122,8 @@ def _change(params: Params) -> str:
         return "trial=null"
     if params.train.epochs:
         return f"train.epochs={2 * params.train.epochs}"
+    if params.train.start.masks:
+        return "train.start_from=OTHER_MASKS"
     if params.zero_shot_model:
         rule = "long_short" if params.evaluate.candidates == "best" else "best"
         return f"evaluate.candidates={rule}"

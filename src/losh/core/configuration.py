@@ -91,7 +91,8 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
                 raise _no_pipeline(base, where)
             train = raw.get("train")
             if base is not None and isinstance(train, dict) and train.get("epochs", 0) is None:
-                ready = Start(str(train.get("start_from"))).zero_shot
+                start = Start(str(train.get("start_from")))
+                ready = start.zero_shot or start.masks
                 epochs = 0 if ready else sections["pipelines"][base].epochs
                 if epochs is None:
                     raise UserError(

@@ -8,6 +8,7 @@ import contextlib
 import io
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import groupby
 from typing import Any
 
 import numpy as np
@@ -16,15 +17,17 @@ from pycocotools import mask as coco_mask
 from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
-from losh.core.media.masks import box_iou, box_of
+from losh.core.media.masks import box_iou, box_of, decode
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample
 from losh.errors import UserError
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
+from losh.evaluate.finished import Part
+from losh.evaluate.mask_files import MaskNames, mask_png
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
 from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle, ShownMask, encode
 from losh.masking.inference.overlap import Areas, a2d_scores, areas_of, iou
-from losh.masking.segmenters.segmenter import SamplePrediction, SampleSet, frame_of
+from losh.masking.segmenters.segmenter import Predictions, SamplePrediction, SampleSet, frame_of
 
 MODEL = "LoSh"
 MAX_DETECTIONS = 100  # an image; pycocotools' own limit for AP
@@ -51,6 +54,17 @@ class ScoredSample:
     single_frame: float | None
     """Expected IoU of the best single-frame guess; None if unknown."""
 
+    def as_json(self) -> list[Any]:
+        """Return all fields for `FinishedParts`."""
+        queries = self.queries.scores, self.queries.ious
+        return [self.row.as_json(), queries, self.areas, self.single_frame]
+
+    @classmethod
+    def from_json(cls, values: list[Any], sample: Sample) -> "ScoredSample":
+        """Undo `as_json`."""
+        row, queries, *others = values
+        return cls(ExpressionRow.from_json(row, sample), Queries(*np.array(queries)), *others)
+
 
 def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
     """Score samples, shared out over the processes, each once.
@@ -58,16 +72,34 @@ def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
     The best query's mask gives the IoUs and precisions; all queries' masks give mAP as published,
     the best query's alone ours.
     """
-    processes, baselines = setup.processes, Baselines(setup.store, setup.params.trivial)
-    share, skipped = slice(processes.rank, None, processes.world), list[str]()
+    processes, skipped = setup.processes, list[str]()
+    share = slice(processes.rank, None, processes.world)
     collect = skipped if setup.params.on_error == "skip" else None
     wanted = SampleSet(samples, setup.store, setup.root, share, collect)
-    scored: dict[tuple[str, str], ScoredSample] = {}
-    title, hidden = f"evaluate {setup.store.index['name']}", not processes.is_main
-    predicted, total = setup.segmenter.annotated_frames(wanted), len(samples[share])
-    for sample, masks in Progress(predicted, title, total, unit="sample", disable=hidden):
-        key = sample.sample_id, sample.expression_set
-        scored[key] = _score(setup, baselines, sample, masks, wanted.truths(sample))
+    batches, scored = setup.segmenter.batches(wanted), dict[tuple[str, str], ScoredSample]()
+    for batch in batches:
+        if part := setup.finished.read([*map(_key, batch)]):
+            pairs = zip(batch, part.scores, strict=True)
+            scored |= {_key(one): ScoredSample.from_json(values, one) for one, values in pairs}
+    is_done = [_key(batch[0]) in scored for batch in batches]
+    bar = Progress(
+        _predict_the_rest(setup, wanted, is_done),
+        f"evaluate {setup.store.index['name']}",
+        sum(map(len, batches)),
+        initial=len(scored),
+        unit="sample",
+        disable=not processes.is_main,
+    )
+    baselines = Baselines(setup.store, setup.params.trivial)
+    batch_of = {_key(sample): batch for batch in batches for sample in batch}
+    for sample, masks in bar:
+        scored[_key(sample)] = _score(setup, baselines, sample, masks, wanted.truths(sample))
+        if all(_key(one) in scored for one in batch_of[_key(sample)]):
+            _keep(setup, batch_of[_key(sample)], scored)
+    for batch in batches if skipped else ():
+        # For its masks: under the key of fewer samples, no later run takes it for the batch.
+        if 0 < len(rest := [one for one in batch if _key(one) in scored]) < len(batch):
+            _keep(setup, rest, scored)
     gathered = processes.gather((scored, skipped))
     by_id = {name: one for part, _ in gathered for name, one in part.items()}
     # The order decides between equal scores of different samples in mAP.
@@ -78,6 +110,38 @@ def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
         rows,
         [why for _, part in gathered for why in part],
     )
+
+
+def _key(sample: Sample) -> tuple[str, str]:
+    return sample.sample_id, sample.expression_set
+
+
+def _predict_the_rest(
+    setup: EvaluationSetup, wanted: SampleSet, is_done: list[bool]
+) -> Predictions:
+    """Predict this process's batches that are not done.
+
+    They stay the batches of an uninterrupted run, since a clip's padding depends on its batch.
+    """
+    first, world = setup.processes.rank, setup.processes.world
+    for done, run in groupby(is_done):
+        end = first + world * len(list(run))
+        if not done:
+            wanted.share = slice(first, end, world)
+            yield from setup.segmenter.annotated_frames(wanted)
+        first = end
+
+
+def _keep(
+    setup: EvaluationSetup, batch: list[Sample], scored: dict[tuple[str, str], ScoredSample]
+) -> None:
+    keys, names = [*map(_key, batch)], MaskNames(setup.store.index)
+    part = Part([scored[key].as_json() for key in keys])
+    if setup.params.write_masks:
+        for row in (scored[key].row for key in keys):
+            assert row.shown is not None
+            part.masks[names.mask(row, row.shown.frame)] = mask_png(decode(row.shown.scored))
+    setup.finished.write(keys, part)
 
 
 def _score(
@@ -105,7 +169,7 @@ def _score(
         1,
         sample.long,
         sample.short,
-        float(scores[best]),
+        None if setup.given else float(scores[best]),
         float(iou(*areas[MODEL])),
         *areas[MODEL],
         kind=kind,
@@ -125,7 +189,8 @@ def _metrics(samples: list[ScoredSample]) -> dict[str, Any]:
         ious[SINGLE_FRAME] = [one.single_frame for one in samples]
         scores[SINGLE_FRAME] = {"mean_iou": float(ious[SINGLE_FRAME].mean())}
     metrics: dict[str, Any] = scores.pop(MODEL)
-    metrics |= average_precision([one.queries for one in samples])
+    if samples[0].row.score is not None:
+        metrics |= average_precision([one.queries for one in samples])
     if boxes := [one.row.box_iou for one in samples if one.row.box_iou is not None]:
         metrics["box_accuracy"] = float(np.mean(np.array(boxes) >= 0.5))
     if scores:
@@ -154,7 +219,7 @@ def queries_of(truth: Rle, scores: np.ndarray, masks: list[Rle]) -> Queries:
     """
     if not np.isfinite(scores).all():
         raise UserError(
-            "the model's scores are not finite numbers", "Its training failed: train anew"
+            "the model's scores are not finite numbers", "Its training failed: train again"
         )
     order = np.argsort(-scores, kind="stable")
     ious = coco_mask.iou([masks[i] for i in order], [truth], [0])

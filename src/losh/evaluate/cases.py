@@ -23,7 +23,9 @@ from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
+from losh.masking.inference.interface import Tracker
 from losh.masking.inference.overlap import areas_of, iou
+from losh.masking.inference.shorter_chunks import within_memory
 from losh.masking.segmenters.network import JOINT as JOINT
 from losh.masking.segmenters.segmenter import SampleSet
 from losh.networks.losh.structures import size_of
@@ -78,7 +80,7 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
                 "quality": round(row.quality, DIGITS),
                 "measure": "IoU" if row.j_and_f is None else "J&F",
                 "frame": shown.frame,
-                "score": round(row.score, DIGITS),
+                "score": None if row.score is None else round(row.score, DIGITS),
                 "tiles": tiles,
                 "video": row.video,
                 "expression_set": row.expression_set,
@@ -218,9 +220,13 @@ def _masks_of(
         return {"joint": scored}, "joint"
     if shown.sample is None:
         video = StoredVideo(setup.store, row.video)
-        with closing(both.tracker.start(video, [(row.text, row.short_text)])) as frames:
-            _, [found] = next(islice(frames, shown.frame, None))
-        short, joint = found.stream_masks(size)[1], found.mask(size)
+
+        def predict(tracker: Tracker) -> tuple[np.ndarray, np.ndarray]:
+            with closing(tracker.start(video, [(row.text, row.short_text)])) as frames:
+                _, [found] = next(islice(frames, shown.frame, None))
+            return found.stream_masks(size)[1], found.mask(size)
+
+        (short, joint), _ = within_memory(predict, both.tracker, video.count)
     else:
         [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
         short, joint = predicted.streams[1], predicted.masks[predicted.best]

@@ -54,9 +54,14 @@ class InstanceCounts:
         pairs = matches(masks, true)
         matched, void = int((pairs >= 0).sum()), truth.void_code
         others = (mask for mask, pair in zip(masks, pairs, strict=True) if pair < 0)
+        false = sum(not void or share_within(mask, void) <= MATCH for mask in others)
+        self.count(matched, len(true) - matched, false)
+
+    def count(self, matched: int, missed: int, false: int) -> None:
+        """Add the counts of a frame or a video."""
         self.matched += matched
-        self.missed += len(true) - matched
-        self.false += sum(not void or share_within(mask, void) <= MATCH for mask in others)
+        self.missed += missed
+        self.false += false
 
     @staticmethod
     def scores(parts: Iterable[InstanceCounts]) -> dict[str, float]:

@@ -5,6 +5,19 @@ from typing import Any
 
 BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box_accuracy")
 """In the order of preference."""
+SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
+MARKS = {
+    SUBSET: "are a subset's: {}",
+    GIVEN: "are those of the masks in {}; no model was run",
+    VARIANT: "are of {}",
+    LOWERED: "can differ on a larger device: {}",
+}
+"""Keys of texts in metrics/eval/D.json and metrics/main/D.json -> what "The scores ..." are."""
+
+
+def marks_of(scores: dict[str, Any]) -> list[str]:
+    """Return what a reader must know of these scores; each text continues "The scores"."""
+    return [text.format(scores[key]) for key, text in MARKS.items() if key in scores]
 
 
 def main_keys(rows: Iterable[dict[str, Any]]) -> list[str]:
@@ -30,5 +43,5 @@ def main_scores(dataset: str, scores: dict[str, Any]) -> dict[str, Any]:
     parts = parts_of({key: value for key, value in scores.items() if key != "sets"})
     keys = main_keys(parts.values())
     rows = {name: {key: row[key] for key in keys if key in row} for name, row in parts.items()}
-    whole = rows.pop("")
+    whole = rows.pop("") | {key: scores[key] for key in MARKS if key in scores}
     return {"main": {dataset: whole | {name: row for name, row in rows.items() if row}}}

@@ -73,6 +73,10 @@ class WholeVideos(Protocol):
 
     def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
+        if setup.given:  # they are not submitted, so only those with a truth are needed
+            private = [name for name, row in setup.store.videos.items() if not row["annotated"]]
+            has_truth = ~expressions["video"].isin(private) & (expressions["instance"] != "")
+            expressions = expressions[has_truth]
         stored = expressions["video"].isin(setup.store.videos)
         missing = "" if stored.all() else f"; {(~stored).sum()} left out: video not extracted"
         _say(setup, f"{title}: {stored.sum()} expressions{missing}")

@@ -15,6 +15,8 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.distributed import Processes
 from losh.data.clips.samples import Sample
+from losh.evaluate.finished import FinishedParts
+from losh.evaluate.given_masks import GivenMasks
 from losh.masking.inference.interface import Tracker
 from losh.masking.inference.predictor import Predictor
 from losh.masking.segmenters.network import NetworkSegmenter
@@ -64,8 +66,8 @@ class ExpressionRow:
     """How many frames were scored."""
     text: str
     short_text: str
-    score: float
-    """The reference score of the chosen query."""
+    score: float | None
+    """The reference score of the chosen query; None for given masks."""
     iou: float | None = None
     intersection: int | None = None
     union: int | None = None
@@ -87,6 +89,8 @@ class ExpressionRow:
     first_iou: float | None = field(default=None, kw_only=True)
     best_iou: float | None = field(default=None, kw_only=True)
     """Both of `outcomes.FirstOutlines`, where candidates are stored."""
+    lowered_to: int | None = field(default=None, kw_only=True)
+    """Frames per chunk, where memory ran out for those of `evaluate.chunk`."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""
@@ -114,6 +118,20 @@ class ExpressionRow:
         """What identifies the sample; rows are sorted by it."""
         frame = -1 if self.frame is None else self.frame
         return self.video, self.expression_set, self.expression_id, frame
+
+    def as_json(self) -> dict[str, Any]:
+        """Return all fields for `FinishedParts`, but for the shown sample."""
+        masks = {"shown": self.shown, "telling": self.telling}
+        return vars(self) | {k: [m.frame, m.scored, m.streams] for k, m in masks.items() if m}
+
+    @classmethod
+    def from_json(cls, values: dict[str, Any], sample: Sample | None = None) -> ExpressionRow:
+        """Undo `as_json`."""
+        values = dict(values)
+        for name in filter(values.get, ("shown", "telling")):
+            frame, scored, streams = values[name]
+            values[name] = ShownMask(frame, scored, streams, sample)
+        return cls(**values)
 
 
 @dataclass
@@ -153,6 +171,12 @@ class EvaluationSetup:
     candidates: Tracker | None = None
     """Chooses among objects that a zero-shot model has found."""
     model: Segmenter | None = None
+    finished: FinishedParts = field(default_factory=FinishedParts)
+
+    @property
+    def given(self) -> GivenMasks | None:
+        """The masks that are scored in place of a model's, if any."""
+        return self.model if isinstance(self.model, GivenMasks) else None
 
     @property
     def protocol(self) -> str:

@@ -5,10 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import write_json
-from losh.evaluate.main_scores import main_scores
-
-SUBSET = "subset"
-"""The key of the mark in metrics/eval/D.json and metrics/main/D.json."""
+from losh.evaluate.main_scores import SUBSET, main_scores
 
 
 def marked(
@@ -24,8 +21,6 @@ def marked(
     """
     scores = evaluate()
     if scores and trial:
-        mark = {SUBSET: f"a trial on {trial} videos of each split"}
-        write_json(metrics / "eval" / f"{name}.json", scores | mark)
-        main = main_scores(name, scores)
-        main["main"][name] |= mark
-        write_json(metrics / "main" / f"{name}.json", main)
+        scores = scores | {SUBSET: f"a trial on {trial} videos of each split"}
+        write_json(metrics / "eval" / f"{name}.json", scores)
+        write_json(metrics / "main" / f"{name}.json", main_scores(name, scores))

@@ -17,6 +17,8 @@ from losh.masking.segmenters.segmenter import Segmenter
 
 KEPT = 8
 """Results that stay in scratch/evaluate: the newest."""
+_PLAIN = {"trivial": False, "pictures": 0, "write_masks": False, "epoch": None}
+"""What does not concern the start's scores."""
 
 
 @dataclass(frozen=True)
@@ -65,7 +67,7 @@ def score_untrained(
         identity: JSON values that change with its masks.
     """
     store, processes = setup.store, setup.processes
-    params = setup.params.model_copy(update={"trivial": False, "pictures": 0})
+    params = setup.params.model_copy(update=_PLAIN)
     data = sha256_of(store.root / "index.json"), expressions.to_csv()
     trained = network.config.get("model", {}) if (network := setup.segmenter.network) else {}
     code = stage_digest("evaluate", model=trained), library_versions("torch", "transformers")
@@ -75,7 +77,8 @@ def score_untrained(
         # What the protocol writes, such as a submission, is not wanted of this model.
         with tempfile.TemporaryDirectory(dir=setup.out) as folder:
             out = processes.gather(Path(folder))[0]
-            other = replace(setup, params=params, out=out, model=model())
+            finished = setup.finished.of_another_model(mark)
+            other = replace(setup, params=params, out=out, model=model(), finished=finished)
             result = protocol.evaluate(other, expressions, f"{store.index['name']} before training")
             processes.wait()
         rows = [[row.key, row.quality, _shown(row)] for row in result.rows]
@@ -92,4 +95,5 @@ def score_untrained(
 def _shown(row: ExpressionRow) -> Rle | None:
     if row.shown is None or row.j is None:
         return None
-    return row.shown.scored | {"counts": row.shown.scored["counts"].decode()}
+    counts = row.shown.scored["counts"]
+    return row.shown.scored | {"counts": counts.decode() if isinstance(counts, bytes) else counts}

@@ -89,7 +89,7 @@ class Params(Section):
     @property
     def caches_scenes(self) -> bool:
         """Whether compute_features detects objects for a base that chooses among them."""
-        return not self.pipeline.reads_frames and self.zero_shot_model is None
+        return not (self.pipeline.reads_frames or self.zero_shot_model or self.train.start.masks)
 
     @property
     def zero_shot_model(self) -> str | None:

@@ -1,27 +1,43 @@
 """The section evaluate."""
 
-from typing import Annotated, Literal
+from typing import Annotated, Literal, Self
 
-from pydantic import Field
+from pydantic import Field, PlainValidator, model_validator
 
-from losh.core.params.section import BatchSize, Fraction, OnError, Precision, Section
+from losh.core.params.section import BatchSize, Epochs, Fraction, OnError, Precision, Section, Side
 from losh.core.params.zero_shot import ChoiceRule
+
+
+def _check_epoch(value: object) -> int | str:
+    if value == "last":
+        return "last"
+    if type(value) is int and value >= 1:
+        return value
+    raise ValueError(f"takes null, last or an epoch's number from 1, not {value!r}")
+
+
+# Not a union of two schemas: pydantic would name its branches in the error.
+_Epoch = Annotated[
+    int | Literal["last"],
+    PlainValidator(_check_epoch, json_schema_input_type=Epochs | Literal["last"]),
+]
 
 
 class EvaluateParams(Section):
     """The scoring of a trained model."""
 
     rule: Literal["long", "product", "intersection", "mean"]
-    """Which stream gives the mask: the long one (as released), or a combination of both (ours)."""
+    """Mask of the long stream, or the product, intersection or mean of both (ours). Published:
+    long"""
     candidates: ChoiceRule = "long_short"
     """Which candidates of a zero-shot model form the mask. long_short: chosen by both expressions
     (ours); best: the highest score; union: all. losh_sam2 also takes long, short and no_text."""
     chooser: str | None = None
-    """A trained model file whose mask picks the candidate under long_short (ours); null: the
+    """Model file whose mask picks the candidate under long_short (ours). null: the
     zero-shot model's own choice."""
     refine: Literal["sam2"] | None = None
-    """sam2: prompt SAM 2 (zero_shot.sam2) with the model's most confident masks, and score SAM 2's
-    masks (ours). Published: null"""
+    """sam2: refine the masks with SAM 2 (ours). It is prompted with the model's most confident
+    masks; zero_shot.sam2 names it. Published: null"""
     precision: Precision
     """As train.precision. Published: fp32"""
     tf32: bool = False
@@ -29,8 +45,15 @@ class EvaluateParams(Section):
     batch_size: BatchSize
     """Clips per batch. Published: 3"""
     order: Literal["window", "file"]
-    """window: a window's expressions share features (ours); file: one clip per expression, in file
-    order. Published: file"""
+    """Order of the samples. window: a window's expressions share features (ours); file: one clip
+    per expression, in file order. Published: file"""
+    epoch: _Epoch | None = None
+    """Epoch to score: last, or one that train.keep_every kept; null: the best. Without validation
+    the best is the last."""
+    short_side: Side | None = None
+    """Short side of the network's input, in pixels; null: as the model was trained."""
+    long_side: Side | None = None
+    """Limit of the input's long side; null: the model's, in proportion to short_side."""
     threshold: Fraction
     """A pixel belongs to the mask above this probability. Published: 0.5"""
     chunk: Annotated[int, Field(ge=1, le=100_000)] | None
@@ -42,5 +65,13 @@ class EvaluateParams(Section):
     """Also score the model before training: train.fallback, or the file of train.start_from."""
     pictures: int = Field(ge=0, le=10_000)
     """Number of overlays drawn of the best, median and worst cases."""
+    write_masks: bool = False
+    """Write the scored masks to data/evaluate/DATASET/masks.zip. It has the benchmark's layout."""
     on_error: OnError
-    """What to do with an unreadable sample."""
+    """Stop at an unreadable sample, or skip it."""
+
+    @model_validator(mode="after")
+    def sides_agree(self) -> Self:
+        if self.short_side and self.long_side and self.long_side < self.short_side:
+            raise ValueError("long_side must be at least short_side")
+        return self

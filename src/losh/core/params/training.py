@@ -156,7 +156,8 @@ class TrainParams(Section):
 
     start_from: str | None = None
     """Model file or checkpoint to start from. embedded: our small SgMg, if the model has its sizes;
-    null: none. A zero-shot name (losh_sam2, grounded_sam2, sam3, clipseg) skips training.
+    null: none. A zero-shot name (losh_sam2, grounded_sam2, sam3, clipseg) skips training, and so
+    does a folder or zip of another method's masks, which are then scored.
     Published: their pretraining (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
     """Prefixes of start_from's weights to leave out. Published: [base.class_heads] (ReferFormer,
@@ -262,7 +263,7 @@ class TrainParams(Section):
                 f"datasets names {twice[0]} twice. Name it once; sampling_weights gives it a "
                 "larger share"
             )
-        if self.epochs > 0 and self.start.zero_shot:
+        if self.epochs > 0 and (self.start.zero_shot or self.start.masks):
             raise ValueError(
                 f"start_from is {self.start_from}, which is not trained here. Set epochs to null"
             )

@@ -10,16 +10,18 @@ import pandas as pd
 from markupsafe import Markup
 
 from losh.core.runtime.files import read_json
+from losh.evaluate.main_scores import GIVEN, SUBSET, marks_of
 from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
 from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
-from losh.evaluate.report.provenance import Provenance
+from losh.evaluate.report.provenance import Provenance, changed_code
 from losh.evaluate.report.scores import (
     KINDS,
     UNTRAINED,
     Intervals,
     ScoreRow,
     changed_params,
+    code_changes,
     dropped_start,
     intervals_of,
     kind_predictors,
@@ -31,7 +33,6 @@ from losh.evaluate.report.scores import (
 )
 from losh.evaluate.report.subjects import SubjectTable, subject_table
 from losh.evaluate.report.unread import unread_keys, unread_notes
-from losh.evaluate.subset import SUBSET
 
 HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
 """The score of a dataset that is published, by protocol; of several splits, the first one's."""
@@ -120,6 +121,12 @@ class DatasetSection:
     """Changed keys that no stage reads, and the start that `earlier` dropped."""
     subset: str = ""
     """Of a trial: what was scored."""
+    marks: list[str] = field(default_factory=list)
+    """`marks_of` its scores."""
+    given: str = ""
+    """The folder or zip of the masks that were scored in place of a model's."""
+    changed_code: list[str] = field(default_factory=list)
+    """Source files that differ from those of a run that the user chose."""
 
     @property
     def headline(self) -> ScoreRow | None:
@@ -182,8 +189,10 @@ def dataset_section(
     predictors, title = kind_predictors(scores), f"{measure}, 95 % intervals"
     changed = changed_params(earlier.params, params) if earlier and earlier.params else []
     confounders = unread_notes([key for key, _, _ in changed], unread_keys(params))
-    if earlier and (dropped := dropped_start(earlier.training)):
-        confounders.append(f"the {label} run was {dropped}")
+    if earlier:
+        notes = dropped_start(earlier.training), code_changes(earlier.training)
+        confounders += [f"the {label} run was {note}" for note in notes if note]
+        confounders += [f"the {label} scores {mark}" for mark in marks_of(before)]
     return DatasetSection(
         name=name,
         samples=scores["samples"],
@@ -207,6 +216,9 @@ def dataset_section(
         subject_cases=[*chain(*read_cases(evaluated / "subjects").values())],
         outdated=outdated,
         confounders=confounders,
+        marks=marks_of(scores),
+        given=scores.get(GIVEN, ""),
+        changed_code=changed_code(chosen.commit, root=places.root) if chosen else [],
     )
 
 

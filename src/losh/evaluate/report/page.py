@@ -15,10 +15,17 @@ from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.stage import read_records
 from losh.errors import UserError
 from losh.evaluate.report.charts import line_chart
-from losh.evaluate.report.dataset import Workspace, dataset_section, read_points
+from losh.evaluate.report.dataset import Case, Workspace, dataset_section, read_points
 from losh.evaluate.report.earlier import ComparedRun
 from losh.evaluate.report.estimate import print_estimate
-from losh.evaluate.report.scores import Intervals, dropped_start, numbers, skipped_steps
+from losh.evaluate.report.scores import (
+    Intervals,
+    code_changes,
+    dropped_start,
+    numbers,
+    parameter_count,
+    skipped_steps,
+)
 from losh.train.curves import curve_panels
 
 LISTS = (
@@ -45,6 +52,10 @@ class TrainingSection:
     """`skipped_steps`."""
     dropped_start: str = ""
     """`dropped_start`."""
+    code_changes: str = ""
+    """`code_changes`."""
+    parameters: str = ""
+    """`parameter_count`."""
 
 
 def write_report(
@@ -53,6 +64,7 @@ def write_report(
     places: Workspace = HERE,
     chosen: ComparedRun | None = None,
     paired: Mapping[str, Intervals] | None = None,
+    side_by_side: Mapping[str, list[Case]] | None = None,
 ) -> None:
     """Write the page of all datasets of params.yaml.
 
@@ -65,6 +77,7 @@ def write_report(
         places: of the artefacts.
         chosen: what the run is compared with; None: each dataset's newest earlier scores.
         paired: dataset -> intervals of the differences to the scores of `chosen`.
+        side_by_side: dataset -> samples with the masks of this run and of `chosen`.
 
     Raises:
         UserError: none of them has been evaluated, or for none of those both this run and `chosen`
@@ -89,6 +102,8 @@ def write_report(
         datasets=sections,
         comparisons=list(comparisons.values())[::-1],
         chosen=chosen,
+        side_by_side=side_by_side or {},
+        given=next(filter(None, (section.given for section in sections)), ""),
         waiting=[name for name in params.datasets if name not in done],
         training=training_section(places.root / places.metrics),
         base=params.model.base,
@@ -149,6 +164,8 @@ def training_section(metrics: Path) -> TrainingSection:
         summary.get("held_out", {}),
         skipped_steps(summary),
         dropped_start(summary),
+        code_changes(summary),
+        parameter_count(summary),
     )
 
 

@@ -14,7 +14,7 @@ from typing import Any
 from ruamel.yaml import YAMLError
 
 from losh.core.configuration import add_defaults, parse_yaml
-from losh.core.runtime.git import text_at
+from losh.core.runtime.git import git, text_at
 from losh.core.runtime.way_back import edits
 
 MODEL = "data/model"
@@ -97,6 +97,21 @@ class Provenance:
         except YAMLError:
             return {}
         return values if isinstance(values, dict) else {}
+
+
+def changed_code(start: str, commit: str | None = None, root: Path = Path()) -> list[str]:
+    """Return the source files in which a run differs from the commit `start`.
+
+    Args:
+        commit: of the run; None: the workspace, with its new files.
+    """
+    where, revisions = ("--", "src", "stages"), [start, commit] if commit else [start]
+    listed = git(
+        root, "diff", "--name-only", "--no-renames", "--relative", "-z", *revisions, *where
+    )
+    new = "" if commit else git(root, "ls-files", "--others", "--exclude-standard", "-z", *where)
+    names = f"{listed or ''}{new or ''}".split("\0")
+    return sorted({name.removeprefix("src/losh/") for name in names if name})
 
 
 def _scores_of(dataset: str) -> str:

@@ -217,6 +217,22 @@ def dropped_start(training: dict[str, Any]) -> str:
     return f"trained without the embedded start, which has {misfit}" if misfit else ""
 
 
+def code_changes(training: dict[str, Any]) -> str:
+    """Say where a training went on with edited code, by its metrics/train.json; "" if nowhere."""
+    changes = training.get("code_changes") or ()
+    listed = "; ".join(f"{', '.join(one['files'])} at step {one['step']}" for one in changes)
+    return f"resumed with edited code ({listed})" if listed else ""
+
+
+def parameter_count(training: dict[str, Any]) -> str:
+    """Say how many parameters a model has, by its metrics/train.json; "" if it does not tell."""
+    count = training.get("parameters") or {}
+    trained = f", {count['trained']:,} of them trained" if count.get("trained") else ""
+    if "in_model_file" in count:
+        return f"{count['in_model_file']:,} parameters besides its frozen encoders{trained}"
+    return f"{count['all']:,} parameters{trained}" if "all" in count else ""
+
+
 def skipped_steps(training: dict[str, Any]) -> str:
     """Say how many steps a training skipped, by its metrics/train.json; "" if none."""
     if not training.get("skipped_steps"):

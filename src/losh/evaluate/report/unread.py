@@ -14,6 +14,8 @@ NAMED = 3
 """Most keys that a note names."""
 WITHOUT_TRAINING = ("model.base", "train.start_from", "train.epochs", "train.datasets")
 """Of the sections model and train, these are read even then."""
+WITHOUT_A_MODEL = {"trivial", "pictures", "write_masks", "on_error"}
+"""The keys of the section evaluate that are read where given masks are scored."""
 
 
 def unread_keys(values: dict[str, Any]) -> dict[str, str]:
@@ -72,6 +74,15 @@ def _why(key: str, rules: list[tuple[tuple[str, ...], str]]) -> str:
 def _rules(params: Params, given: dict[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:
     """Yield the beginnings of keys that are not read, with the key that decides so."""
     model, train = params.model, params.train
+    sides = "evaluate.short_side", "evaluate.long_side"
+    if train.start.masks:
+        unused = type(params.evaluate).model_fields.keys() - WITHOUT_A_MODEL
+        yield ("zero_shot.", *(f"evaluate.{key}" for key in unused)), "train.start_from names masks"
+    if params.zero_shot_model or params.fallback_model or params.caches_scenes:
+        yield sides, "this model chooses its own input sizes"
+    if train.epochs == 0 and not params.caches_scenes and not train.start.masks:
+        for key in ("short_side", "long_side"):
+            yield (f"train.{key}",), f"nothing is trained; evaluate.{key} sets the size for scoring"
     if train.epochs == 0 and not params.caches_scenes:
         why = f"train.start_from ({train.start.name}) is scored without training"
         yield ("model.", f"{model.base}.", "train.", "flow."), why

@@ -10,6 +10,10 @@ from losh.networks.losh.losh import LoSh
 from losh.networks.pretrained.frozen.store import FeatureStore
 
 
+class UncachedSize(InputSize):
+    """Another input size than the training's: no frames' features are cached for it."""
+
+
 def open_features(
     model: LoSh, size: InputSize, root: Path, datasets: Iterable[str]
 ) -> dict[str, FeatureStore]:
@@ -26,6 +30,8 @@ def open_features(
         store = FeatureStore(root / "features" / name)
         if isinstance(text, FrozenText) and store.serves("text", text.tower.weights.identity):
             text.known |= store.sentences()
+        if isinstance(size, UncachedSize):
+            continue
         recipe = backbone.recipe.as_json(size) if isinstance(backbone, FrozenBackbone) else None
         if recipe is not None and store.serves("frames", recipe):
             stores[name] = store

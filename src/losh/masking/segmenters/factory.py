@@ -6,7 +6,7 @@ Each kind but the trained network is imported where it is made: scoring a networ
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 import torch
 
@@ -17,7 +17,7 @@ from losh.core.runtime.files import read_json, resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.machine import pick_precision
 from losh.errors import UserError
-from losh.masking.inference.cached import open_features
+from losh.masking.inference.cached import UncachedSize, open_features
 from losh.masking.inference.predictor import Predictor, Rule
 from losh.masking.inference.text_cache import TextCache
 from losh.masking.inference.tracker import WholeVideoTracker
@@ -25,7 +25,7 @@ from losh.masking.segmenters.network import NetworkSegmenter
 from losh.masking.segmenters.segmenter import Segmenter
 from losh.masking.zero_shot import MODELS
 from losh.networks.losh.checkpoint import load_model, read_model_file
-from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, SCALES, zero_shot_name
+from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, GIVEN_MASKS, SCALES, zero_shot_name
 
 
 @dataclass(frozen=True)
@@ -54,6 +54,8 @@ class Options:
     """Returns the section `zero_shot`; called only if the model needs it."""
     scale: float | Literal["whole"] | None = None
     """Of a model of `train.fallback`: see `WholeVideoTracker.scale`."""
+    short_side: int | None = None
+    long_side: int | None = None
 
 
 def make_segmenter(model: str | Path, device: torch.device, options: Options) -> Segmenter:
@@ -84,6 +86,12 @@ def _unrefined(model: str | Path, device: torch.device, options: Options) -> Seg
         path = model_file(Path(model))
         # With train.start_from naming a zero-shot model, the model file holds only that name.
         config = read_model_file(path, weights=False)[0]
+        if GIVEN_MASKS in config:
+            raise UserError(
+                f"{path} holds no weights: the last run scored the masks of "
+                f"{config[GIVEN_MASKS]['path']}",
+                "Name another model, or set train.start_from back and run `dvc repro`",
+            )
         name = zero_shot_name(config)
         if not name:
             network = _network(path, device, options)
@@ -124,6 +132,16 @@ def _trained_first(network: NetworkSegmenter, device: torch.device, options: Opt
     return Segmenter(model, model.description)
 
 
+def _input_size(config: dict[str, Any], options: Options) -> InputSize:
+    """Return the size that `options` ask for. A model of `train.fallback` has its own scales."""
+    trained = InputSize.from_config(config)
+    short = options.short_side or trained.short_side
+    long = options.long_side or round(trained.long_side * short / trained.short_side)
+    if FALLBACK in config or (short, long) == (trained.short_side, trained.long_side):
+        return trained
+    return UncachedSize(short, long, trained.resize_filter)
+
+
 def _network(path: Path, device: torch.device, options: Options) -> NetworkSegmenter:
     network, config = load_model(path)
     network = network.to(device)
@@ -131,7 +149,7 @@ def _network(path: Path, device: torch.device, options: Options) -> NetworkSegme
     predictor = Predictor(
         network,
         TextCache(network.text_encoder, device, fold=fold),
-        InputSize.from_config(config),
+        _input_size(config, options),
         pick_precision(options.precision, device),
         options.rule,
         options.threshold,

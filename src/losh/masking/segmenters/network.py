@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from losh.data.clips.samples import Sample
 from losh.masking.inference.predictor import Predictor, Rule
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.segmenters.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
@@ -40,6 +41,10 @@ class NetworkSegmenter(Segmenter):
     def network(self) -> NetworkSegmenter:
         """See Segmenter."""
         return self
+
+    def batches(self, wanted: SampleSet) -> list[list[Sample]]:
+        """See Segmenter."""
+        return self.predictor.batches(wanted.samples)[wanted.share]
 
     def annotated_frames(self, wanted: SampleSet) -> Predictions:
         """Predict the masks of all queries, as published; see `Predictor.windows`."""
@@ -96,7 +101,7 @@ def describe_training(config: dict[str, Any]) -> str:
     ):
         return (
             "trained on MovingShapes, generated clips of coloured moving shapes: it knows no "
-            "people, animals or things, and on real video it guesses"
+            "people, animals or everyday objects, and on real video it guesses"
         )
     if CHOOSES_FOR in config:
         return f"chooses the object for {config[CHOOSES_FOR]}; trained on {', '.join(kinds)}"

@@ -99,6 +99,10 @@ class Segmenter:
         """The trained network that finds the objects; None for a zero-shot model."""
         return None
 
+    def batches(self, wanted: SampleSet) -> list[list[Sample]]:
+        """Return the samples that `annotated_frames` predicts together, of this process."""
+        return wanted.by_video()
+
     def annotated_frames(self, wanted: SampleSet) -> Predictions:
         """Predict each sample's annotated frame, by tracking through its video's stored frames."""
         for samples in wanted.by_video():

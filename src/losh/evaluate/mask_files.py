@@ -1,0 +1,219 @@
+"""Masks as PNG files: their names by benchmark, and how they are written and read.
+
+Every expression has `VIDEO/EXPRESSION/FRAME.png`, as the scorers of Refer-YouTube-VOS and MeViS
+read it. DAVIS's scorer reads label maps instead, `SET/VIDEO/FRAME.png`.
+"""
+
+import io
+import unicodedata
+import zipfile
+import zlib
+from collections.abc import Iterable
+from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+from PIL import Image
+
+from losh.core.runtime.digests import files_below, remembered
+from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
+from losh.errors import UserError, reason
+
+MASKS_ZIP = "masks.zip"
+"""In data/evaluate/D, with `evaluate.write_masks`."""
+LAYOUT = "VIDEO/EXPRESSION/FRAME.png"
+_FOLDERS = {"youtube_vos": "Annotations/", "davis": "expressions/"}
+_PALETTE = [label * step % 256 for label in range(256) for step in (203, 89, 47)]
+_UNREADABLE = (
+    *(OSError, EOFError, RuntimeError, SyntaxError, ValueError),
+    *(zipfile.BadZipFile, zlib.error, Image.DecompressionBombError),
+)
+
+
+@dataclass(frozen=True)
+class MaskNames:
+    """The file names of one dataset's masks.
+
+    A `row` is anything with `video`, `expression_set` and `expression_id`; `t` counts from 0.
+    """
+
+    index: dict[str, Any]
+    """Of the dataset's stored frames."""
+
+    @property
+    def folder(self) -> str:
+        """The folder above the videos in a written zip, with its slash."""
+        return "" if self.index["kind"] == "folder" else _FOLDERS.get(self.index["protocol"], "")
+
+    def expression(self, row: Any) -> str:
+        """Return VIDEO/EXPRESSION. Only DAVIS numbers the expressions of each set anew."""
+        if self.index["protocol"] == "davis" and row.expression_set:
+            return f"{row.video}/{row.expression_set}_{row.expression_id}"
+        return f"{row.video}/{row.expression_id}"
+
+    def frame(self, video: str, t: int) -> str:
+        """Return the name of a frame's picture, or else that of its annotation's file."""
+        if names := self.index["videos"][video]["frame_names"]:
+            return names[t]
+        counts_from_one = self.index["protocol"] == "a2d" and self.index["kind"] != "folder"
+        return f"{t + 1 if counts_from_one else t:05d}"
+
+    def mask(self, row: Any, t: int) -> str:
+        """Return the name of an expression's mask, without `folder`."""
+        return f"{self.expression(row)}/{self.frame(row.video, t)}.png"
+
+    def label_map(self, expression_set: str, video: str, t: int) -> str:
+        """Return the name of one of DAVIS's label maps."""
+        return f"{expression_set}/{video}/{self.frame(video, t)}.png"
+
+
+def mask_png(mask: np.ndarray) -> bytes:
+    """Encode a mask, bool [H, W], as an 8-bit grey PNG of 0 and 255."""
+    # Run lengths suit masks: smaller than level 6's, and faster. Both are given, lest another
+    # OpenCV's defaults change the bytes.
+    options = [cv2.IMWRITE_PNG_COMPRESSION, 1, cv2.IMWRITE_PNG_STRATEGY]
+    options.append(cv2.IMWRITE_PNG_STRATEGY_RLE)
+    return cv2.imencode(".png", mask.astype(np.uint8) * 255, options)[1].tobytes()
+
+
+def label_png(labels: np.ndarray) -> bytes:
+    """Encode a label map, uint8 [H, W], as an indexed PNG."""
+    image, file = Image.fromarray(labels), io.BytesIO()
+    image.putpalette(_PALETTE)
+    image.save(file, "PNG")
+    return file.getvalue()
+
+
+@dataclass(frozen=True)
+class Submission:
+    """The zip that a benchmark's server takes: `<folder><video>/<expression>/<frame>.png`."""
+
+    archive: zipfile.ZipFile
+    folder: str
+    """Above the videos, with its slash; empty where they lie at the top level."""
+
+    def add(self, video: str, expression: str, frame: str, mask: np.ndarray) -> None:
+        """Add the mask (bool `[H, W]`) of one frame."""
+        self.add_png(f"{video}/{expression}/{frame}.png", mask_png(mask))
+
+    def add_png(self, name: str, data: bytes) -> None:
+        """Add a mask that is already encoded, by its name below `folder`."""
+        add_to_zip(self.archive, f"{self.folder}{name}", data)
+
+
+def merge_submissions(parts: Iterable[Path], path: Path) -> None:
+    """Join the PNG files of any number of zips into one, ordered by name, one entry at a time."""
+    opened = lru_cache(maxsize=64)(zipfile.ZipFile)  # a process may not open thousands of files
+    sources = {name: part for part in parts for name in opened(part).namelist()}
+    with atomic_write(path) as whole, zipfile.ZipFile(whole, "w") as target:
+        for name in sorted(name for name in sources if name.endswith(".png")):
+            add_to_zip(target, name, opened(sources[name]).read(name))
+    opened.cache_clear()
+
+
+def masks_digest(path: Path) -> str:
+    """Digest a zip or folder of masks; only files that may have changed are read again."""
+    with remembered(path) as digests:
+        return digests.of(files_below(path, ["."]))
+
+
+class MaskFiles:
+    """The PNG files of a folder or zip, found by the end of their paths.
+
+    Any folders may lie above them, such as `Annotations/`.
+
+    Args:
+        dataset: if a folder of this name lies above videos, only its files count.
+
+    Raises:
+        UserError: the zip cannot be read, or there is no PNG file.
+    """
+
+    def __init__(self, path: Path, dataset: str = "") -> None:
+        self.path, self._zips = path, None if path.is_dir() else OpenFiles(zipfile.ZipFile)
+        try:
+            if self._zips:
+                names = self._zips.get(path).namelist()
+            else:
+                names = [name.removeprefix("./") for name, _ in files_below(path, ["."])]
+        except _UNREADABLE as error:
+            what = f"{path} cannot be read as a zip ({reason(error)})"
+            raise UserError(what, "Copy it again, or name the unpacked folder") from None
+        names = [name for name in names if name.lower().endswith(".png")]
+        if not names:
+            raise UserError(f"{path} holds no PNG file", f"Name a model file, or masks as {LAYOUT}")
+        self.names = [name for name in names if dataset in _parts_of(name)[:-3]] or names
+        self._by_end: dict[tuple[str, ...], list[str]] = {}
+        for name in self.names:
+            self._by_end.setdefault(_parts_of(name)[-3:], []).append(name)
+
+    def mentions(self, videos: Iterable[str]) -> bool:
+        """Whether a folder or file has the name of one of these videos."""
+        parts = {part for name in self.names for part in _parts_of(name)}
+        return any(_parts_of(f"{video}.png")[-1] in parts for video in videos)
+
+    def find(self, name: str) -> str | None:
+        """Return the file whose path ends with `name`, if there is one.
+
+        Raises:
+            UserError: there are several.
+        """
+        end = _parts_of(name)
+        found = [x for x in self._by_end.get(end[-3:], ()) if _parts_of(x)[-len(end) :] == end]
+        if len(found) > 1:
+            raise UserError(
+                f"{self.path} holds one mask twice, as {found[0]} and {found[1]}",
+                "Name the folder of one method's masks",
+            )
+        return found[0] if found else None
+
+    def mask(self, name: str, size: tuple[int, int]) -> np.ndarray:
+        """Read a mask, bool [H, W]: all that is not 0, black or transparent.
+
+        Raises:
+            UserError: as `pixels`, or the file holds probabilities or several labels.
+        """
+        pixels = self.pixels(name, size).reshape(*size, -1)
+        if pixels.shape[2] in (2, 4):
+            pixels = pixels[..., :-1] if pixels[..., -1].all() else pixels[..., -1:]
+        mask = np.asarray(pixels.any(axis=2))
+        values = pixels[mask]
+        if (values != values[:1]).any():
+            raise UserError(
+                f"{self.path}: {name} is not a binary mask: it has several values besides 0",
+                "Threshold it, and save 0 for the background and 255 for the object",
+            )
+        return mask
+
+    def pixels(self, name: str, size: tuple[int, int]) -> np.ndarray:
+        """Read a file's values, of an indexed PNG the indices: [H, W] or [H, W, channels].
+
+        Raises:
+            UserError: it is missing, damaged, or not of `size` (H, W).
+        """
+        if (file := self.find(name)) is None:
+            raise UserError(f"{self.path} lacks {name}")
+        try:
+            if self._zips:
+                data = self._zips.get(self.path).read(file)
+            else:
+                data = (self.path / file).read_bytes()
+            with Image.open(io.BytesIO(data), formats=["PNG"]) as image:
+                if (image.height, image.width) != tuple(size):
+                    raise UserError(
+                        f"{self.path}: {file} is {image.width} x {image.height} px, but its "
+                        f"annotation is {size[1]} x {size[0]}",
+                        "Save the masks at the annotation's size",
+                    )
+                return np.asarray(image.convert("L") if image.mode == "1" else image)
+        except _UNREADABLE:
+            what = f"{self.path}: {file} cannot be read as a PNG file"
+            raise UserError(what, "Save or copy it again") from None
+
+
+def _parts_of(name: str) -> tuple[str, ...]:
+    """Split a PNG file's path, without its suffix; zips of Windows and macOS spell it otherwise."""
+    return tuple(unicodedata.normalize("NFC", name[: -len(".png")]).replace("\\", "/").split("/"))

@@ -1,0 +1,130 @@
+"""Write an evaluation's result to metrics/ and data/evaluate/."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import fields
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+
+from losh.core.media.stores import FrameStore
+from losh.core.runtime.files import write_csv, write_json
+from losh.core.runtime.spreadsheets import write_table
+from losh.data.identity import name_samples
+from losh.evaluate.bootstrap import read_table, score_intervals
+from losh.evaluate.cases import write_cases
+from losh.evaluate.main_scores import LOWERED, VARIANT, main_scores
+from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
+from losh.masking.inference.cached import UncachedSize
+
+
+def write_result(
+    setup: EvaluationSetup, result: Result, name: str, metrics: Path
+) -> dict[str, Any]:
+    """Write the scores, tables, plots and pictures of dataset `name`; return the scores."""
+    for why in result.skipped[:10]:
+        print(f"skipped: {why}")
+    overlaps = [row.overlap for row in result.rows if row.overlap is not None]
+    scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
+    scores |= _marks(setup, result.rows)
+    scores["scored_samples"] = _name_scored(setup.store, result.rows)
+    table = setup.out / "expressions.csv"
+    write_rows(table, result.rows)
+    intervals = {
+        key: {"low": low, "high": high}
+        for key, (low, high) in score_intervals(
+            read_table(table), pd.json_normalize(scores).columns
+        ).items()
+    }
+    write_json(setup.out / "intervals.json", rounded(intervals))
+    for key, interval in intervals.items():
+        *sections, score = key.split(".")
+        if score in (
+            "mean_iou",
+            "box_accuracy",
+        ):  # in metrics/ too, for `losh summary` and `dvc metrics`
+            part = scores
+            for section in sections:
+                part = part[section]
+            part[f"{score}_interval"] = interval
+    write_plots(metrics / "plots" / name, overlaps)
+    write_cases(setup, result.rows)
+    summary = rounded(scores)
+    write_json(metrics / "eval" / f"{name}.json", summary)
+    write_json(metrics / "main" / f"{name}.json", main_scores(name, summary))
+    return summary
+
+
+def _marks(setup: EvaluationSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+    """Say where the scores are not those of model.safetensors as it was trained."""
+    epoch, changes = setup.params.epoch, []
+    if epoch and not setup.given:
+        changes.append("the last epoch" if epoch == "last" else f"epoch {epoch}")
+    network = setup.model.network if setup.model else None
+    if network and isinstance(size := network.predictor.input_size, UncachedSize):
+        changes.append(f"an input of {size.short_side} by at most {size.long_side} px")
+    marks = {VARIANT: " and ".join(changes)} if changes else {}
+    if videos := {row.video for row in rows if row.lowered_to}:
+        marks[LOWERED] = f"memory ran out for {len(videos)} video(s), which were read in parts"
+    return marks
+
+
+def _name_scored(store: FrameStore, rows: Iterable[ExpressionRow]) -> dict[str, str]:
+    """Return split -> the name of its scored samples."""
+    splits: dict[str, list[tuple[str, ...]]] = {}
+    for row in rows:
+        if row.overlap is not None:
+            sample = row.video, row.expression_set, row.instance, row.text, str(row.frame)
+            splits.setdefault(row.split or store.videos[row.video]["split"], []).append(sample)
+    return {split: name_samples(store, samples, "sample") for split, samples in splits.items()}
+
+
+def rounded(value: Any) -> Any:
+    """Round the floats of nested mappings to DIGITS."""
+    if isinstance(value, dict):
+        return {key: rounded(item) for key, item in value.items()}
+    return round(value, DIGITS) if isinstance(value, float) else value
+
+
+def write_rows(path: Path, rows: Iterable[ExpressionRow]) -> None:
+    """Write the table as CSV, ordered by key: the same rows in any order give the same bytes."""
+    names = [column.name for column in fields(ExpressionRow)]
+    rows = list(rows)
+    columns = names[: names.index("box_iou")]
+    optional = names[len(columns) : names.index("found")]
+    columns += [name for name in optional if any(getattr(row, name) is not None for row in rows)]
+    table = [
+        [_cell(getattr(row, name)) for name in columns]
+        for row in sorted(rows, key=lambda row: row.key)
+    ]
+    write_table(path, table, columns)
+
+
+def write_plots(folder: Path, overlaps: Sequence[float]) -> None:
+    """Write `precision.csv` and `iou_histogram.csv`, the data of `dvc plots`.
+
+    Columns: `threshold,precision` (0.50 ... 0.95, strictly greater) and `iou,count`. Without a
+    sample the files have no rows: DVC expects the files.
+
+    Args:
+        folder: where to.
+        overlaps: IoU (or J) of each sample, 0 to 1. `iou` is the middle of a bin of width 0.05
+            that includes its lower end; the last one includes 1 too.
+    """
+    values = np.array(overlaps, np.float64)
+    precision, histogram = [], []
+    if len(values):
+        thresholds = [percent / 100 for percent in range(50, 100, 5)]
+        precision = [[f"{t:.2f}", _cell(float(np.mean(values > t)))] for t in thresholds]
+        counts, edges = np.histogram(values, np.arange(21) / 20)
+        middles = (edges[:-1] + edges[1:]) / 2
+        histogram = [[f"{iou:.3f}", n] for iou, n in zip(middles, counts, strict=True)]
+    write_csv(folder / "precision.csv", precision, ["threshold", "precision"])
+    write_csv(folder / "iou_histogram.csv", histogram, ["iou", "count"])
+
+
+def _cell(value: Any) -> Any:
+    if isinstance(value, bool):
+        return int(value)
+    return f"{value:.6f}" if isinstance(value, float) else value

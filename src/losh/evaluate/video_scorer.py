@@ -1,0 +1,264 @@
+"""Score expressions over whole videos, frame by frame, and keep each finished video."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import pandas as pd
+
+from losh.core.media.stores import FrameStore
+from losh.core.media.videos import SomeFrames, StoredVideo
+from losh.core.runtime.progress import Progress
+from losh.errors import UserError
+from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
+from losh.evaluate.finished import Part
+from losh.evaluate.instances import InstanceCounts
+from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
+from losh.evaluate.setup import (
+    EvaluationSetup,
+    ExpressionRow,
+    Result,
+    ShownMask,
+    encode,
+)
+from losh.masking.inference.interface import TrackedObject, Tracker
+from losh.masking.inference.overlap import Overlap
+from losh.masking.inference.shorter_chunks import within_memory
+from losh.networks.losh.structures import size_of
+
+if TYPE_CHECKING:
+    from losh.evaluate.outcomes import FirstOutlines
+
+
+class _Annotation:
+    """The stored masks of an annotated frame."""
+
+    def __init__(self, store: FrameStore, video: str, t: int) -> None:
+        self.stored = store.annotation(video, t)
+        self.mask, self.void = self.stored.mask, self.stored.void()
+
+
+@dataclass
+class _Track:
+    """An expression and its scores in the frames so far."""
+
+    row: Any
+    """Of the table of expressions."""
+    scores: list[float] = field(default_factory=list)
+    """The model's, of every frame."""
+    jfs: list[JF] = field(default_factory=list)
+    """Of the annotated frames."""
+    moments: list[tuple[bool, bool]] = field(default_factory=list)
+    """Of these: (the object is visible, a mask is predicted)."""
+    shown: ShownMask | None = None
+    outlines: FirstOutlines | None = None
+    first: ShownMask | None = None
+    worst: ShownMask | None = None
+    """With `outlines`: the masks where the track starts, and where J&F is lowest."""
+
+
+@dataclass
+class VideoScorer:
+    """Scores expressions over whole videos by J and F, and collects what else is set."""
+
+    setup: EvaluationSetup
+    submission: Submission | None = None
+    """Gets the masks of every frame for the expressions that are `submitted`."""
+    overlap: Overlap | None = None
+    """Gets each frame that shows the object."""
+    objects: list[tuple[str, JF]] | None = None
+    """Gets the scores of DAVIS's objects, each with its expression set."""
+    explains: bool = False
+    """Whether rows get their video's number of objects and, from stored candidates, their kind."""
+    instances: InstanceCounts | None = None
+    """Gets each annotated frame."""
+
+    def score(self, expressions: pd.DataFrame) -> Result:
+        """Score videos, shared out over the processes; without metrics yet.
+
+        A video whose stored frames or masks cannot be read is an error. With on_error `skip` each
+        of its expressions is counted in `skipped`, and neither scored nor submitted.
+        """
+        store, processes, result = self.setup.store, self.setup.processes, Result()
+        skips = self.setup.params.on_error == "skip"
+        if given := self.setup.given:
+            given.expect_videos(expressions, is_davis=self.objects is not None)
+        groups = list(expressions.groupby(["expression_set", "video"]))
+        mine = groups[processes.rank :: processes.world]
+        objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
+        title, hidden = f"evaluate {store.index['name']}", not processes.is_main
+        for (_, video), table in Progress(mine, desc=title, unit="video", disable=hidden):
+            rows = list(table.itertuples())
+            try:
+                scored = self._collect(self._part(video, rows), rows)
+                result.rows += [replace(row, objects=objects.get(video)) for row in scored]
+            except UserError as error:
+                if not skips:
+                    raise
+                result.skipped += [
+                    f"{video}, expression {row.expression_set} {row.expression_id}: {error}"
+                    for row in rows
+                ]
+        return Result.joined(processes.gather(result))
+
+    def _part(self, video: str, rows: list[Any]) -> Part:
+        """Score the expressions of one set on a video, unless a stopped run has."""
+        key = video, rows[0].expression_set, [(row.split, row.expression_id) for row in rows]
+        if part := self.setup.finished.read(key):
+            return part
+        frames = len(self.setup.store.videos[video]["stored"])
+        part, chunk = within_memory(
+            lambda tracker: _OneVideo(self, video, rows).score(tracker), self.setup.tracker, frames
+        )
+        if chunk:
+            print(
+                f"note: memory ran out for {video}, so its {frames} frames are read {chunk} at a "
+                "time. That can change its scores; evaluate.chunk sets one length for all videos"
+            )
+            part.scores["rows"] = [row | {"lowered_to": chunk} for row in part.scores["rows"]]
+        self.setup.finished.write(key, part)
+        return part
+
+    def _collect(self, part: Part, rows: list[Any]) -> list[ExpressionRow]:
+        """Add a video to all that is collected; return its scored rows."""
+        if self.submission is not None:
+            names = MaskNames(self.setup.store.index)
+            submitted = {names.folder + names.expression(row) for row in rows if row.submitted}
+            for name, data in part.masks.items():
+                if name.rpartition("/")[0] in submitted:
+                    self.submission.add_png(name.removeprefix(names.folder), data)
+        if self.overlap is not None:
+            self.overlap.merge(Overlap(part.scores["areas"]))
+        if self.objects is not None:
+            self.objects += [(rows[0].expression_set, (j, f)) for j, f in part.scores["objects"]]
+        if self.instances is not None:
+            self.instances.count(*part.scores["instances"])
+        return [ExpressionRow.from_json(row) for row in part.scores["rows"]]
+
+
+class _OneVideo:
+    """One try at a video. It collects by itself, so a try that fails adds nothing to the scores."""
+
+    def __init__(self, scorer: VideoScorer, video: str, rows: list[Any]) -> None:
+        self.scorer, self.setup, self.video, self.rows = scorer, scorer.setup, video, rows
+        self.names, self.masks = MaskNames(self.setup.store.index), dict[str, bytes]()
+        self.overlap = Overlap()
+        self.instances = InstanceCounts(
+            scorer.instances.sentences if scorer.instances else frozenset()
+        )
+
+    def score(self, tracker: Tracker) -> Part:
+        """Track and score all rows together; the masks of a frame are read once."""
+        store, video, given = self.setup.store, self.video, self.setup.given
+        tracks = [_Track(row) for row in self.rows]
+        annotated, davis = store.videos[video]["annotated"], None
+        if self.scorer.objects is not None and (given is None or given.has_label_maps):
+            first = store.masks(video, annotated[0])
+            davis = UnsupervisedVideo(len(tracks), [name for name, m in first.items() if m.any()])
+        stored = SomeFrames(store, video, annotated) if given else StoredVideo(store, video)
+        with closing(self._start(tracker, stored, tracks)) as tracked:
+            for t, (_, found) in zip(stored.indices, tracked, strict=False):
+                truth = _Annotation(store, video, t) if t in annotated else None
+                for track, tracked_object in zip(tracks, found, strict=True):
+                    self._score_frame(t, track, tracked_object, truth)
+                if davis is not None and truth is not None:
+                    truths = np.stack([truth.mask(name) for name in davis.instances])
+                    davis.add(self._labels(t, found, truth.stored.size), truths, truth.void)
+        scores = {
+            "rows": [_row_of(video, track).as_json() for track in tracks],
+            "areas": self.overlap.areas,
+            "objects": davis.scores() if davis else [],
+            "instances": [self.instances.matched, self.instances.missed, self.instances.false],
+        }
+        return Part(scores, self.masks)
+
+    def _labels(self, t: int, found: list[TrackedObject], size: tuple[int, int]) -> np.ndarray:
+        """Return DAVIS's label map of a frame, and write it if masks are wanted."""
+        if given := self.setup.given:
+            labels = given.labels(self.rows, t, size)
+        else:
+            pairs = sorted(zip(self.rows, found, strict=True), key=lambda p: int(p[0].instance))
+            labels = label_map(np.stack([one.probability(size) for _, one in pairs]))
+        if self.setup.params.write_masks:
+            name = self.names.label_map(self.rows[0].expression_set, self.video, t)
+            self.masks[name] = label_png(labels)
+        return labels
+
+    def _start(self, tracker: Any, video: StoredVideo, tracks: list[_Track]) -> Generator:
+        """Start the tracker; one of stored candidates also tells the tracks what it chose among."""
+        if given := self.setup.given:
+            return given.objects(video, self.rows)
+        sentences = [(track.row.text, track.row.short_text) for track in tracks]
+        if not (self.scorer.explains and hasattr(tracker, "choices")):
+            return tracker.start(video, sentences)
+        from losh.evaluate.outcomes import FirstOutlines  # imports the candidates
+
+        choices = tracker.choices(video, sentences)
+        for track, choice in zip(tracks, choices, strict=True):
+            track.outlines = FirstOutlines(choice)
+        return tracker.replay(video, choices)
+
+    def _score_frame(
+        self, t: int, track: _Track, found: TrackedObject, truth: _Annotation | None
+    ) -> None:
+        row, index = track.row, self.setup.store.videos[self.video]
+        if not self.setup.given:
+            track.scores.append(found.score)
+        is_written = self.setup.params.write_masks or (self.scorer.submission and row.submitted)
+        if truth is not None and row.instance:
+            true, void, annotated = truth.mask(row.instance), truth.void, index["annotated"]
+            predicted = found.mask(size_of(void.shape))
+            track.jfs.append(j_and_f(predicted, true, void))
+            track.moments.append((bool(true.any()), bool(predicted.any())))
+            members = index.get("unions", {}).get(row.instance, [row.instance])
+            self.instances.add(row.text, found, truth.stored, members)
+            if self.scorer.overlap is not None and true.any():
+                name = f"{self.video}/{row.expression_id}/{t}"
+                self.overlap.add(name, predicted & ~void, true & ~void)
+            if t == annotated[len(annotated) // 2]:
+                streams = self.setup.encoded_streams(found.stream_masks(size_of(void.shape)))
+                track.shown = ShownMask(t, encode(predicted[None])[0], streams)
+            if track.outlines is not None:
+                track.outlines.add(t, true, void)
+                if t == track.outlines.start:
+                    track.first = ShownMask(t, encode(predicted[None])[0], {})
+                if min(track.jfs, key=sum) is track.jfs[-1]:
+                    track.worst = ShownMask(t, encode(predicted[None])[0], {})
+        elif is_written:
+            predicted = found.mask((index["height"], index["width"]))
+        if is_written:
+            self.masks[self.names.folder + self.names.mask(row, t)] = mask_png(predicted)
+
+
+def _row_of(video: str, track: _Track) -> ExpressionRow:
+    row, means = track.row, mean_scores(track.jfs) if track.jfs else {}
+    either, overlaps = sum(map(any, track.moments)), zip(track.jfs, track.moments, strict=True)
+    outlines = track.outlines if means else None
+    kind = outlines.kind(means["j_and_f"]) if outlines else ""
+    return ExpressionRow(
+        video,
+        row.expression_set,
+        row.expression_id,
+        row.instance,
+        None,
+        len(track.jfs),
+        row.text,
+        row.short_text,
+        float(np.mean(track.scores)) if track.scores else None,
+        j=means.get("j"),
+        f=means.get("f"),
+        j_and_f=means.get("j_and_f"),
+        kind=kind,
+        split=row.split,
+        first_iou=outlines.first_iou if outlines else None,
+        best_iou=outlines.best_iou if outlines else None,
+        found=any(seen for _, seen in track.moments),
+        t_iou=sum(map(all, track.moments)) / either if either else 1.0,
+        v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,
+        shown=track.shown,
+        telling=track.worst if kind in ("good", "lost") else track.first or track.worst,
+    )
