@@ -12,12 +12,7 @@ from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
-from losh.data.clips.samples import (
-    Sample,
-    group_samples,
-    read_expressions,
-    without_copies,
-)
+from losh.data.clips.samples import Sample, group_samples, read_expressions, without_copies
 from losh.data.validation import valid_videos
 from losh.masking.inference.cached import open_features
 from losh.masking.inference.overlap import Overlap
@@ -27,14 +22,8 @@ from losh.networks.losh.header import FINE_TUNED
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.clip_task import ClipTask
-from losh.train.inputs import (
-    load_train_samples,
-    load_validation,
-    read_sentences,
-    start_file,
-    start_from,
-    without_held_out,
-)
+from losh.train.inputs import load_train_samples, load_validation, read_sentences, without_held_out
+from losh.train.start_weights import start_file, start_from
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""

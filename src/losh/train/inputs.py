@@ -37,12 +37,7 @@ from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import SentenceFeatures
 from losh.short_text.sides import mirror_words
 from losh.train.curves import draw_curves, write_empty_curves
-from losh.train.start_weights import ADVICE as ADVICE
-from losh.train.start_weights import EMBEDDED_NAME as EMBEDDED_NAME
-from losh.train.start_weights import PARTS_OF_LOSH as PARTS_OF_LOSH
-from losh.train.start_weights import embedded_misfit as embedded_misfit
-from losh.train.start_weights import start_file as start_file
-from losh.train.start_weights import start_from as start_from
+from losh.train.start_weights import start_file
 
 BATCH = 64
 """Sentences encoded at once. The last bits of a sentence's features depend on its batch, so the

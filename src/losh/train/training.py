@@ -13,24 +13,11 @@ import torch
 from losh.bases import training_class
 from losh.bases.task import OwnTraining
 from losh.core.params import Params, TrainParams
-from losh.core.runtime.distributed import (
-    Processes,
-    Restart,
-    require_shared_folder,
-    start,
-    stop,
-)
+from losh.core.runtime.distributed import Processes, Restart, require_shared_folder, start, stop
 from losh.core.runtime.files import link, resolve_in_repo, write_json
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import (
-    SCRATCH,
-    fingerprint,
-    keep_newest,
-    locked,
-    prune,
-    stage_files,
-)
+from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest, locked, prune, stage_files
 from losh.data.clips.batches import GlobalBatches
 from losh.data.identity import name_training_data
 from losh.data.validation import VALID
@@ -38,11 +25,8 @@ from losh.errors import UserError, memory_advice
 from losh.train.clip_training import ClipTraining
 from losh.train.continuation import continue_earlier
 from losh.train.curves import draw_curves, write_curves
-from losh.train.inputs import (
-    embedded_misfit,
-    take_model,
-    training_inputs,
-)
+from losh.train.inputs import take_model, training_inputs
+from losh.train.start_weights import embedded_misfit
 from losh.train.stopped import (
     BEST,
     LAST,
@@ -64,11 +48,7 @@ _LESS_MEMORY = (
 
 
 def train(
-    params: Params,
-    out: Path,
-    metrics: Path,
-    root: Path = Path("data"),
-    scratch: Path = SCRATCH,
+    params: Params, out: Path, metrics: Path, root: Path = Path("data"), scratch: Path = SCRATCH
 ) -> dict[str, Any]:
     """Train, or resume a stopped training; return the summary that train.json holds.
 
