@@ -13,6 +13,7 @@ import numpy as np
 import torch
 
 from losh.core.runtime import distributed
+from losh.core.runtime.progress import Progress
 from losh.data.clips import shared_memory
 from losh.data.clips.batches import load_batches
 from losh.errors import friendly
@@ -46,7 +47,7 @@ def work(which, mark):
     if which == "restart":  # stands for PyTorch's kill, 30 s later, of a rank that waits in NCCL
         signal.signal(signal.SIGTERM, lambda *_: os.kill(os.getpid(), signal.SIGKILL))
     with closing(load_batches(Clips(), [[0, 1, 2]] * 999, processes.device)) as batches:
-        for step, _ in enumerate(batches):
+        for step, _ in enumerate(Progress(batches, disable=True)):
             time.sleep(0.3)
             if step == 3 and processes.rank == 1:
                 mark.touch()

@@ -23,6 +23,7 @@ from typing import Any, NoReturn
 import torch
 import torch.distributed as dist
 import torch.multiprocessing as mp
+from tqdm import tqdm
 
 from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
 from losh.core.runtime.stage import recorded
@@ -323,6 +324,7 @@ def _end_with_launcher(rank: int) -> None:
 def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any) -> None:
     """Run `work` as process `rank` of a launch."""
     threading.Thread(target=_end_with_launcher, args=(rank,), daemon=True).start()
+    tqdm.set_lock(threading.RLock())  # its own is a semaphore, which a killed process would leak
     os.environ["RANK"] = os.environ["LOCAL_RANK"] = str(rank)
     keep_freed_memory()
     try:
