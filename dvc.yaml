@@ -432,8 +432,8 @@ stages:
         - src/losh/evaluate/main_scores.py
         - src/losh/evaluate/mask_files.py
         - src/losh/evaluate/oracles.py
-        - src/losh/evaluate/outputs.py
         - src/losh/evaluate/protocols.py
+        - src/losh/evaluate/result_files.py
         - src/losh/evaluate/setup.py
         - src/losh/evaluate/subset.py
         - src/losh/evaluate/untrained.py

@@ -46,6 +46,8 @@ FREE = (
     *("model.backbone.layers", "train.fallback", "train.steps_per_epoch", "evaluate.untrained"),
     "train.muon_learning_rate",  # null in the default: AdamW, as published
     "train.keep_every",  # only keeps more files
+    "evaluate.write_masks",  # only writes another file
+    *("evaluate.epoch", "evaluate.short_side", "evaluate.long_side"),  # null: as trained
     "train.scale",  # null: whole frames, as published
     "trial",  # null: the whole run
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),

@@ -29,12 +29,13 @@ from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.identity import code_identity, input_identity
 from losh.evaluate.main_scores import GIVEN
 from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
-from losh.evaluate.outputs import rounded as rounded
-from losh.evaluate.outputs import write_plots as write_plots
-from losh.evaluate.outputs import write_result
-from losh.evaluate.outputs import write_rows as write_rows
 from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
 from losh.evaluate.protocols import protocol_of
+from losh.evaluate.result_files import rounded as rounded
+from losh.evaluate.result_files import write_plots as write_plots
+from losh.evaluate.result_files import write_result
+from losh.evaluate.result_files import write_rows as write_rows
+from losh.evaluate.setup import DIGITS as DIGITS
 from losh.evaluate.setup import EvaluationSetup, Result
 from losh.evaluate.subset import marked
 from losh.evaluate.untrained import score_untrained
