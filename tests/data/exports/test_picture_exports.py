@@ -38,6 +38,9 @@ def imported(root):
         ("images/img_{}.png", "labels/mask_{}.tif"),
         ("p_images/w{}.png", "p_masks/w{}-label.png"),
         ("w{}/image.tif", "w{}/mask.tif"),
+        ("images/bottle_label_0{}.png", "masks/bottle_label_0{}.png"),
+        ("face_mask_{}.png", "face_mask_{}_masks.png"),
+        ("labels/images/seg{}.png", "labels/gt/seg{}.png"),
     ],
 )
 def test_label_images_find_their_pictures(tmp_path, capsys, picture, labels):
@@ -50,6 +53,15 @@ def test_label_images_find_their_pictures(tmp_path, capsys, picture, labels):
     assert said == (["every seed"],) * 5 and splits.count("test") == 1
     assert [*objects] == [[*encode_labels(one).values()] for one in STILLS]
     assert "picture without a label image (1)" in capsys.readouterr().err
+
+
+def test_a_picture_named_like_a_label_image_of_another_keeps_its_own(tmp_path):
+    for name, labels in zip(("jar_1", "jar_label_1"), STILLS, strict=False):
+        save(tmp_path / f"in/images/{name}.png", recorded(labels))
+        save(tmp_path / f"in/masks/{name}.png", labels)
+    import_masks("label-images", tmp_path / "in", tmp_path / "d")
+    found = [objects for *_, objects in imported(tmp_path / "d").values()]
+    assert found == [[*encode_labels(one).values()] for one in STILLS[:2]]
 
 
 def test_a_stack_keeps_its_ids_and_folders_name_the_splits(tmp_path):

@@ -40,10 +40,26 @@ def read_label_images(source: Path) -> Export:
     export = Export(source, is_of_classes=True)
     pictures: dict[tuple[str, ...], list[Path]] = defaultdict(list)
     labels: dict[tuple[str, ...], list[Path]] = defaultdict(list)
-    for file in export.files(*STILLS):
-        if not _BYPRODUCT.search(file.stem):
-            key, is_label = _key(file.relative_to(source.resolve()))
-            (labels if is_label else pictures)[key].append(file)
+    groups: dict[tuple[str, ...], dict[Path, int]] = defaultdict(dict)
+    keys = {
+        file: _key(file.relative_to(source.resolve()))
+        for file in export.files(*STILLS)
+        if not _BYPRODUCT.search(file.stem)
+    }
+    namesakes = defaultdict(set)
+    for file, (key, markers) in keys.items():
+        namesakes[key, file.stem].add(markers)
+    for file, (key, markers) in keys.items():
+        # A pair in images/ and masks/ keeps its name: bottle_label_01 is not bottle_01.
+        counts = namesakes[key, file.stem]
+        groups[(*key, file.stem) if len(counts) > 1 and min(counts) else key][file] = markers
+    paired = {key: min(one.values()) for key, one in groups.items() if len({*one.values()}) > 1}
+    usual = min(paired.values(), default=0)
+    for key, group in groups.items():
+        # A word that all of them have names what they show: images/bottle_label_01.png.
+        shared = paired.get(key, usual)
+        for file, markers in group.items():
+            (labels if markers > shared else pictures)[key].append(file)
     if not pictures.keys() & labels.keys():
         raise UserError(
             f"{source} holds no picture with a label image",
@@ -65,16 +81,20 @@ def read_label_images(source: Path) -> Export:
     return export
 
 
-def _key(path: Path) -> tuple[tuple[str, ...], bool]:
-    """Return what a picture and its label image have in common, and whether this is the latter."""
+def _key(path: Path) -> tuple[tuple[str, ...], int]:
+    """Return what a picture and its label image share, and the number of words such as "mask"."""
     folders = [one for one in path.parts[:-1] if not re.fullmatch(_PICTURES, one, re.I)]
     others = [one for one in folders if not re.fullmatch(_LABELS, one, re.I)]
     stem = path.stem.removesuffix(".ome")
     if re.fullmatch(f"{_LABELS}|{_PICTURES}", stem, re.I):  # well_1/image.tif, well_1/mask.tif
         stem = f"0_{stem}"
-    names = [*others, stem]
-    is_label = others != folders or any(map(_MARKED.search, names))
-    return tuple(_NEUTRAL.sub("", _MARKED.sub("", name)).lower() for name in names), is_label
+    names, markers = [], len(folders) - len(others)
+    for name in (*others, stem):
+        while found := _MARKED.search(name) or _NEUTRAL.search(name):
+            name = name[: found.start()] + name[found.end() :]
+            markers += found.re is _MARKED
+        names.append(name.lower())
+    return tuple(names), markers
 
 
 def _frames(export: Export, picture: Path, labels: Path) -> Iterator[Frame]:
