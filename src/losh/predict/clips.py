@@ -36,7 +36,7 @@ from losh.core.media.decoding import DEFAULT_RATE as DEFAULT_RATE
 from losh.core.media.pictures import Pictures, frame_count, is_raw, picture_notes
 from losh.core.media.resizing import resize_frame
 from losh.core.media.tiffs import is_tiff, open_tiff
-from losh.core.media.videos import frames_from, read_ahead
+from losh.core.media.videos import frames_from, read_ahead, unclipped_frames
 from losh.errors import UserError, reason
 from losh.predict.ranges import Bound, Range
 from losh.predict.seeking import NO_RATE, FrameIndex
@@ -203,6 +203,10 @@ class PictureFile(Clip):
                 yield Frame(image, t, 1, self._frame_name(t))
         except UserError as error:  # whose advice, if it has any, is for published files
             raise UserError(error.what, FIX * (str(error) != error.what)) from None
+
+    def unclipped(self, start: int = 0) -> Iterator[np.ndarray]:
+        """See `losh.core.media.videos.unclipped_frames`."""
+        return self._pictures.unclipped(range(start, self.count))
 
     def _frame_name(self, t: int) -> str:
         return ""
@@ -535,6 +539,11 @@ class ClipPart(Clip):
         """See Clip."""
         frames = frames_from(self.whole, self.first - self.whole.first + start)
         return islice(frames, max(0, self.count - start))
+
+    def unclipped(self, start: int = 0) -> Iterator[np.ndarray]:
+        """See `losh.core.media.videos.unclipped_frames`."""
+        images = unclipped_frames(self.whole, self.first - self.whole.first + start)
+        return islice(images, max(0, self.count - start))
 
     def times(self) -> Iterable[int]:
         """See Clip."""

@@ -81,11 +81,20 @@ def _top(values: np.ndarray, noise: float) -> float:
 
 def stretched(frame: np.ndarray, limits: np.ndarray) -> np.ndarray:
     """Return [H, W, C] as uint8 between `limits_of`; what is not a number is black."""
+    return _scaled(frame, limits).clip(0, 255).astype(np.uint8)
+
+
+def intensity(frame: np.ndarray, limits: np.ndarray) -> np.ndarray:
+    """Return the grey levels of `stretched`, neither clipped nor rounded: float32 [H, W]."""
+    values = _scaled(frame, limits).clip(-1e30, 1e30).astype(np.float32)
+    return cv2.cvtColor(values, cv2.COLOR_RGB2GRAY) if frame.shape[2] == 3 else values.mean(2)
+
+
+def _scaled(frame: np.ndarray, limits: np.ndarray) -> np.ndarray:
     low, high = limits.astype(np.result_type(frame, np.float32))
     scale = np.divide(256, high - low, out=np.zeros_like(low), where=high > low)
     with np.errstate(over="ignore", invalid="ignore"):
-        values = (frame - low) * scale
-    return np.nan_to_num(values, copy=False).clip(0, 255).astype(np.uint8)
+        return np.nan_to_num((frame - low) * scale, copy=False, posinf=255, neginf=0)
 
 
 def channel_colours(count: int) -> list[str]:

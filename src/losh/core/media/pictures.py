@@ -7,7 +7,7 @@ from pathlib import Path
 
 import numpy as np
 
-from losh.core.media.contrast import as_rgb, channel_colours, limits_of, stretched
+from losh.core.media.contrast import as_rgb, channel_colours, intensity, limits_of, stretched
 from losh.core.media.decoding import (
     DEEP,
     TRANSPARENT_NOTE,
@@ -96,10 +96,21 @@ class Pictures:
         """
         for frame, is_rgb in self._stored(times):
             if frame.dtype != np.uint8:
-                if _form(frame) not in self._limits:
-                    self._limits[_form(frame)] = limits_of(self._like(frame), is_rgb)
-                frame = stretched(frame, self._limits[_form(frame)])
+                frame = stretched(frame, self._limits_for(frame, is_rgb))
             yield as_rgb(frame)
+
+    def unclipped(self, times: Iterable[int]) -> Iterator[np.ndarray]:
+        """Yield as `read` does, but a frame of high bit depth as its `intensity`."""
+        for frame, is_rgb in self._stored(times):
+            if frame.dtype == np.uint8:
+                yield as_rgb(frame)
+            else:
+                yield intensity(frame, self._limits_for(frame, is_rgb))
+
+    def _limits_for(self, frame: np.ndarray, is_rgb: bool) -> np.ndarray:
+        if _form(frame) not in self._limits:
+            self._limits[_form(frame)] = limits_of(self._like(frame), is_rgb)
+        return self._limits[_form(frame)]
 
     def _like(self, frame: np.ndarray) -> Iterator[np.ndarray]:
         """Yield frames from all over the clip with this one's type and channels, or else itself."""

@@ -52,6 +52,16 @@ def frames_from(video: Video[F], start: int) -> Iterator[F]:
     return islice(frames(), start, None)
 
 
+def unclipped_frames(video: Video, start: int = 0) -> Iterator[np.ndarray]:
+    """Yield the images in which to measure brightness, from frame `start` on.
+
+    A source of high bit depth has a method `unclipped`, which gives float32 [H, W] grey levels.
+    """
+    if hasattr(video, "unclipped"):
+        return video.unclipped(start)
+    return (frame.image for frame in frames_from(video, start))
+
+
 def measures_of(video: Video) -> dict[type, Any]:
     """Return what has been measured of a video, by its type, so that no pass is made twice.
 
