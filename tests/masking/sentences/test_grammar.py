@@ -9,6 +9,7 @@ import pytest
 from losh.masking.sentences import grammar
 from losh.masking.sentences.grammar import parse
 from losh.masking.sentences.meaning import Not, Order, Phrase, Region, State
+from losh.masking.sentences.tokens import tokens_of
 from losh.predict.inverse import inverse_of
 
 
@@ -80,3 +81,84 @@ def test_any_words_are_read_and_an_unknown_one_is_never_lost():
         words = [rng.choice(rng.choice([known, frequent])) for _ in range(rng.randint(1, 9))]
         words.insert(rng.randint(1, len(words)), "zork")
         assert "zork" in str(parse(" ".join(["the", *words]))), words
+
+
+WORDINGS = """
+that speed up; behind the pin; at the start; initially; that start on the left; over time; by size;
+next largest; except the pin; not red or blue; shrinking; growing; fastest growing; changing size;
+of constant size; at rest; that appear; that vanish; falling; rising; swimming left;
+moving to the top; moving from the left; moving sideways; approaching the pin;
+moving towards the pin; moving fastest; in each row; in the top row; in the second column from the
+right; in the outer rows; in row 2; second from the left; second left to right; just to the left of
+the pin; above the pin; furthest left; left most; with the largest area; at the far left of the
+image; in the left two thirds; in the top and bottom corners; in a corner; on the diagonal;
+outermost;
+nearest to the pin; away from the pin; neighbours of the pin; in front; most isolated;
+touching the pin; inside the ring; in the same row as the pin; between the pins; of the two cells;
+of the same size as the pin; above average; medium; larger than the pin; second to last;
+second to fourth; number 3 from the left; all; everyone; those; in a group of pins
+"""
+
+
+def test_every_rule_and_each_of_its_named_parts_reads_some_sentence(monkeypatch):
+    unused = {(rule, name) for pattern, rule in grammar._RULES for name in (0, *pattern.groupindex)}
+    applies = grammar._Reader._applies
+
+    def recorded(self, draft, pattern, rule):
+        found = pattern.match(self.text, self.at)
+        if has_applied := applies(self, draft, pattern, rule):
+            unused.difference_update((rule, x) for x in (0, *pattern.groupindex) if found[x])
+        return has_applied
+
+    monkeypatch.setattr(grammar._Reader, "_applies", recorded)
+    grammar.reading_of.cache_clear()
+    for wording in WORDINGS.split(";"):
+        parse(f"the cells {wording}")
+    assert not unused
+
+
+def test_no_rule_waits_for_a_word_that_tokens_never_have():
+    for pattern, rule in grammar._RULES:
+        for word in {*re.findall("[a-z]{2,}", re.sub(r"\?P<\w+>", "", pattern.pattern))}:
+            assert word in [one.plain for one in tokens_of(f"the cell {word}")], rule
+
+
+@pytest.mark.parametrize("way", ["left", "right", "up", "down"])
+def test_a_direction_may_be_joined_to_moving(way):
+    assert State(f"moving {way}") in parse(f"{way}-moving cells").phrases[0].conditions
+
+
+@pytest.mark.parametrize(
+    "sentence",
+    [
+        "cells touching the left edge",
+        "cells not touching the border",
+        "cells overlapping the largest cell",
+        "cell nearest the needle",
+        "cells next to the needle",
+        "cells inside the ring",
+        "cells on the edge",
+        "all cells but the largest",
+        "largest of the moving cells",
+        "leftmost cell in the first frame",
+    ],
+)
+def test_a_missing_article_changes_nothing(sentence):
+    assert parse(sentence.replace("the ", "")) == parse(sentence)
+
+
+@pytest.mark.parametrize("name", ["part", "corner", "label", "light", "bearing", "end cap", "clip"])
+@pytest.mark.parametrize(
+    "sentence",
+    [
+        "the leftmost cell",
+        "cell on the left",
+        "the brightest cell in the clip",
+        "the cells in the top left corner",
+        "two cells in the lower part of the frame",
+        "the bolt touching the top cell",
+    ],
+)
+def test_a_trained_name_is_read_like_any_noun(name, sentence):
+    read = parse(sentence.replace("cell", name), names=[name])
+    assert str(read) == str(parse(sentence)).replace("cell", name)

@@ -71,6 +71,8 @@ class Draft:
     """Whether describing words have followed the noun."""
     denies: bool = False
     """Whether a "not" waits for what it denies."""
+    negation: tuple[int, int] = 0, 0
+    """Where that word stands."""
     joint: str = ""
     """An "and", "or" or "," that waits for what it joins."""
     verb: str = ""
@@ -116,6 +118,9 @@ class Draft:
                 self.picks[-1].order = last.order
                 self.picks.append(Pick(order))
                 return
+            are_states = any(isinstance(one, State) for one in (last.condition, condition))
+            if joint == "and" and self.is_past_noun and (are_states or self.picks[0].order):
+                self.doubts.append(f'"{last.condition}" and "{condition}" is taken for either')
             condition, order = Either(self.clauses.pop().condition, condition), None
         elif last and joint == "and" and _are_places(last.condition, condition):
             self.doubts.append('"and" is taken for what lies in both places; "or" gives either')

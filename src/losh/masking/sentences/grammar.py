@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import lru_cache
+from typing import NamedTuple
 
 from losh.masking.sentences.drafts import Draft, Pick
 from losh.masking.sentences.meaning import (
@@ -38,6 +39,8 @@ DEEPEST = 6
 SIDES = {"left": ("x", -1), "right": ("x", 1), "top": ("y", -1), "bottom": ("y", 1)}
 SIDES |= {"up": SIDES["top"], "down": SIDES["bottom"]}
 MOVING = State("moving")
+REGIONS = word_set("part portion region area section")
+"""Nouns for a part of the frame, or for the subject of a sentence that has no other."""
 _HEADINGS = {"top": "up", "bottom": "down", "leftward": "left", "rightward": "right"}
 _QUANTITIES = {"area": "size", "diameter": "size", "radius": "size", "velocity": "speed"}
 _QUANTITIES |= {
@@ -51,8 +54,9 @@ _SHARES = {"half": 1 / 2, "halves": 1 / 2, "quadrant": 1 / 2, "quadrants": 1 / 2
 _SHARES |= {"thirds": 1 / 3, "quarter": 1 / 4, "quarters": 1 / 4}
 _IDLE = lists.AUXILIARIES | word_set(
     "the a an this his her its their my your our some it very really also only just please thanks "
-    "clearly visible located situated positioned placed found shown seen currently exactly overall "
-    "in on at of with to by for from as quite relatively single individual sized shape shaped"
+    "clearly visible located situated positioned placed found shown seen present there exactly "
+    "in on at of with to by for from as quite relatively single individual sized shape shaped "
+    "overall"
 )
 _PLURAL = word_set("are were do have move grow shrink stay remain go fall rise lie touch get drift")
 _FUNCTION = (
@@ -71,7 +75,7 @@ _SPOT = (
     rf"|middle (?:of the )?(?:left|right|top|bottom)|{_S}) (?!rows? |columns? )"
     r"(?:hand (?=side|corner|edge|half|one))?"
 )
-_PART = rf"(?:{any_of(_SHARES)}|sides?|edge|corners?|part|portion|region|area|section|end)"
+_PART = rf"(?:{any_of(_SHARES)}|sides?|edge|corners?|{any_of(REGIONS)}|end)"
 _AT = r"(?:(?:in|on|at|to|towards|within|inside|from|of|along) )?(?:the )?"
 _FRAME = rf"(?:the |this )?(?:whole |entire )?(?:{any_of(lists.PICTURE)}|field of view|view|grid) "
 _DET = r"(?:the|an?|all|every|each|both|any|those|these|another) "
@@ -80,6 +84,7 @@ _LINES = r"(?:the )?(?:\S+ ){0,3}(?:rows?|columns?) "
 _NO_THING = rf"(?!(?:side )?of (?!{_FRAME}))"
 _BECOMES = r"(?:gets?|getting|got|becom\w+|became|grow\w*|grew) "
 _MOVES = r"(?:mov(?:es?|ed|ing)|go(?:es|ing)?|went|travel\w*|drift(?:s|ed|ing)|heading|in motion) "
+_HAS_CHANGED = r"\b(?:moved|went|travell?ed|drifted|grown|grew|expanded|shr[au]nk|got|became) "
 _WAY = (
     rf"(?:directly |fast |slow )?(?:(?:(?:from|to) (?:the )?)?(?:{_S}|up|down|\w+ward) {_NO_THING}"
     r"|towards |away from )"
@@ -102,24 +107,55 @@ def _rule(pattern: str) -> Callable[[Rule], Rule]:
     return register
 
 
-def parse(sentence: str, own: Collection[str] = ()) -> Sentence:
+def parse(sentence: str, own: Collection[str] = (), names: Collection[str] = ()) -> Sentence:
     """Return what a sentence asks for; `print` it to see how it was read.
 
     Args:
         own: words to take as describing words, although they could be measured: "dark", "round".
+        names: trained subjects, in the singular. They win over keywords: "part", "end cap".
     """
-    return _parse(sentence, frozenset(own))
+    return reading_of(sentence, frozenset(own), frozenset(names)).sentence
+
+
+class Reading(NamedTuple):
+    """A sentence's meaning, and which of its tokens gave it."""
+
+    sentence: Sentence
+    tokens: tuple[Token, ...]
+    skipped: frozenset[int]
+    """The indices of the unread tokens."""
+    steps: dict[int, bool]
+    """Where each item of a subject begins -> whether it follows the noun."""
 
 
 @lru_cache(maxsize=2**12)
-def _parse(sentence: str, own: frozenset[str]) -> Sentence:
-    reader = _Reader(tokens_of(sentence, own), len(things_of(sentence)))
+def reading_of(
+    sentence: str, own: frozenset[str], names: frozenset[str], without: frozenset[int] = frozenset()
+) -> Reading:
+    """Read as `parse` does, `without` the tokens of these indices."""
+    tokens = tokens_of(sentence, own, sorted(filter(_has_keyword, names)))
+    tokens = [token for i, token in enumerate(tokens) if i not in without]
+    reader = _Reader(tokens, len(things_of(sentence)))
     phrases = reader.joined("subject")
     kind = next((one.kind for one in phrases if one.kind), "")
-    return Sentence(
+    if not kind and (nouns := REGIONS.intersection(singular(x.typed) for x in tokens) - names):
+        return reading_of(sentence, own, names | nouns, without)
+    meaning = Sentence(
         tuple(replace(one, kind=one.kind or kind, when=reader.when) for one in phrases),
-        tuple(filter(None, reader.unread)),
-        tuple(dict.fromkeys(reader.doubts)),
+        tuple(filter(None, (tokens[i].typed for i in sorted(reader.skipped)))),
+        doubts := tuple(dict.fromkeys(reader.doubts)),
+        tuple(one for one in doubts if one not in reader.usual),
+    )
+    return Reading(meaning, tuple(tokens), frozenset(reader.skipped), reader.steps)
+
+
+@lru_cache(maxsize=2**10)
+def _has_keyword(name: str) -> bool:
+    """Whether the grammar could take a name for something else."""
+    keywords = {word for pattern, _ in _RULES for word in re.findall("[a-z]+", pattern.pattern)}
+    keywords |= lists.COMMANDS_OR_NOUNS | lists.COLOURS
+    return " and " not in name and (
+        not keywords.isdisjoint(name.split()) or parse(f"the {name}").phrases[0].kind != name
     )
 
 
@@ -157,8 +193,11 @@ class _Reader:
         """How many kinds `things_of` finds, which knows what people wear and hold."""
         self.tokens, self.text = tokens, "".join(f"{token.plain} " for token in tokens)
         self.at, self.depth, self.when = 0, 0, ""
-        self.unread: list[str] = []
+        self.skipped: set[int] = set()
+        self.steps: dict[int, bool] = {}
         self.doubts: list[str] = []
+        self.usual: set[str] = set()
+        """The doubts whose reading is by far the likeliest."""
 
     def sees(self, pattern: str) -> re.Match[str] | None:
         return re.compile(pattern).match(self.text, self.at)
@@ -173,8 +212,20 @@ class _Reader:
         first, end = (self.text.count(" ", 0, at) for at in (start, self.at))
         return [token.typed for token in self.tokens[first:end] if token.typed]
 
-    def doubt(self, start: int, reading: str) -> None:
+    def skip(self, start: int, end: int | None = None) -> None:
+        """Report the words between two characters of `text` as unread."""
+        self.skipped.update(range(*(self.text.count(" ", 0, at) for at in (start, end or self.at))))
+
+    def skip_negation(self, draft: Draft) -> None:
+        """Report a "not" that has found nothing to negate."""
+        if draft.denies:
+            self.skip(*draft.negation)
+            draft.denies = False
+
+    def doubt(self, start: int, reading: str, is_usual: bool = False) -> None:
         self.doubts.append(f'"{" ".join(self.typed(start))}" is taken {reading}')
+        if is_usual:
+            self.usual.add(self.doubts[-1])
 
     def joined(self, role: str) -> list[Phrase]:
         """Read phrases that "and" joins."""
@@ -189,17 +240,21 @@ class _Reader:
     def draft(self, role: str) -> Draft:
         draft = Draft(self.at, role)
         self.depth += 1
+        # In "the largest of the cells that ...", the subject's noun follows "of".
+        is_subject = role == "subject" or (role == "among" and not any(self.steps.values()))
         while self.at < len(self.text) and not self._ends(draft):
             start, had = self.at, draft.is_specific and draft.has_noun and len(draft.clauses) + 1
+            if is_subject:
+                self.steps[self.text.count(" ", 0, start)] = draft.has_noun
             if self.depth > DEEPEST:
                 self.at = len(self.text)
-                self.unread += self.typed(start)
+                self.skip(start)
             elif not any(self._applies(draft, *rule) for rule in _RULES):
                 self._words(draft)
             if role == "landmark" and had and len(draft.clauses) >= had:
                 self.doubt(start, "to describe the landmark")
         self.depth -= 1
-        self.unread += ["not"] * draft.denies
+        self.skip_negation(draft)
         draft.text = " ".join(self.typed(draft.start))
         return draft
 
@@ -256,8 +311,11 @@ class _Reader:
             other = self.draft("landmark") if self._run(self.at, draft) else Draft(0)
             return replace(other.phrases(self.doubts)[0], several=True)
         start, is_any = self.at, self.sees("an? ")
-        first, *_ = self.draft("landmark").phrases(self.doubts)
-        if self.sees("(?:and|or) the "):
+        first, *more = self.draft("landmark").phrases(self.doubts)
+        is_amount = self.text[start : start + 1].isdigit() and not first.order  # "than 2.5 mm"
+        if is_amount or not (first.kind or first.words or first.geometry):  # "above it"
+            self.skip(min(start, self.at - 1))
+        if more or self.sees("(?:and|or) the "):
             self.doubt(start, "as the only landmark")
         return replace(first, several=True) if is_any and not first.order else first
 
@@ -269,6 +327,8 @@ class _Reader:
             rf"|edge )(?:of {_FRAME})?"
         )
         if place and not (self.sees("ones? |moving ") or self._run(self.at, draft)):
+            if other := self.take(rf"(?:and|or|nor) (?:the )?{_SPOT}(?:{_PART} |$)"):
+                self.skip(other.start())
             return _spot(place[1] or "")
         self.at = start
         return self.landmark(draft)
@@ -297,12 +357,15 @@ class _Reader:
         if not run:
             word = self.text[start:].partition(" ")[0]
             self.at += len(word) + 1
-            self.unread += self.typed(start) * (word not in _IDLE)
+            if word not in _IDLE:
+                self.skip(start)
             draft.has_noun |= word in ("in", "on", "at", "with", "by")  # what follows is no subject
             return
         words = [token.plain if token.plain.isdigit() else token.typed for token in run]
         if not draft.has_noun and not self.sees("ones? "):
-            words = self._name(draft, words)
+            words = self._name(draft, words, [token.is_name for token in run])
+        elif draft.kind and singular(words[-1]) == draft.kind:  # "the cell in the cell"
+            self.doubt(start, "for the subject itself")
         # "The ant walks left": only its place between noun and direction makes this a verb.
         is_verb = draft.has_noun and words and re.fullmatch(GOING, words[-1]) and self.sees(_WAY)
         if described := [*filter(None, words[:-1] if is_verb else words)]:
@@ -310,18 +373,24 @@ class _Reader:
             draft.has_tail = draft.has_noun
         draft.verb = "moving" if is_verb else ""
         if is_verb:
-            self.doubt(self.at - len(run[-1].plain) - 1, 'for "moving"')
+            self.doubt(self.at - len(run[-1].plain) - 1, 'for "moving"', is_usual=True)
             draft.add(MOVING, is_open=True)
 
-    def _name(self, draft: Draft, words: list[str]) -> list[str]:
+    def _name(self, draft: Draft, words: list[str], are_names: list[bool]) -> list[str]:
         """Take the kind from a run of words, and return the others."""
         places = [i for i, word in enumerate(words) if not word.isdigit()]
-        thing, end = noun_phrase(tagged(" ".join(["the", *(words[i] for i in places)])), 0)
+        # The tagger may not take a name for a noun, so it sees one in its place.
+        shown = [
+            word if not is_name else "widget" if singular(word) == word else "widgets"
+            for word, is_name in zip(words, are_names, strict=True)
+        ]
+        thing, end = noun_phrase(tagged(" ".join(["the", *(shown[i] for i in places)])), 0)
         if not (nouns := places[: end - 1][-len(thing.split()) :] if thing else []):
             return words
         first, last = nouns[0], nouns[-1] + 1
         number = [word for word in words[last : last + 1] if word.isdigit()]
-        name = [*words[first : last - 1], thing.split()[-1], *number]
+        noun = singular(words[last - 1]) if are_names[last - 1] else thing.split()[-1]
+        name = [*words[first : last - 1], noun, *number]
         is_plural = singular(words[last - 1]) != words[last - 1]
         pick = draft.picks[-1]
         unit = self.text.rfind(f"{pick.count} {' '.join(name)} ", 0, self.at)
@@ -357,13 +426,13 @@ class _Reader:
         r"|every (?:other|\d+th) |back and 4th |(?:up and down|side by side) |at (?:least|most) "
     )
     def _unknown(self, draft: Draft, said: re.Match[str]) -> None:
-        self.unread += self.typed(said.start())
+        self.skip(said.start())
         draft.several = True if said[0].startswith("every") else draft.several
 
     @_rule(rf"(?:behind|in front of|past|before|after|opposite|beyond|along) (?={_DET}(?!{_S} ))")
     def _unknown_relation(self, draft: Draft, said: re.Match[str]) -> None:
         self.landmark(draft)
-        self.unread += self.typed(said.start())
+        self.skip(said.start())
         draft.settle()
 
     # Time, and words that add nothing.
@@ -372,20 +441,31 @@ class _Reader:
         r"(?:at|in|by|on) the (?:very )?(?:(?P<start>start|beginning|1th frame)|end|-1th frame) "
         rf"{_NO_THING}|(?P<first>initially|originally|at 1th) |finally "
         r"|(?:(?P<starts>starts?|started|begins?)(?: out| off)?|ends?(?: up)?|finish(?:es)?) "
-        r"(?=(?:in|on|at|as|most|near|above|below) )"
+        rf"(?=(?:in|on|at|as|most|near|above|below) )"
+        rf"|still (?={_MOVES}|\w+ing |visible |present |there |in {_FRAME})"
     )
     def _time(self, draft: Draft, said: re.Match[str]) -> None:
         when = "start" if said["start"] or said["first"] or said["starts"] else "end"
-        self.unread += self.typed(said.start()) * (self.when not in ("", when))
-        self.when = self.when or when
+        if said[0] == "still " and (self.when or self.sees(r".*\b(?:start|beginning|1th) ")):
+            return
+        if self.when not in ("", when):
+            self.skip(said.start())
+        elif when == "end" and re.search(_HAS_CHANGED, self.text[: said.start()]):
+            self.doubt(said.start(), "for the whole clip")
+        else:
+            self.when = when
+            has_others = self.sees(r"(?:\S+ )*(?:and|but|that|which) ") or (
+                draft.clauses and re.search(" (?:and|but) ", self.text)
+            )
+            if has_others or draft.role == "exception":
+                self.doubt(said.start(), "as the moment of the whole sentence")
 
     @_rule(
         rf"(?:in|of|on|within|throughout|during|across|over) {_FRAME}|over time |at all "
-        r"|of (?:them all|them|all(?= $| in | that )) |(?:the )?top (?=\d+ most )|(?:counting"
-        r"|counted) (?=from )"
+        r"|of (?:them all|them|all(?= $| in | that )) "
+        r"|(?:the )?top (?=\d+ (?:most|(?:\S+ ){0,2}by) )|(?:counting|counted) (?=from )"
         r"|(?:sit|sits|sitting|lies?|lying|stands?|standing|appears?|stays?|remains?) "
         r"(?=(?:in|on|at|to) the (?!same)|most |near |above |below |between )"
-        rf"|still (?={_MOVES}|\w+ing )"
     )
     def _nothing(self, draft: Draft, said: re.Match[str]) -> None:
         pass
@@ -394,10 +474,10 @@ class _Reader:
     def _by_measure(self, draft: Draft, said: re.Match[str]) -> None:
         measure, pick = _QUANTITIES[said[1]], draft.picks[-1]
         orders = [pick.order, *(one.order for one in draft.clauses)]
-        if not any(orders) and pick.ranks:
+        if not any(orders) and (pick.ranks or pick.count):
             pick.order = Order(measure)
         elif not any(order and order.measure == measure for order in orders):
-            self.unread += self.typed(said.start())
+            self.skip(said.start())
 
     @_rule(r"but one |next (?=most (?!near ))")
     def _second(self, draft: Draft, said: re.Match[str]) -> bool | None:
@@ -426,14 +506,19 @@ class _Reader:
             draft.denied = draft.denied[0].split()
 
     @_rule(
-        r"(?:no longer|not|never|non|no|neither|without|hardly|barely) "
+        r"(?:no more long(?! than)|not|never|non|no|neither|without|hardly|barely) "
         rf"|outside (?:of )?(?=the (?:{_S}|{_NTH}))"
     )
     def _not(self, draft: Draft, said: re.Match[str]) -> None:
-        draft.denies = not draft.denies
+        draft.denies, draft.negation = not draft.denies, said.span()
+        if said[0] == "no more long ":
+            self.when = self.when or "end"
+            self.doubt(said.start(), f'for "not at the {self.when}", whatever was before')
 
     @_rule(r"(and|or|nor|but|while|,|either) ")
     def _joint(self, draft: Draft, said: re.Match[str]) -> None:
+        if said[1] != "either":
+            self.skip_negation(draft)
         if said[1] == "and" and draft.is_past_noun and draft.clauses and self.sees("the "):
             draft.joint = "or"  # "in the top row and the left column"
         elif said[1] != "either":
@@ -488,7 +573,11 @@ class _Reader:
         if said["other"] in NAMING and not draft.has_noun:
             return False
         if said["other"]:
-            self.doubt(said.start(), 'for "moving"')
+            self.doubt(
+                said.start(),
+                'for "moving"',
+                is_usual=bool(self.sees(f"{_WAY}|{_GRADE}(?:fast|slow) ")),
+            )
         way = "down" if said["down"] else "up" if said["up"] else ""
         draft.add(State(f"moving {way}".strip()), is_open=not way)
         draft.verb = "moving"
@@ -497,7 +586,7 @@ class _Reader:
     def complement(self, draft: Draft, start: int) -> None:
         """Let an adverb take the place of its verb, so that "not moving left" may move."""
         if not draft.reopen() and draft.was_denied and not (draft.joint or draft.denies):
-            self.doubt(start, "as not denied")
+            self.doubt(start, "as not negated")
 
     @_rule(
         rf"(?:directly )?(?:(?:from (?:the )?)?{_S} (?=to (?:the )?{_S} ))?(?:"
@@ -583,7 +672,7 @@ class _Reader:
         if (count := re.search(r"\b(\d{1,4}) ", named)) and ranks in ([1], [-1]):
             ranks = [ranks[0] * n for n in range(1, int(count[1]) + 1)]
         elif count or (len(ranks) > 1 and not re.search("and|or|,", named)):
-            self.unread += self.typed(said.start())
+            self.skip(said.start())
         axis, sign = SIDES.get(said["side"], ("", -1))
         if axis and (axis == "y") != (name == "row"):  # "the second in the top row from the right"
             self.at, sign = self.text.rindex("from", 0, self.at), -1
@@ -599,7 +688,7 @@ class _Reader:
         if pick.order:
             self.doubt(said.start(), "for a place, since another order comes first")
         elif not (pick.ranks or pick.count) and "to" in said[0].split():  # nothing is counted
-            self.unread += self.typed(said.start())
+            self.skip(said.start())
             return None
         if pick.order or not (pick.ranks or pick.count):
             return False
@@ -741,7 +830,7 @@ class _Reader:
         other = Phrase(several=True) if is_mutual else self.target(draft)
         name = f"in the {said['line']} of" if said["line"] else said.lastgroup
         if said["line"]:
-            self.doubt(said.start(), "without the landmark itself")
+            self.doubt(said.start(), "without the landmark itself", is_usual=True)
         draft.add(Relation(name, (other,)) if name else Not(Relation("inside", (other,))))
         draft.verb = ""
 
@@ -757,8 +846,10 @@ class _Reader:
     @_rule(rf"(?:(?:out )?of|(?:from )?among(?:st)?) (?={_DET}|\d+ )")
     def _among(self, draft: Draft, said: re.Match[str]) -> None:
         whole, *others = self.draft("among").phrases(self.doubts)
+        if whole.kind and not whole.several and draft.is_specific:  # "the top of the cell"
+            self.doubt(said.start(), "for whole objects")
         if others or (draft.kind and whole.kind not in ("", draft.kind)):
-            self.unread += self.typed(said.start())
+            self.skip(said.start())
             return
         if not (draft.is_specific or draft.has_noun or draft.picks != [Pick()]):
             draft.several = draft.several or whole.several
@@ -810,7 +901,7 @@ class _Reader:
         elif number := self.take(r"(\d+) (?:square )?(?:pixels?|px) "):
             than = float(number[1])
             if order.measure == "size":
-                self.doubt(number.start(), "for an area")
+                self.doubt(number.start(), "for an area", is_usual=True)
         else:
             than = self.landmark(draft)
         draft.add(Comparison(order, than))

@@ -191,7 +191,8 @@ class Phrase:
     per: str = ""
     """ "row" or "column": the order applies in each."""
     when: str = ""
-    """ "start" or "end": when places and sizes are taken. Else they are means over the clip."""
+    """ "start" or "end": only the objects of the clip's first or last frame count, as they are
+    then. Else places and sizes are means over the clip."""
     is_ranked: bool = field(default=False, compare=False)
     """Whether a superlative or an ordinal gave the order, and no plain "left" or "large"."""
     text: str = field(default="", compare=False)
@@ -231,6 +232,8 @@ class Sentence:
     """Words that have no part in the phrases."""
     doubts: tuple[str, ...] = ()
     """Which reading was taken where there are two."""
+    guesses: tuple[str, ...] = ()
+    """The doubts whose other reading is about as likely. Strict mode refuses them."""
 
     @property
     def is_measurable(self) -> bool:

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from losh.short_text import words as lists
 from losh.short_text.openings import opening
-from losh.short_text.things import COUNTS, tagged
-from losh.short_text.words import word_set
+from losh.short_text.things import COUNTS, singular, tagged
+from losh.short_text.words import any_of, word_set
 
 ADJECTIVES = {
     "large": ("size", 1, "big huge giant great"),
@@ -100,8 +100,20 @@ _PLAIN |= {
 }
 _JOINED = {*_PLAIN, *_CARDINALS, *lists.PLACES} | word_set(
     "most to from the next non moving growing shrinking up down hand sized size medium row column "
-    "half quarter above below than average median"
+    "half quarter above below than average median leftward rightward"
 )
+_SIDE = "(?:left|right|top|bottom|middle)"
+_NO_NOUN = lists.FUNCTION_WORDS | lists.DETERMINERS | lists.AUXILIARIES | lists.PRONOUNS
+_NO_NOUN |= lists.RELATIVES | word_set("all any both each every another one other others no not")
+_WITHOUT_ARTICLE = re.compile(
+    r"\b(?P<relation>(?:touch|overlap|intersect|cross)(?:e?s|p?ing)?(?: with)?|contact with|off by"
+    r"|near|next to|beside|adjacent to|away from|behind|(?:in|out)side(?: of)?|within) "
+    rf"(?={_SIDE} |most |(?!{any_of(_NO_NOUN)} |away |neighbou?rs? |\w{(3,)}(?:ly|ing) $)[a-zA-Z])"
+    r"|\b(?:at|in|on|by|along) (?=(?:start|beginning|end|-?1th frame|edge|diagonal|same) )"
+    rf"|\b(?:most \w+ of|among) (?!{any_of(_NO_NOUN)} |\d)(?=\S)"
+    r"|^(?:all|every) (?:\S+ )*?but (?=most )"
+)
+"""Matches up to where a terse sentence leaves out "the"."""
 
 
 class Token(NamedTuple):
@@ -109,14 +121,22 @@ class Token(NamedTuple):
 
     plain: str
     typed: str
+    is_name: bool = False
+    """Whether it is a word of a trained subject's name."""
 
 
-def tokens_of(sentence: str, own: Collection[str] = ()) -> list[Token]:
+def tokens_of(sentence: str, own: Collection[str] = (), names: Collection[str] = ()) -> list[Token]:
     """Return the tokens of a sentence without its request; an opening phrase comes last.
 
     Args:
         own: words that only describe, unless they rank or compare: "the second darkest".
+        names: subjects, in the singular, whose words are no keywords: "part", "end cap".
     """
+    leading, following, *_ = *sentence.lower().split(), "", ""
+    if following not in lists.DETERMINERS | {"all"} and any(
+        singular(leading) == name.split()[0] for name in names
+    ):
+        sentence = f"the {sentence}"  # "label on the left" is no request to label
     words = tagged(re.sub(r"(?<=[a-z])([,;])(?=\w)", r"\1 ", sentence))
     start = opening(words) if words else 0
     first = next((i for i in range(start) if words[i].lower not in _REQUEST), start)
@@ -134,13 +154,62 @@ def tokens_of(sentence: str, own: Collection[str] = ()) -> list[Token]:
             plain = "bottom"
         ranks = " " in plain and re.fullmatch(r"-?\d+(th)?", before)
         compares = ranks or after == "than" or before in ("most", "least", "more", "less", "as")
-        if (word in own and not compares) or (word in LOOKS and after in lists.COLOURS - LOOKS):
+        if (word in own and not compares) or (
+            word in LOOKS and after in lists.COLOURS - LOOKS - {*names}
+        ):
             is_shade = word in own or plain.endswith(("bright", "dark"))
             plain = word.upper() if is_shade else plain
         if re.fullmatch(r"[2-9]0 ([1-9](th)?)", f"{before} {plain}"):  # "twenty first"
             plain, word = before[0] + plain, f"{tokens.pop().typed} {word}"
         tokens += [Token(part, word * (i == 0)) for i, part in enumerate(plain.split())]
-    return _with_landmark(tokens)
+    return _with_articles(_with_landmark(_with_names(tokens, names)))
+
+
+def _with_names(tokens: list[Token], names: Collection[str]) -> list[Token]:
+    """Mark the words of names, but not in "in the left part" or as the verb of "that flies"."""
+    for name in names:
+        words = name.split()
+        for start in range(len(tokens) - len(words) + 1):
+            own = tokens[start : (end := start + len(words))]
+            if [*(token.typed for token in own[:-1]), singular(own[-1].typed)] != words:
+                continue
+            before, after = (
+                " ".join(x.plain for x in some) for some in (tokens[:start], tokens[end:])
+            )
+            is_keyword = (
+                re.search(rf"\b(?:in|on|at)(?: the)?(?: {_SIDE}| -?1th)+$| (?:that|which)$", before)
+                or re.match(rf"of the {any_of(lists.PICTURE)}\b", after)
+                or (
+                    name in lists.PICTURE
+                    and own[-1].typed == name
+                    and re.search(r"\b(?:in|of) the$", before)
+                )
+            )
+            is_colour = name in lists.COLOURS and any(
+                _is_noun(x) or x.typed in lists.COLOURS for x in tokens[end : end + 1]
+            )
+            if not (is_keyword or is_colour):
+                tokens[start:end] = [Token(x.typed.upper(), x.typed, True) for x in own]
+    return tokens
+
+
+def _is_noun(token: Token) -> bool:
+    is_plain = token.plain == token.typed and token.plain not in _PLAIN
+    return (
+        token.is_name
+        or token.plain in ("one", "ones", "those")
+        or (is_plain and tagged(f"the {token.typed}")[-1].tag.startswith("NN"))
+    )
+
+
+def _with_articles(tokens: list[Token]) -> list[Token]:
+    """Complete "cells touching left edge", but not "touching cells"."""
+    text = "".join(f"{token.plain} " for token in tokens)
+    for found in reversed([*_WITHOUT_ARTICLE.finditer(text)]):
+        start, end = (text.count(" ", 0, at) for at in found.span())
+        if not found["relation"] or any(map(_is_noun, tokens[:start])):
+            tokens.insert(end, Token("the", ""))
+    return tokens
 
 
 def _number(match: re.Match[str]) -> str:
@@ -156,7 +225,9 @@ def _split(word: str) -> list[str]:
     is_denied_colour = parts[0] == "non" and parts[-1] in lists.COLOURS
     if (all(known) and not word.replace("-", "").isdigit()) or is_denied_colour:
         return parts
-    return [word] if any(map(str.isalnum, word)) or word == "&" else [","] * (word in ",;-–—")
+    if any(letter.isalnum() or letter in "&<>=≤≥%" for letter in word):
+        return [word]
+    return [","] if word in ",;-–—" else []
 
 
 def _with_landmark(tokens: list[Token]) -> list[Token]:

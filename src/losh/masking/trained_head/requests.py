@@ -5,9 +5,9 @@ from dataclasses import dataclass, field, replace
 
 import numpy as np
 
-from losh.masking.sentences.grammar import parse
 from losh.masking.sentences.meaning import Phrase, Sentence
 from losh.masking.sentences.tokens import LOOKS
+from losh.masking.sentences.unread import understood
 from losh.masking.trained_head.subjects import Pair, Subject
 from losh.masking.trained_head.words import (
     Description,
@@ -58,6 +58,32 @@ class Request:
         return not BASIC_COLOURS.isdisjoint(self.unknown)
 
     @property
+    def ignored(self) -> list[str]:
+        """Says which words have no effect."""
+        unseen = [f'training has not seen "{" ".join(self.unknown)}"'] if self.unknown else []
+        return [*unseen, *(note for note in self.read.notes if note not in self.read.doubts)]
+
+    @property
+    def computed(self) -> str:
+        """Says what is done with the words that remain."""
+        described = []
+        for phrase in self.read.phrases:
+            part = self.parts[phrase]
+            shown, barred = (
+                " and ".join(f'"{long}"' for long, _ in some)
+                for some in (part.drawing.shown, part.drawing.barred)
+            )
+            masks = f"{shown} without {barred}" if barred else shown
+            if part.by_looks:
+                masks += ", among which the chooser picks by colour"
+            elif not part.is_whole:
+                masks = (
+                    f"({replace(phrase, kind='', words=(), denied=())}) of the masks for {masks}"
+                )
+            described.append(masks)
+        return " and ".join(described)
+
+    @property
     def sentences(self) -> tuple[Pair, ...]:
         """What the head is asked."""
         return self.drawing.shown
@@ -94,7 +120,14 @@ class Vocabulary:
         if taught := self._taught(sentence, names):
             return taught
         own = (f"{self.kinds[n]} {' '.join(one.words)}" for n in names for one in self.taught[n])
-        read = parse(sentence, LOOKS & {*" ".join(own).split()})
+        looks = LOOKS & {*" ".join(own).split()}
+        first = self._of_reading(understood(sentence, looks, self._known), names)
+        if not (unseen := {*first.unknown} - BASIC_COLOURS):  # the chooser judges colours
+            return first
+        rest = self._of_reading(understood(sentence, looks, self._known, unseen), names)
+        return replace(rest, unknown=first.unknown)
+
+    def _of_reading(self, read: Sentence, names: Sequence[str]) -> Request:
         parts: dict[Phrase, Request] = {}
         for phrase in read.phrases:
             kinds = [self._names[kind] for kind in kinds_named(phrase, self._known)]

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from losh.masking.sentences.grammar import parse
+from losh.masking.sentences.grammar import REGIONS, parse
 from losh.masking.sentences.meaning import Phrase
 from losh.masking.sentences.tokens import LOOKS
 from losh.short_text.colours import COLOURS
@@ -55,9 +55,9 @@ class Description:
         return " ".join(["the", *name, *["not"] * bool(self.denied), *self.denied])
 
 
-def kind_of(sentence: str) -> str:
+def kind_of(sentence: str, names: Collection[str] = ()) -> str:
     """Return "surgical tool" of "the surgical tools on the left", and "" of "the ripe one"."""
-    kinds = dict.fromkeys(one.kind for one in parse(sentence, LOOKS).phrases)
+    kinds = dict.fromkeys(one.kind for one in parse(sentence, LOOKS, names).phrases)
     return " and ".join(filter(None, kinds))
 
 
@@ -67,13 +67,14 @@ def describe(sentence: str, kind: str | None = None) -> Description:
     Args:
         kind: the kind that it is known to name; None: its `kind_of`.
     """
-    read = parse(sentence, LOOKS)
-    return described(read.phrases, kind_of(sentence) if kind is None else kind, read.unread)
+    read = parse(sentence, LOOKS, [kind] if kind else ())
+    others = (*read.unread, *(one.when for one in read.phrases if one.when))
+    return described(read.phrases, kind_of(sentence) if kind is None else kind, others)
 
 
 def described(phrases: Sequence[Phrase], kind: str, unread: tuple[str, ...] = ()) -> Description:
     """Return what phrases say of a kind. The rest of a longer name counts as own words."""
-    of_kind = {*map(singular, kind.split())}
+    of_kind = {*map(singular, kind.split()), *(REGIONS if kind == NAMELESS else ())}
     named = ([*one.words, *one.kind.split()] for one in phrases)
     first, *others = dict.fromkeys(
         tuple(dict.fromkeys(word for word in words if singular(word) not in of_kind))
@@ -127,7 +128,8 @@ def kinds_of(rows: Iterable[tuple[object, str]]) -> dict[str, str]:
         rows: what identifies an object, and a sentence about it.
     """
     rows = [*rows]
-    named = {text: kind_of(text) for _, text in rows}
+    nouns = {kind_of(text) for _, text in rows} - {""}
+    named = {text: kind_of(text) or kind_of(text, nouns) for _, text in rows}
     names = {*named.values()} - {""}
     kinds = {
         text: min((other for other in names if _is_a(name, other)), key=len)
@@ -150,9 +152,9 @@ def kinds_meant(sentence: str, known: Mapping[str, Collection[str]]) -> list[str
     Args:
         known: kind -> all own words of its training sentences.
     """
-    if (whole := kind_of(sentence)) in known:
+    if (whole := kind_of(sentence, known)) in known:
         return [whole]
-    found = [kinds_named(one, known) for one in parse(sentence, LOOKS).phrases]
+    found = [kinds_named(one, known) for one in parse(sentence, LOOKS, known).phrases]
     if found == [[]] and whole:  # files up to release 0.5.0 have the names of `things_of`
         return [name for name in [" and ".join(things_of(sentence))] if name in known]
     return [*dict.fromkeys(kind for kinds in found for kind in kinds)] * all(found)
@@ -164,7 +166,10 @@ def kinds_named(phrase: Phrase, known: Mapping[str, Collection[str]]) -> list[st
     "The suction tube" names no "tube" unless training has said "suction" of one. A participle makes
     no other thing: "the dividing cell" is a cell.
     """
-    if not (name := phrase.kind):
+    # Up to release 0.6.0, training on "the leftmost part" gave a nameless subject.
+    if (name := phrase.kind) in REGIONS and name not in known and NAMELESS in known:
+        return [NAMELESS]
+    if not name:
         own = _single([*phrase.words, *phrase.denied]) - LOOKS
         fitting = [kind for kind, words in known.items() if _single(phrase.words) & _single(words)]
         return fitting or [*known] * (len(known) == 1 and not (phrase.words and own))
