@@ -6,13 +6,16 @@ from math import hypot
 import cv2
 import numpy as np
 import pytest
+import tifffile
 
 from losh.core.media.masks import decode, encode
 from losh.core.media.patches import Patch
+from losh.core.media.videos import unclipped_frames
 from losh.masking.candidates.candidate import Candidate
 from losh.masking.candidates.measures import pixels_of
 from losh.masking.candidates.selection import select
 from losh.masking.sentences.grammar import parse
+from losh.predict.clips import open_clip
 
 SIDE, FRAMES = 600, 3
 NUMBERS = ["two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven"]
@@ -132,6 +135,95 @@ def test_generated_sentences_get_what_a_plain_oracle_gives(seed):
     assert filled > 30
 
 
+def passing(rng, frames):
+    """Return squares, as frame -> (x, y), that arrive, leave, start or stop."""
+    paths = []
+    for lane, speed in zip(rng.sample(range(7), 7), rng.sample(range(4, 12), 7), strict=True):
+        dx, dy = rng.choice([(speed, 0), (-speed, 0), (0, speed), (0, -speed), (0, 0)])
+        first, last = rng.choice([(0, frames), (0, frames // 2), (frames // 2, frames)])
+        seen = rng.choice([range(frames), range(frames), range(2, frames), range(frames - 2)])
+        x, y = 150 + 45 * lane + lane % 2, rng.choice([150, 450])
+        steps = {t: min(max(t, first), last) - first for t in seen}
+        paths.append({t: (x + dx * n, y + dy * n) for t, n in steps.items()})
+    return paths
+
+
+MOTIONS = {
+    "": lambda dx, dy: True,
+    "that move": lambda dx, dy: dx or dy,
+    "that are not moving": lambda dx, dy: not (dx or dy),
+    "moving left": lambda dx, dy: dx < 0,
+    "moving horizontally": lambda dx, dy: dx,
+    "moving vertically": lambda dx, dy: dy,
+    "moving away from the top edge": lambda dx, dy: dy > 0,
+    "approaching the right edge": lambda dx, dy: dx > 0,
+}
+
+
+@pytest.mark.parametrize(
+    ("moment", "ends"), [("", ()), ("in the first frame", (0, 1)), ("at the end", (10, 11))]
+)
+def test_objects_that_arrive_leave_and_stop_get_what_a_plain_oracle_gives(moment, ends):
+    rng = random.Random(0)
+    for _ in range(4):
+        paths = passing(rng, 12)
+        objects = [
+            Candidate(0.9, [square(*one[t], 9) if t in one else None for t in range(12)])
+            for one in paths
+        ]
+        shifts = {
+            i: np.subtract(one[max(ends or one)], one[min(ends or one)])
+            for i, one in enumerate(paths)
+            if {*ends} <= {*one}
+        }
+        for clause, holds in MOTIONS.items():
+            meant = [i for i, shift in shifts.items() if holds(*shift)]
+            assert chosen(f"the parts {clause} {moment}", objects)[0] == meant, clause
+            if ends and meant:
+                xs = {i: paths[i][11 if ends[0] else 0][0] for i in meant}
+                [found] = chosen(f"the rightmost part {clause} {moment}", objects)[0]
+                assert xs[found] == max(xs.values())
+        if ends and np.any([*shifts.values()]):
+            fastest = max(shifts, key=lambda i: hypot(*shifts[i]))
+            assert chosen(f"the fastest part {moment}", objects)[0] == [fastest]
+
+
+@pytest.mark.parametrize(
+    ("text", "start", "end"),
+    [
+        ("the cells touching left edge", [0], []),
+        ("the cells that touch each other", [], [0, 1]),
+        ("the cells that are growing", [2], []),
+        ("the brightest cell", [1], [2]),
+        ("the longest cell", [1], [2]),
+        ("the cells above the lowest one", [0, 1], [0, 1, 2]),
+    ],
+)
+def test_every_condition_is_judged_at_the_moment(text, start, end):
+    objects = [
+        Candidate(1, [square(10 + 10 * t, 50, 10, 200) for t in range(9)]),
+        Candidate(1, [square(112, 50, 12, 200)] * 9),
+        Candidate(1, [square(100, 120, 10 + min(t, 4), 200) for t in range(9)]),
+        Candidate(1, [None] * 7 + [square(50, 170, 10, 200)] * 2),
+    ]
+
+    def pictures():
+        for t in range(9):
+            yield t, np.float32(90 * decode(objects[2 if t > 6 else 1].masks[t]))
+
+    found = [chosen(f"{text} at the {when}", objects, pictures)[0] for when in ("start", "end")]
+    assert found == [start, end]
+
+
+def test_slow_motion_is_seen_at_a_moment_and_an_empty_frame_has_no_answer():
+    slow = Candidate(1, [None, *(square(100 + t / 4, 100, 10) for t in range(60))])
+    stopped = Candidate(1, [None, *(square(100 + 4 * min(t, 55), 200, 10) for t in range(60))])
+    assert chosen("the parts still moving at the end", [slow, stopped])[0] == [0]
+    assert chosen("the parts no longer moving", [slow, stopped])[0] == [1]
+    assert chosen("the parts in the first frame", [slow, stopped])[0] == []
+    assert chosen("the parts that appear", [slow, stopped])[0] == [0, 1]
+
+
 def chosen(text, objects, pictures=None):
     selection = select(parse(text).phrases, objects, pictures)
     return sorted(selection.chosen), " ".join(selection.notes)
@@ -156,8 +248,36 @@ def test_pixels_are_read_from_the_run_lengths():
 def test_a_doubtful_detection_wins_no_extreme_against_sure_ones(floor):
     objects = [*(Candidate(0.95, [square(x, 300, 20)] * 8) for x in (100, 200, 300)), floor]
     found, notes = chosen("the rightmost cell", objects)
-    assert found == [2] and "doubtful" in notes
+    assert found == [2] and "uncertain" in notes
     assert chosen("the leftmost cell", objects) == ([0], "")
+
+
+@pytest.mark.parametrize(
+    ("score", "x", "half", "counts"),
+    [(0.94, 15, 15, False), (0.9, 50, 20, False), (0.98, 15, 15, True), (0.92, 50, 7, True)],
+    ids=["patch at the edge", "large patch", "object at the edge", "small and faint"],
+)
+def test_confidences_are_compared_as_odds_allowing_for_size(score, x, half, counts):
+    objects = [Candidate(0.98, [square(at, 300, 20)] * 8) for at in (100, 200, 300)]
+    objects.append(Candidate(score, [square(x, 300, half)] * 8))
+    assert chosen("the leftmost cell", objects)[0] == [3 if counts else 0]
+
+
+@pytest.mark.parametrize(("y", "lowest"), [(310, 1), (400, 2)], ids=["fragment", "newcomer"])
+def test_a_fragment_wins_no_order(y, lowest):
+    objects = [
+        Candidate(1, [square(100, 100, 20)] * 8),
+        Candidate(1, [square(300, 300, 20)] * 4 + [square(300, 290, 10)] * 4),
+        Candidate(1, [None] * 4 + [square(300, y, 10)] * 4),
+    ]
+    assert chosen("the lowest cell", objects)[0] == [lowest]
+
+
+def test_a_track_that_goes_on_with_another_object_neither_grows_nor_moves():
+    real = Candidate(1, [square(100 + 2 * t, 100, 20 + t) for t in range(8)])
+    switched = Candidate(1, [*[square(300, 300, 10)] * 3, None, None, *[square(345, 300, 20)] * 3])
+    assert chosen("the cell that grows the most", [real, switched])[0] == [0]
+    assert chosen("the fastest cell", [real, switched])[0] == [0]
 
 
 def test_motion_and_growth_must_exceed_the_noise_of_a_track():
@@ -184,7 +304,10 @@ def test_motion_is_taken_against_the_background():
         return ((t, ground[:, 4 * t : 4 * t + 200].copy()) for t in range(6))
 
     found, notes = chosen("the cars moving right", [followed, parked], pictures)
-    assert found == [0] and "camera" in notes
+    assert found == [0] and "--fixed-camera" in notes
+    jammed = parse("the parts that do not move").phrases
+    on_a_belt = select(jammed, [followed, parked], pictures, fixed_camera=True)
+    assert (on_a_belt.chosen, on_a_belt.notes) == ([0], [])
 
 
 def test_things_that_all_fall_before_plain_noise_are_not_the_camera():
@@ -208,7 +331,7 @@ def test_things_that_all_fall_before_plain_noise_are_not_the_camera():
         ("the most isolated cell", [0]),
         ("the cells moving towards the largest cell", [3]),
         ("the cell that appears", [4]),
-        ("the second cell from the right at the start", [4]),
+        ("the second cell from the right at the start", [2]),
         ("the rightmost cell at the end", [4]),
     ],
 )
@@ -219,6 +342,21 @@ def test_contact_and_time(text, meant):
     coming = Candidate(1, [square(500 - 40 * t, 300, 10) for t in range(4)])
     late = Candidate(1, [None, None, *[square(420, 400, 10)] * 2])
     assert chosen(text, [*resting, coming, late])[0] == meant
+
+
+@pytest.mark.parametrize("dtype", ["u2", "f4"])
+def test_brightness_is_measured_before_clipping_to_8_bits(tmp_path, dtype):
+    masks = [square(15 + 30 * (i % 10), 15 + 30 * (i // 10), 4, 300) for i in range(100)]
+    values = sum(decode(mask) * (3000 if i == 57 else 1000) for i, mask in enumerate(masks))
+    tifffile.imwrite(
+        tmp_path / "a.tif",
+        np.array([values.T, values], dtype),
+        imagej=True,
+        metadata={"axes": "TYX"},
+    )
+    clip, objects = open_clip(tmp_path / "a.tif", start=1), [Candidate(1, [x]) for x in masks]
+    found = chosen("the brightest nucleus", objects, lambda: enumerate(unclipped_frames(clip)))
+    assert found == ([57], "")
 
 
 def test_a_picture_shows_no_motion_and_says_so():

@@ -10,7 +10,7 @@ from losh.masking.trained_head.pieces import parted
 from losh.masking.trained_head.tracks import FLOW_SIDE, Tracks
 
 
-def tracked(frames, flow=0):
+def tracked(frames, flow=0, finish=False):
     """Take each frame's objects as spans of columns; return each track's, None where it is lost."""
     tracks = Tracks(len(frames))
     for t, spans in enumerate(frames):
@@ -18,6 +18,8 @@ def tracked(frames, flow=0):
         for number, (start, end) in enumerate(sorted(spans), 1):
             labels[5:15, start:end] = number
         tracks.add(t, labels, np.ones(labels.shape), np.tile([0, flow], (FLOW_SIDE, FLOW_SIDE, 1)))
+    if finish:
+        tracks.finish()
 
     def span(mask):
         columns = np.flatnonzero(decode(mask).any(0))
@@ -40,6 +42,18 @@ def test_flow_keeps_things_apart_that_take_each_others_place():
 def test_a_merger_is_cut_if_its_parts_were_long_apart(apart, last):
     tracks = tracked([[(10, 20), (22, 32)]] * apart + [[(10, 32)]])
     assert [one[-1] for one in tracks if one[-1]] == last
+
+
+def test_a_fragment_returns_to_its_object_and_a_division_stays():
+    whole, halves, apart = [(10, 32)], [(10, 22), (22, 32)], [(10, 20), (24, 32)]
+    assert tracked([whole, halves] * 4, finish=True) == [whole * 8]
+    assert len(tracked([whole] * 4 + [halves] * 4, finish=True)) == 2
+    assert len(tracked([whole, apart] * 4, finish=True)) == 2
+
+
+def test_a_lost_track_does_not_go_on_with_a_far_larger_object():
+    assert len(tracked([[(10, 14)], [], [], [(16, 28)]])) == 2
+    assert len(tracked([[(10, 14)], [], [], [(16, 21)]])) == 1
 
 
 def test_a_crowd_is_parted_and_tracked_without_a_whole_frame_for_each_object():

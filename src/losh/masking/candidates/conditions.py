@@ -126,7 +126,12 @@ class Judge(ABC):
             raise Unknown("one picture shows no change")
         moves = own.change.reach > own.change.least_shift
         if own.has_camera_moved:
-            self.notes.append("the camera moves, so motion is taken against the background")
+            self.notes.append(
+                "the background moves, so motion is measured against it; if the camera is fixed, "
+                "as above a conveyor belt, add --fixed-camera"
+            )
+        if own.moment is not None and min(map(len, own.frames)) < 2:
+            self.notes.append("an object is seen in only one frame, and counts as unchanging")
         return moves
 
     def values(self, order: Order, own: Measures) -> tuple[np.ndarray, float]:
@@ -145,7 +150,7 @@ class Judge(ABC):
             tie = max(0.03 * abs(values).max(), TIE * (measure == "travel"))
         elif measure == "brightness":
             if own.brightness is None:
-                raise Unknown("the pictures are not at hand")
+                raise Unknown("brightness needs the frames")
             values, tie = own.brightness, 2
         elif measure == "corner":
             values = self._to_corners(own).min(0)
@@ -169,9 +174,11 @@ class Judge(ABC):
                 same[i, k] = is_alike and share_within(own.mask(i, t), other) > 0.5
         return same
 
-    def _distances(self, to: Spot | Phrase, own: Measures, when: str) -> np.ndarray:
-        """Return the way from each centre to a place or a landmark; infinite from the landmark."""
-        centres = own.at(own.centres, when)
+    def _distances(
+        self, to: Spot | Phrase, own: Measures, when: str, shift: np.ndarray | float = 0.0
+    ) -> np.ndarray:
+        """Return each shifted centre's distance to a place or landmark; infinite for the latter."""
+        centres = own.at(own.centres, when) + shift
         if to == Spot():
             return (np.minimum(centres, own.frame - centres) / own.frame).min(1) * own.frame.mean()
         if isinstance(to, Spot):
@@ -233,8 +240,10 @@ class Judge(ABC):
             return is_nearest & (offsets > 0.05), -ways.min(0), is_nearest != is_out
         moves, change = self.moves(own), own.change
         if name in ("appearing", "disappearing"):
-            seen = np.array([[frames[0], -frames[-1]] for frames in own.frames])
-            late = (seen - seen.min(0))[:, int(name == "disappearing")]
+            if own.moment is not None:
+                raise Unknown("a single moment does not show it")
+            seen = np.array([[frames[0], frames[-1]] for frames in own.frames])
+            late = abs(seen - own.ends)[:, int(name == "disappearing")]
             return late > 0, late, late == 1
         if name in ("growing", "shrinking", "resizing"):
             growth = {"growing": change.growth, "shrinking": -change.growth}
@@ -310,7 +319,14 @@ class Judge(ABC):
         none, centres = np.zeros(len(own.objects), bool), own.at(own.centres, self.when)
         if name in ("approaching", "leaving"):
             moves = self.moves(own)
-            start, end = (self._distances(first, own, when) for when in ("start", "end"))
+            if own.moment is None:
+                start, end = (self._distances(first, own, when) for when in ("start", "end"))
+            else:
+                steps = own.areas.shape[1] - 1
+                half = own.change.shift / steps / 2
+                start, end = (
+                    steps * self._distances(first, own, self.when, x) for x in (-half, half)
+                )
             gain = np.subtract(start, end, where=np.isfinite(start + end), out=none * 0.0)
             gain *= 1 if name == "approaching" else -1
             is_slanted = moves & (gain > 0) & (gain < own.change.travel / 2)
@@ -319,7 +335,7 @@ class Judge(ABC):
             sides = [(int(at), axis) for axis, at in enumerate((first.x, first.y)) if at in (0, 1)]
             if name != "touching" or (not sides and first != Spot()):
                 raise Unknown("it needs an object")
-            cut = own.is_cut.max(1)
+            cut = own.is_cut[:, own.period].max(1)
             holds = np.min([cut[:, *side] for side in sides], 0) if sides else cut.max((1, 2))
             return holds, holds * 1.0, none
         found = [self.landmark(one) for one in said.landmarks if isinstance(one, Phrase)]
@@ -370,7 +386,8 @@ def _gaps(own: Measures, group: Group, able: np.ndarray) -> np.ndarray:
     """Return each object's least gap to a landmark in the frames of their nearest boxes."""
     gaps = np.full(len(own.objects), 2 * CONTACT)
     for k, j in enumerate(group.indices):
-        apart = _box_gaps(own, group.measures, j)
+        apart = np.full(own.areas.shape, np.inf)
+        apart[:, own.period] = _box_gaps(own, group.measures, j)[:, own.period]
         for i in np.flatnonzero((apart < 2 * CONTACT).any(1) & able[:, k]).tolist():
             for t in np.argsort(apart[i])[:5]:
                 if apart[i, t] < 2 * CONTACT and gaps[i] > 1.5:

@@ -6,7 +6,7 @@ Nothing is guessed without a note. docs/reference/short_text.md gives each readi
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 
@@ -28,6 +28,8 @@ class Selection:
     scores: list[float]
     """Of each object: its own score if it is chosen, else up to half of it, by how near it came."""
     notes: list[str]
+    guesses: list[str] = field(default_factory=list)
+    """The notes that tell of ignored words or of more objects than were asked for."""
 
 
 def select(
@@ -35,6 +37,7 @@ def select(
     objects: Sequence[Candidate],
     pictures: Pictures | None = None,
     find: Find | None = None,
+    fixed_camera: bool = False,
 ) -> Selection:
     """Return the objects that any of the phrases means.
 
@@ -44,36 +47,38 @@ def select(
         pictures: for brightness, and to tell the objects' motion from the camera's.
         find: for landmarks and exceptions. Without it, only those of the same kind and without
             describing words are known.
+        fixed_camera: measure motion in the frame, even if the background moves.
     """
-    seen = [i for i, one in enumerate(objects) if any(one.masks)]
-    if not seen:
-        return Selection([], [0.0] * len(objects), [])
-    measured: dict[int, tuple[object, Measures | None]] = {}
+    seen = np.flatnonzero([any(one.masks) for one in objects])
+    measured: dict[tuple[int, str], tuple[object, Measures | None]] = {}
 
-    def measures(some: Sequence[Candidate]) -> Measures | None:
-        if id(some) not in measured:
+    def measures(some: Sequence[Candidate], when: str) -> Measures | None:
+        if (id(some), when) not in measured:
             shown = [one for one in some if any(one.masks)]
-            measured[id(some)] = some, Measures(shown, pictures) if shown else None
-        return measured[id(some)][1]
+            found = Measures(shown, pictures, fixed_camera) if shown else None
+            measured[id(some), when] = some, found.at_moment(when) if found and when else found
+        return measured[id(some), when][1]
 
-    own, chosen, notes, nearness = measures(objects), list[int](), list[str](), np.zeros(len(seen))
-    assert own
+    chosen, notes, guesses, nearness = list[int](), list[str](), list[str](), np.zeros(len(objects))
     for phrase in phrases:
+        if not (own := measures(objects, phrase.when)):
+            continue
 
-        def look_up(other: Phrase, kind: str = phrase.kind) -> Measures | None:
-            is_own = other.kind in ("", kind) and not (other.words or other.denied)
+        def look_up(other: Phrase, subject: Phrase = phrase) -> Measures | None:
+            is_own = other.kind in ("", subject.kind) and not (other.words or other.denied)
             found = find(other) if find else objects if is_own else None
             if found is None:
                 raise Unknown(f'"{other.text}" cannot be looked for')
-            return measures(found)
+            return measures(found, subject.when)
 
         selector = _Selector(phrase, look_up, phrase.when)
         taken = selector.chosen(phrase, own)
-        notes += selector.notes
+        notes += [*selector.guesses, *selector.notes]
+        guesses += selector.guesses
         if not own.is_sure.all():
             trusting = _Selector(phrase, look_up, phrase.when, trusts_all=True)
             if {*trusting.chosen(phrase, own)} != {*taken}:
-                notes.append("a doubtful detection that would change the answer is passed over")
+                notes.append("an uncertain detection that would change the answer is ignored")
         if not phrase.when and phrase.geometry and own.areas.shape[1] > 1:
             others = (_Selector(phrase, look_up, at).chosen(phrase, own) for at in ("start", "end"))
             if any({*other} != {*taken} for other in others):
@@ -81,13 +86,12 @@ def select(
                     'places and sizes change, and their means are taken; "at the start" or "at '
                     'the end" names a moment'
                 )
-        chosen += taken
-        nearness = np.maximum(nearness, selector.nearness)
+        indices = seen[own.indices]
+        chosen += indices[taken].tolist()
+        nearness[indices] = np.maximum(nearness[indices], selector.nearness)
     nearness[chosen] = 2
-    scores = np.zeros(len(objects))
-    scores[seen] = nearness / 2 * [objects[i].score for i in seen]
-    indices = [seen[i] for i in dict.fromkeys(chosen)]
-    return Selection(indices, scores.tolist(), [*dict.fromkeys(notes)])
+    scores = nearness / 2 * [one.score for one in objects]
+    return Selection([*dict.fromkeys(chosen)], scores.tolist(), [*dict.fromkeys(notes)], guesses)
 
 
 class _Selector(Judge):
@@ -103,6 +107,7 @@ class _Selector(Judge):
         super().__init__(when, trusts_all)
         self.subject, self.look_up = subject, look_up
         self.nearness = np.zeros(1)
+        self.guesses: list[str] = []
 
     def landmark(self, phrase: Phrase) -> Group | None:
         """See Judge."""
@@ -122,7 +127,7 @@ class _Selector(Judge):
             try:
                 holds, values = self.test(condition, own, fits)
             except Unknown as why:
-                self.notes.append(f'{why}, so "{condition}" is ignored')
+                self.guesses.append(f'{why}, so "{condition}" is ignored')
             else:
                 fits, strength = fits & holds, strength if values is None else values
         is_late = bool(phrase.order) and phrase.count > 1  # "the three largest but the leftmost"
@@ -154,7 +159,7 @@ class _Selector(Judge):
                 if group := self.landmark(one):
                     excepted |= self.are_same(own, group).any(1)
             except Unknown as why:
-                self.notes.append(f"{why}, so the exception is ignored")
+                self.guesses.append(f"{why}, so the exception is ignored")
         return excepted
 
     def _taken(
@@ -167,14 +172,14 @@ class _Selector(Judge):
         if (fits & self.sure(own)).any():
             fits = fits & self.sure(own)
         elif fits.any():
-            self.notes.append("only doubtful detections fit")
+            self.notes.append("only uncertain detections fit")
         values, tie = own.side * [one.score for one in own.objects], 0.0
         values = values if strength is None else strength
         if order:
             try:
                 values, tie, fits = self._ordered(phrase, order, own, fits)
             except Unknown as why:
-                self.notes.append(f'{why}, so "{order}" is ignored')
+                self.guesses.append(f'{why}, so "{order}" is ignored')
                 order = None
         if phrase is self.subject:
             self.nearness = (values.argsort().argsort() + 1) / len(values) * (1 + fits) / 2
@@ -184,7 +189,7 @@ class _Selector(Judge):
         if count and len(places) < (len(phrase.ranks) or wanted):
             self.notes.append(f"only {count} {'fit' if count > 1 else 'fits'}")
         elif not order and count > len(places):
-            self.notes.append(f'{count} fit "{phrase.text}", which asks for {len(places)}')
+            self.guesses.append(f'{count} fit "{phrase.text}", which asks for {len(places)}')
         elif order:
             is_taken = np.isin(range(count), places)
             gaps = -np.diff(values[ranked])[is_taken[1:] != is_taken[:-1]]

@@ -56,4 +56,6 @@ def detect(
             kind = masks[like] if like else None
             labels = parted(masks[drawing], cores, kind, round(GAP * size[0] / zoom))
             parts[drawing].add(t, labels, probabilities[drawing], moves)
+    for tracks in parts.values():
+        tracks.finish()
     return wholes, parts

@@ -8,10 +8,12 @@ from dataclasses import dataclass
 import cv2
 import numpy as np
 from scipy.optimize import linear_sum_assignment
+from scipy.spatial import KDTree
 
-from losh.core.media.masks import Rle, encode
+from losh.core.media.masks import Rle, encode, union
 from losh.core.media.patches import patches_of
 from losh.masking.candidates.candidate import Candidate
+from losh.masking.candidates.measures import Measures, pixels_of
 from losh.masking.tracking.pictures import quick_flow
 from losh.masking.tracking.thresholds import HIDDEN, ON_OTHERS
 from losh.masking.trained_head.pieces import nearest_number
@@ -49,9 +51,11 @@ class _Track:
     candidate: Candidate
     pixels: np.ndarray
     """float [n, 2]: the rows and columns of its last mask, as flow has carried them."""
+    largest: int = 0
+    """Its greatest area so far."""
     missed: int = 0
     apart: int = 0
-    """Frames in which the head saw it by itself, less those in which it was cut from a merger."""
+    """Frames in which the head saw it by itself, less those in which it was merged or lost."""
 
 
 class Tracks:
@@ -85,8 +89,35 @@ class Tracks:
                 self._live.append(tracks.setdefault(i, _Track(self.candidates[-1], pixels)))
             one = tracks[i]
             one.pixels, one.missed, one.apart = pixels, 0, one.apart + 1
+            one.largest = max(one.largest, len(pixels))
             _add(one.candidate, t, patch.encode(labels.shape), probability[patch.box][patch.pixels])
+        for one in self._live:
+            if one.missed:
+                one.apart = max(one.apart - 1, 0)
         self._live = [one for one in self._live if one.missed < PATIENCE]
+
+    def finish(self) -> None:
+        """Give each fragment back to its object.
+
+        A fragment always touches that object, and is split off in at most half of its frames. One
+        that stays apart until the end is kept: the object may have divided.
+        """
+        if all(all(one.masks) for one in self.candidates):
+            return
+        measures, hosts = Measures(self.candidates), {}
+        for i, own in enumerate(measures.frames):
+            if (j := measures.host_of(i)) is None:
+                continue
+            other = measures.frames[j]
+            if 2 * len(own) > len(other) or not {*own} <= {*other} or own == other[-len(own) :]:
+                continue
+            if all(_touch(measures.mask(i, t), measures.mask(j, t)) for t in own):
+                hosts[i] = j
+        for i in sorted(hosts, key=lambda i: len(measures.frames[i])):  # a host may have a host
+            for t in measures.frames[i]:
+                both = [measures.mask(i, t), measures.mask(hosts[i], t)]
+                self.candidates[hosts[i]].masks[t] = union(both)
+        self.candidates = [one for i, one in enumerate(self.candidates) if i not in hosts]
 
     def _cut_mergers(self, labels: np.ndarray) -> None:
         """Share out an object that covers several, which were apart more often than not."""
@@ -120,9 +151,15 @@ class Tracks:
             smaller, larger = (f(areas, len(one.pixels)) for f in (np.minimum, np.maximum))
             away = np.linalg.norm(centres - one.pixels.mean(0), axis=1) / (HIDDEN * smaller**0.5)
             near = (1 - away).clip(0) * smaller / larger / one.missed
+            if one.missed > 1:  # what was lost does not return elsewhere and far larger
+                near[areas > 2 * one.largest] = 0
             gains.append(shared / np.maximum(smaller + larger - shared, larger) + near / 4)
         pairs = zip(*linear_sum_assignment(gains, maximize=True), strict=True)
         return {j: self._live[i] for i, j in pairs if gains[i][j] > 0}
+
+
+def _touch(mask: Rle, other: Rle) -> bool:
+    return KDTree(pixels_of(mask)).query(pixels_of(other), distance_upper_bound=3)[0].min() < 3
 
 
 def _shares(labels: np.ndarray, track: _Track, count: int = 0) -> np.ndarray:
