@@ -252,7 +252,10 @@ stages:
         - src/losh/data/clips/samples.py
         - src/losh/data/validation.py
         - src/losh/masking/candidates
-        - src/losh/masking/sentences
+        - src/losh/masking/sentences/drafts.py
+        - src/losh/masking/sentences/grammar.py
+        - src/losh/masking/sentences/meaning.py
+        - src/losh/masking/sentences/tokens.py
         - src/losh/masking/tracking
         - src/losh/masking/trained_head/subjects.py
         - src/losh/masking/trained_head/untrained.py

@@ -223,7 +223,7 @@ def predict(
         Outputs("--class", metavar="NAME", help="the labels' class, once per sentence"),
     ] = None,
     key_frames: Annotated[
-        int | None, Network(metavar="N", help="least number of frames that losh_sam2 searches")
+        int | None, Network(metavar="N", help="minimum number of frames that losh_sam2 searches")
     ] = None,
     label_images: Annotated[
         Path | None, Outputs(help="each pixel's track id: a folder for 16-bit PNGs, or one .tif")
@@ -248,6 +248,20 @@ def predict(
             "in tiles; whole: all of the frame at once (default: chosen by the model)",
         ),
     ] = None,
+    strict: Annotated[
+        bool,
+        Network(
+            "--strict", help="for models of my_videos: fail if a word would be ignored or guessed"
+        ),
+    ] = False,
+    fixed_camera: Annotated[
+        bool,
+        Network(
+            "--fixed-camera",
+            help="for models of my_videos: measure motion in the frame, even if the background "
+            "moves, as a conveyor belt does",
+        ),
+    ] = False,
 ) -> None:
     """Mask what sentences refer to in a video, a picture, or a folder of them.
 
@@ -262,6 +276,7 @@ def predict(
     chosen = Settings(
         rule, threshold, chunk, mode, refine, zero_shot | aliases, quality, _number(scale)
     )
+    chosen = replace(chosen, strict=strict, fixed_camera=fixed_camera)
     if zero_shot and model not in (None, settings.READY_MODEL):
         option = "--chooser" if chooser else "--key-frames"
         raise UserError(f"{option} is for losh_sam2, not for {model}", "Leave one of them out")
@@ -426,10 +441,10 @@ def short_text(
 @app.command()
 def parse(sentences: list[str]) -> None:
     """Show how a model of your own clips reads sentences."""
-    from losh.masking.sentences import grammar
+    from losh.masking.sentences.unread import understood
 
     for sentence in _as_typed(sentences):
-        print(sentence, *str(grammar.parse(sentence)).splitlines(), sep="\n  ")
+        print(sentence, *str(understood(sentence)).splitlines(), sep="\n  ")
 
 
 @app.command()

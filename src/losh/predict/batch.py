@@ -117,6 +117,7 @@ def predict_folder(
             raise UserError(what, "Name the folder that has them, or leave --stills out")
     else:
         wanted = list(_requests_of(table, request))
+    session.check_wording(request.sentences)
     outcome, names, receipts = Outcome(), dict[str, str](), Receipts(session)
     for number, (label, one) in enumerate(wanted, 1):
         try:
@@ -155,7 +156,7 @@ def predict_folder(
     for option in shared:
         if old := [name for name in gathered(paths[option]).entries if name.casefold() not in done]:
             what = f"{paths[option]} also has an earlier run's labels of {', '.join(old)}"
-            report(Summary(0, [], [f"{what}; delete it to begin anew"]))
+            report(Summary(0, [], [f"{what}; delete it to start again"]))
     return outcome
 
 

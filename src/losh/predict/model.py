@@ -3,8 +3,9 @@
 import sys
 from collections.abc import Generator, Sequence
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
-from typing import cast, overload
+from typing import Any, cast, overload
 
 import numpy as np
 import torch
@@ -57,6 +58,12 @@ class Model:
         self.segmenter = make_segmenter(path, device, options)
         self.device, self.settings = device, settings
         self.tracker = self.segmenter.tracker
+        if (settings.strict or settings.fixed_camera) and not hasattr(self.tracker, "strict"):
+            option = "--strict" if settings.strict else "--fixed-camera"
+            what = f"{option} is for models of the recipe my_videos, not for {path}"
+            raise UserError(what, "Leave it out")
+        if settings.strict:
+            self.tracker = replace(cast(Any, self.tracker), strict=True)
         self.reads_short, self.trained_on = self.segmenter.reads_short, self.segmenter.description
         self.knows = self.trained_on  # `knows` and `chunk` are names of earlier releases
         if network := self.segmenter.network:
@@ -260,6 +267,11 @@ class Model:
                 note = "whole sentences are used as short expressions (--short gives others)"
                 print(f"note: {note}: {error}", file=sys.stderr)
         return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
+
+    def check_wording(self, sentences: Sequence[str]) -> None:
+        """In strict mode, raise a UserError for a sentence that is not fully understood."""
+        if self.settings.strict:
+            cast(Any, self.tracker).check_wording(Subjects.of(sentences, False, False).searched)
 
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:
         """Return the words that the weights never saw, in their order, if the model can tell."""

@@ -147,7 +147,7 @@ class Session:
             if isinstance(one, Prompt):
                 in_part(one, clip)
         search = bool(files.candidates) or any(map(needs_search, corrections))
-        model = self._load(request.is_corrected, search)
+        model = self._load(request.is_corrected, search, request.sentences if search else ())
         expressions = self._expressions(model, subjects, request.shorts)
         targets = None
         if model.correctable:
@@ -186,13 +186,19 @@ class Session:
         check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
         return clip
 
-    def _load(self, is_corrected: bool, search: bool) -> Model:
+    def check_wording(self, sentences: Sequence[str]) -> None:
+        """In strict mode, load the model and refuse sentences once, before any clip is read."""
+        if self.settings.strict:
+            self._load(False, True, sentences)
+
+    def _load(self, is_corrected: bool, search: bool, sentences: Sequence[str]) -> Model:
         if self.loaded is None:
             from losh.predict.model import load
 
             model = load(self.model, settings=self.settings)
             if is_corrected:
                 model.corrector()
+            model.check_wording(sentences)
             introduce(model, self.say, search)
             if model.settings != self.settings:
                 self.say(

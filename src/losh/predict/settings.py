@@ -59,6 +59,10 @@ class Settings:
     """A model of my_videos: pixels of the network's input per pixel of the frame, in tiles; whole:
     the whole frame at once. None: chosen by the model.
     """
+    strict: bool = False
+    """A model of my_videos: raise a UserError for a sentence with words that it would ignore."""
+    fixed_camera: bool = False
+    """A model of my_videos: True sets zero_shot.fixed_camera."""
 
     def __post_init__(self) -> None:
         for name, value, choices in (("rule", self.rule, Rule), ("mode", self.mode, Mode)):
@@ -96,6 +100,8 @@ class Settings:
             section = values.get("zero_shot") if isinstance(values, dict) else None
         saved = _check_zero_shot({} if section is None else section, str(PARAMS))
         given = dict(self.zero_shot) | ({"quality": self.quality} if self.quality else {})
+        if self.fixed_camera:
+            given["fixed_camera"] = True
         params = _check_zero_shot(saved.model_dump() | given, "settings")
         is_tuned = params.model_dump(include=TUNING, exclude_defaults=True)
         defaults = FOR_OWN_VIDEO | ({} if is_tuned else UNLESS_TUNED)

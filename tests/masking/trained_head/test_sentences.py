@@ -74,7 +74,7 @@ def test_colours_and_landmarks_need_no_note(sentence, meant):
     ("sentence", "said"),
     [
         ("every other disc", '"every other" is not understood'),
-        ("the discs twice as large as the leftmost", '"twice" is not understood'),
+        ("the discs twice as large as the leftmost", '"twice as large as the leftmost" is not'),
         ("the disc behind the largest disc", '"behind the largest disc" is not understood'),
         ("the discs that get brighter", '"get brighter" is not understood'),
         ("the discs that blink", 'training has not seen "blink"'),

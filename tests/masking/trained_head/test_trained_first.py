@@ -17,6 +17,7 @@ from fixtures.tiny_training import tiny_params
 
 import losh
 from losh.bases.light.dense import DenseObjective
+from losh.cli import main
 from losh.commands.summary import print_summary
 from losh.core.media.j_and_f import j_and_f
 from losh.core.media.masks import encode
@@ -24,6 +25,7 @@ from losh.core.media.resizing import InputSize
 from losh.core.runtime.files import write_json
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipDataset
+from losh.errors import UserError
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.report.dataset import Workspace, dataset_section
 from losh.legacy.fallback import with_foreign
@@ -127,6 +129,26 @@ def test_another_wording_is_read_as_the_trained_one(model, capsys):
     assert (asked == trained).all() and trained.any()
     assert '"a shiny red square" is read as "the red square"' in capsys.readouterr().err
     assert score(model.segment(TEST.frames, "a square that slides"), 1) > 0.8
+
+
+@pytest.mark.parametrize("clip", ["clips/videos/t", "clips/videos"])
+def test_the_strict_command_fails_in_one_line_and_writes_nothing(study, tmp_path, capsys, clip):
+    options = ["--strict", "--masks", str(tmp_path / "masks")]
+    with chdir(study[0]), pytest.raises(SystemExit) as stopped:
+        main(["predict", clip, "the red square", "the shiny square", *options])
+    [line] = capsys.readouterr().err.splitlines()
+    assert stopped.value.code == 1 and '"shiny"' in line and not [*tmp_path.iterdir()]
+
+
+def test_the_library_is_strict_and_takes_the_camera_as_fixed_if_told(study):
+    with chdir(study[0]):
+        model = losh.load(settings=losh.Settings(strict=True, fixed_camera=True))
+        assert model.tracker.params.fixed_camera
+        assert score(model.segment(TEST.frames, "the red square"), 1) > 0.8
+        with pytest.raises(UserError, match='"shiny"'):
+            model.segment(TEST.frames, "the shiny square")
+        with pytest.raises(UserError, match="my_videos"):
+            losh.load("losh_sam2", settings=model.settings)
 
 
 def test_other_things_and_other_footage_are_left_to_the_untrained_model(model, capsys):

@@ -82,3 +82,6 @@ class ZeroShotParams(Section):
     this."""
     aliases: dict[str, str] | None = None
     """With train.fallback: synonyms of trained subjects, as in {vocal cord: vocal fold}."""
+    fixed_camera: bool = False
+    """With train.fallback: measure motion in the frame, not against the background. Set it for a
+    conveyor belt or flowing water."""

@@ -6,6 +6,7 @@ objects like any other.
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -14,8 +15,9 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.media.masks import decode, share_within
-from losh.core.media.videos import StoredVideo, Video
+from losh.core.media.videos import StoredVideo, Video, unclipped_frames
 from losh.core.runtime.files import read_json
+from losh.errors import UserError
 from losh.masking.candidates.candidate import Candidate, Expressions, Ranking
 from losh.masking.candidates.selection import select
 from losh.masking.candidates.trained import TrainedChooser
@@ -38,6 +40,9 @@ SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5
 "Vocal cord" reaches both with "vocal fold", and "tongue" neither."""
 CHUNK = 8
 """Frames at once for the head, whose masks do not depend on that number."""
+_ARITHMETIC = re.compile(
+    r"[\d<>=%]|\b(?:px|pixels?|percent\w*|twice|times|half|double[sd]?|than|ratio|area|diameter)\b"
+)
 
 
 @dataclass(frozen=True)
@@ -48,11 +53,13 @@ class TrainedFirst(LoshSam2):
         network: None leaves every sentence to losh_sam2.
         record: the model file's entry `fallback`.
         stored: data/candidates/D, where losh_sam2's answers for a dataset's videos wait.
+        strict: raise a UserError where a note would tell of ignored or guessed words.
     """
 
     network: WholeVideoTracker | None = field(default=None, kw_only=True)
     record: dict[str, Any] = field(default_factory=dict, kw_only=True)
     stored: Path | None = field(default=None, kw_only=True)
+    strict: bool = field(default=False, kw_only=True)
 
     @cached_property
     def subjects(self) -> dict[str, Subject]:
@@ -80,6 +87,8 @@ class TrainedFirst(LoshSam2):
 
     def readings(self, video: Video, sentences: Sequence[str]) -> dict[str, Request]:
         """Return what the head is asked for those of the sentences that it answers in a video."""
+        if self.strict:
+            self.check_wording(sentences)
         if self.network is None or not any(one.uses_head for one in self.subjects.values()):
             return {}
         vocabulary, is_familiar, requests = Vocabulary(self.subjects), self.is_familiar(video), {}
@@ -91,17 +100,44 @@ class TrainedFirst(LoshSam2):
                 self._note(f'{self.name} masks "{sentence}": {why}')
             if not names or not all(self.subjects[name].uses_head for name in names):
                 continue
+            if not is_familiar and self.strict:
+                what = "the clip looks unlike the training clips, so the trained head cannot answer"
+                raise UserError(what, "Train on such clips, or leave out --strict")
             if not is_familiar:
                 self._note(f'{self.name} masks "{sentence}": the training clips look different')
                 continue
             requests[sentence] = request = vocabulary.request(text, names)
-            if request.unknown:
-                asked = '" and "'.join(long for long, _ in request.drawing.shown)
-                unknown = " ".join(request.unknown)
-                self._note(f'"{sentence}" is read as "{asked}": training has not seen "{unknown}"')
-            for note in request.read.notes:
+            if request.ignored:
+                why = "; ".join(request.ignored)
+                self._note(f'"{sentence}" is read as {request.computed}: {why}{_advice(request)}')
+            for note in request.read.doubts:
                 self._note(f'"{sentence}": {note}')
         return requests
+
+    def check_wording(self, sentences: Sequence[str]) -> None:
+        """Refuse what strict mode can refuse without a video.
+
+        Raises:
+            UserError: a word would be ignored or guessed, or left to the untrained model.
+        """
+        vocabulary = Vocabulary(self.subjects)
+        learnt = [name for name, one in self.subjects.items() if one.uses_head]
+        trained = f"trained subjects: {', '.join(learnt) or 'none'}"
+        for sentence in sentences:
+            text = with_aliases(sentence, self.params.aliases or {})
+            if not (names := vocabulary.subjects_of(text)) or not {*names} <= {*learnt}:
+                raise _refusal(sentence, f'"{kind_of(text) or text}" is not among the {trained}')
+            request = vocabulary.request(text, names)
+            unread = request.read.unread
+            if unread := (*(word for word in request.unknown if word not in unread), *unread):
+                raise _refusal(
+                    sentence, f'"{" ".join(unread)}" is not understood{_advice(request)}'
+                )
+            for part in (part for one in request.read.phrases for part in one.parts()):
+                if part not in request.parts:
+                    raise _refusal(sentence, f'"{part.text}" is not among the {trained}')
+            if request.read.guesses:
+                raise _refusal(sentence, "; ".join(request.read.guesses))
 
     def _alias_for(self, sentence: str) -> str:
         """Return advice if a sentence's noun is near a trained one: "vein" is near "artery"."""
@@ -145,7 +181,7 @@ class TrainedFirst(LoshSam2):
 
         for sentence, request in requests.items():
             whole, own = wholes[request.drawing], objects_of(request)
-            if request.is_whole:
+            if request.is_whole and not any(one.when for one in request.read.phrases):
                 ranking = Ranking.of(sentence, own, [whole.score], range(len(own)))
                 self._note_pieces(sentence, request, whole)
             elif self.chooser or any(request.parts[x].by_looks for x in request.read.phrases):
@@ -186,13 +222,15 @@ class TrainedFirst(LoshSam2):
             return landmark(" ".join([article, *phrase.words, phrase.kind]))
 
         def pictures() -> Iterator[tuple[int, Any]]:
-            return enumerate(frame.image for frame in video.frames())
+            return enumerate(unclipped_frames(video))
 
         options: list[Candidate] = []
         scores, chosen = list[float](), set[int]()
         for own in {id(found[one]): found[one] for one in request.read.phrases}.values():
             phrases = [one for one in request.read.phrases if found[one] is own]
-            selection = select(phrases, own, pictures, find)
+            selection = select(phrases, own, pictures, find, self.params.fixed_camera)
+            if self.strict and selection.guesses:
+                raise _refusal(sentence, "; ".join(dict.fromkeys(selection.guesses)))
             chosen |= {len(options) + i for i in selection.chosen}
             options, scores = options + own, scores + selection.scores
             for note in selection.notes:
@@ -222,6 +260,18 @@ class TrainedFirst(LoshSam2):
     def _note(self, text: str) -> None:
         if self.stored is None:  # an evaluation has its table
             print(f"note: {text}", file=sys.stderr)
+
+
+def _refusal(sentence: str, why: str) -> UserError:
+    what = f'strict mode refuses "{" ".join(sentence.split())}": {why}'
+    return UserError(what, "Reword the sentence, or leave out --strict")
+
+
+def _advice(request: Request) -> str:
+    """Return a sentence to append if the ignored words ask for arithmetic."""
+    if not _ARITHMETIC.search(" ".join([*request.unknown, *request.read.unread])):
+        return ""
+    return ". For thresholds and other arithmetic, filter the table of --tracks"
 
 
 def _lies_in(one: Candidate, whole: Candidate) -> bool:

@@ -13,7 +13,7 @@ from losh.networks.pretrained.weights import find_weights
 SCENE_NETWORKS = ("class_detector", "sam2", "matcher")
 NOT_OF_PICTURES = {
     *("prompt", "clipseg", "detector", "sam3", "sampled_frames", "phrase_detector", "matcher"),
-    *("chooser", "key_frames", "absent_below", "track_all", "aliases"),
+    *("chooser", "key_frames", "absent_below", "track_all", "aliases", "fixed_camera"),
     *("cuts", "sam2_track_side", "sam2_memory", "sam2_step"),
 }
 """Keys of zero_shot that the search in a picture is not given. All others count in its recipe."""
