@@ -198,7 +198,8 @@ class Session:
             model = load(self.model, settings=self.settings)
             if is_corrected:
                 model.corrector()
-            model.check_wording(sentences)
+            if self.settings.strict:
+                model.check_wording(sentences)
             introduce(model, self.say, search)
             if model.settings != self.settings:
                 self.say(

@@ -56,6 +56,7 @@ the disc that [moves down the most]
 the disc with the [largest change] in size
 the discs of the [same height] as the largest
 [some] discs
+the discs moving faster [than the others]
 the discs [only] at the end
 the largest disc [in every] corner
 the [largest and brightest] disc
@@ -83,7 +84,11 @@ def test_strict_mode_refuses_motion_in_a_picture():
 
 @pytest.mark.parametrize(
     ("sentence", "meant"),
-    [("top 3 discs by size", [3, 5, 7]), ("the discs swimming left", [9]), ("all discs", ALL)],
+    [
+        ("top 3 discs by size", [3, 5, 7]),
+        ("the discs swimming left", [9]),
+        ("the dimmest disc", [3]),
+    ],
 )
 def test_strict_mode_answers_what_is_understood(sentence, meant):
     assert ask(sentence, strict=True)[0] == meant

@@ -135,6 +135,8 @@ def _ambiguities(reading: Reading) -> list[str]:
             tokens = reading.tokens[slice(*(text.count(" ", 0, at) for at in found.span()))]
             notes.append(f'"{" ".join(x.typed for x in tokens if x.typed)}" is taken {computed}')
     for one in reading.sentence.phrases:
+        if one.several and re.search(r"than (?:the )?others? ", text):
+            notes.append('"than the others" is taken for all others; "than average" gives more')
         if one.kind.endswith(_SAME_IN_PLURAL) and one.order and not (one.is_ranked or one.count):
             notes.append(f'"{one.kind}" is taken for one; say "all" or "{one.order}"')
     return notes

@@ -176,7 +176,7 @@ def kinds_named(phrase: Phrase, known: Mapping[str, Collection[str]]) -> list[st
     if name in known:
         return [name]
     words = {word for word in name.split() if not word.endswith(("ing", "ed")) and word.isalpha()}
-    wider = [k for k in known if _is_a(name, k) and words <= _single([k, *known[k]])]
+    wider = [k for k in known if _is_a(name, k) and words - LOOKS <= _single([k, *known[k]])]
     return wider[:1] or [kind for kind in known if _is_a(kind, name)]
 
 
