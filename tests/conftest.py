@@ -27,6 +27,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     long = (
         "test_readme",
         "test_wheel",
+        "test_research_page",
         "test_days_of_training",
         "test_default",
         "test_parity_whole_runs",

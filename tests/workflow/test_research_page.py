@@ -44,7 +44,6 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
             # `losh report` draws the page once; the stage would draw it in every run.
             target = " evaluate" if line.startswith("dvc exp run") else ""
             said[line] = type_in(root, f"COLUMNS=300 {line}{target}")
-    print(said["losh compare"])
 
     training = json.loads((root / "metrics/train.json").read_text())
     assert training["loss"]["uncertainty"] > 0 and "dropped_start" not in training
