@@ -108,8 +108,8 @@ class VideoScorer:
     def _part(self, video: str, rows: list[Any]) -> Part:
         """Score the expressions of one set on a video, unless a stopped run has."""
         key = video, rows[0].expression_set, [(row.split, row.expression_id) for row in rows]
-        if part := self.setup.finished.read(key):
-            return part
+        if kept := self.setup.finished.read(key):
+            return kept
         frames = len(self.setup.store.videos[video]["stored"])
         part, chunk = within_memory(
             lambda tracker: _OneVideo(self, video, rows).score(tracker), self.setup.tracker, frames
