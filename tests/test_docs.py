@@ -154,6 +154,11 @@ def test_the_readme_quotes_the_recorded_scores():
     assert all(f"**{float(row['score']):.2f}** on {row['data']}" in text for row in (several, one))
 
 
+def test_the_comments_of_params_fit_a_screen():
+    lines = WHOLE_PARAMS.read_text("utf-8").splitlines()
+    assert [line for line in lines if len(line) > 120] == [], "shorten the field's first sentence"
+
+
 def test_the_reference_lists_every_environment_variable():
     files = [*(ROOT / "src").rglob("*.py"), *tracked("scripts/slurm/*")]
     read = set(re.findall(r"\bLOSH_[A-Z_]+\b", "\n".join(f.read_text("utf-8") for f in files)))

@@ -252,6 +252,34 @@ def parts() -> str:
     return table(f"{head} | SgMg, shortcut | SgMg, no shortcut | ReferFormer, no shortcut", rows)
 
 
+def fit() -> str:
+    """Show how full LoSh on each base fits a few real clips."""
+    runs = recorded("real_video/losh_fit.json")
+    columns = [_fit_column(run) for run in runs.values()]
+    rows = ([name, *(values[name] for values in columns)] for name in columns[0])
+    return table(" | ".join(["measure", *(BASES[base] for base in runs)]), rows, digits=2)
+
+
+def _fit_column(run: dict[str, Any]) -> dict[str, Any]:
+    masks = "{mean_iou:.2f}; {follow_the_sentence} of {samples}".format_map
+    before, after = (run[f"features_{t}"]["distance_between_cells"] for t in ("before", "after"))
+    change = max(run["cross_block_change"].values())
+    shares = "{long:.1%}, {short:.1%}, {intersection:.1%}, {consistency:.1%}".format_map(
+        run["gradient_share"]["backbone"]
+    )
+    return {
+        "steps": run["steps"],
+        "training IoU; masks that follow their sentence": masks(run["training_frames"]),
+        "the same, six frames later": masks(run["later_frames"]),
+        "training IoU without cross blocks": run["training_frames_without_cross_blocks"][
+            "mean_iou"
+        ],
+        "largest change of the tokens by a cross block": f"{change:.1%}",
+        "cosine distance between a frame's features (0 is collapse)": f"{before:.2f} → {after:.2f}",
+        "shares of the backbone's gradient: long, short, intersection, consistency": shares,
+    }
+
+
 def speed() -> str:
     """Show the time and memory of `losh_sam2`."""
     cases = recorded("real_video/losh_sam2_speed.jsonl")

@@ -45,7 +45,7 @@ def show_flow(path: Path, out: Path, params: FlowParams) -> None:
     notes = [*clip.notes, *writer.notes]
     if params.checkpoint == "embedded":
         notes.append(
-            "flow.checkpoint embedded knows generated clips only; for real ones take things"
+            "flow.checkpoint embedded knows generated clips only; for real video use 'things'"
         )
     for note in notes:
         print(f"note: {note}")

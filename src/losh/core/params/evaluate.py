@@ -30,11 +30,11 @@ class EvaluateParams(Section):
     """Mask of the long stream, or the product, intersection or mean of both (ours). Published:
     long"""
     candidates: ChoiceRule = "long_short"
-    """Which candidates of a zero-shot model form the mask. long_short: chosen by both expressions
-    (ours); best: the highest score; union: all. losh_sam2 also takes long, short and no_text."""
+    """Zero-shot models: choose by both texts (long_short), by score (best), or take all (union).
+    losh_sam2 also takes long, short and no_text."""
     chooser: str | None = None
-    """Model file whose mask picks the candidate under long_short (ours). null: the
-    zero-shot model's own choice."""
+    """Zero-shot models: choose the candidate by its overlap with this trained model's mask (ours).
+    Needs long_short. null: the zero-shot model's own choice."""
     refine: Literal["sam2"] | None = None
     """sam2: refine the masks with SAM 2 (ours). It is prompted with the model's most confident
     masks; zero_shot.sam2 names it. Published: null"""

@@ -30,8 +30,8 @@ class LossParams(Section):
     intersection_form: Literal["hard", "soft"]
     """hard ignores probabilities up to 0.5; soft does not (ours). Published: hard"""
     ambiguous_short: Literal["released", "union", "skip"] = "released"
-    """Target of a short text that fits several objects: released, union or skip. released: the long
-    text's object; union: all of them, as the paper's figure suggests; skip: no loss (ours)."""
+    """If a short text fits several objects, target all (union), one (released) or skip it. released
+    takes the long text's object; the paper's figure suggests union."""
     consistency: NotNegative
     """Forward-backward visual consistency; we do not know the paper's weight."""
     auxiliary: bool
@@ -48,7 +48,7 @@ class ConsistencyParams(Section):
     occlusion: bool
     """Count only pixels that the forward-backward check finds visible."""
     stop_gradient: Literal["none", "target", "neighbour"]
-    """Which frame's features get no gradient: none, target or neighbour."""
+    """Which frame's features get no gradient: none, target (the annotated one) or neighbour."""
 
 
 class ColourParams(Section):
@@ -116,11 +116,11 @@ class AugmentationParams(Section):
     """What training changes in a clip besides `flip`; all off unless switched on."""
 
     clips: Literal["windows", "sparse"] = "windows"
-    """How a clip's frames are sampled. windows: consecutive frames; sparse: a frame, a neighbour on
-    each side, and other frames of the video. Published: sparse"""
+    """windows (consecutive frames) or sparse (an anchor, two neighbours, distant ones). Published:
+    sparse"""
     reach: int = Field(default=3, ge=1, le=64)
-    """Largest distance in frames from a sparse clip's frame to its neighbours. The consistency loss
-    needs 1 (ours). Published: 3"""
+    """Largest distance in frames from that anchor to its neighbours. The consistency loss needs 1
+    (ours). Published: 3"""
     reverse: Fraction = 0.0
     """Probability that a clip runs backwards. Published: 0.3 (SgMg on Refer-YouTube-VOS)"""
     short_sides: list[Side] = Field(default=[])
@@ -132,8 +132,7 @@ class AugmentationParams(Section):
     """When train.flip mirrors a clip. This moves a mask by up to a pixel. SgMg on Refer-YouTube-VOS
     has after_resizing. Published: before_resizing"""
     boxes: Literal["of_masks", "transformed"] = "of_masks"
-    """How target boxes are computed. of_masks: around the augmented masks (ours); transformed: the
-    stored masks' boxes, flipped, resized and clipped to the crop. Published: transformed"""
+    """Recompute boxes after augmentation (of_masks), or transform them. Published: transformed"""
     crop: CropParams = CropParams()
     """A resize, a crop and a resize, drawn once per clip."""
     colour: ColourParams = ColourParams()
@@ -157,14 +156,14 @@ class TrainParams(Section):
     start_from: str | None = None
     """Model file or checkpoint to start from. embedded: our small SgMg, if the model has its sizes;
     null: none. A zero-shot name (losh_sam2, grounded_sam2, sam3, clipseg) skips training, and so
-    does a folder or zip of another method's masks, which are then scored.
-    Published: their pretraining (ReferFormer, SgMg)"""
+    does a folder or zip of another method's masks, which are then scored. Published: a pretraining
+    (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
-    """Prefixes of start_from's weights to leave out. Published: [base.class_heads] (ReferFormer,
-    SgMg)"""
+    """Layers that take no weights from start_from. Give prefixes of their names. Published:
+    [base.class_heads] (ReferFormer, SgMg)"""
     fallback: Literal["losh_sam2"] | None = None
-    """Zero-shot model for subjects on which training did not beat it (ours). Needs light.head
-    dense; null: the trained network answers every sentence."""
+    """Own clips: zero-shot model that answers for classes where the trained one is worse (ours).
+    Needs light.head dense; null: the trained network answers every sentence."""
     fallback_clips: int | None = Field(default=None, ge=1, le=1_000_000)
     """Held-out clips per subject and split in which the fallback is scored; null: all."""
     datasets: list[str] = Field(min_length=1)
@@ -191,8 +190,8 @@ class TrainParams(Section):
     long_side: Side
     """Largest long side in px; at least short_side. Published: 576"""
     scale: Scale | None = None
-    """With train.fallback: minimum scale of frames, which are tiled if too large (ours). auto: by
-    the size of the labelled objects; null: whole frames."""
+    """Own clips: resize frames by this factor and tile them, if they would otherwise be smaller
+    (ours). auto: by the size of the labelled objects; null: whole frames. Needs train.fallback."""
     resize_filter: Literal["area", "pil_bilinear"]
     """How frames are resized in training and evaluation. area is faster (ours). Published:
     pil_bilinear"""
@@ -238,8 +237,8 @@ class TrainParams(Section):
     seed: Seed
     """Seed of weights, order, augmentation and dropout."""
     validation_fraction: float = Field(ge=0, le=0.5)
-    """Share of the training videos held out to choose the best epoch. If your own folder has a
-    split valid, that is used instead. 0: keep the last epoch. Published: 0"""
+    """Approximate share of training videos held out to choose the best epoch. If your own folder
+    has a split valid, that is used instead. 0: keep the last epoch. Published: 0"""
     validation_every: Epochs
     """Epochs between validations; the last epoch always has one."""
     keep_every: Epochs | None = None

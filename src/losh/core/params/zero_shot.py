@@ -34,10 +34,11 @@ class ZeroShotParams(Section):
     threshold: Fraction = 0.3
     """Score threshold of a detected box, and of a pixel with clipseg."""
     max_objects: int = Field(default=10, ge=1, le=1000)
-    """Largest number of objects per prompt; for losh_sam2, per five key frames."""
+    """Maximum number of objects per prompt. losh_sam2 allows this many for every five key
+    frames."""
     quality: Literal["fast", "best", "auto"] | None = None
-    """fast (the sam2_ keys), best (SAM 2 at 1024 px in every frame) or auto (best on CUDA). null:
-    fast in the stages; auto in losh predict unless a sam2_ key is changed."""
+    """fast (the sam2_ settings below), best (SAM 2 at 1024 px in every frame) or auto (best on
+    CUDA). null: fast in the stages; auto in losh predict unless a sam2_ key is changed."""
     precision: Literal["fp32", "bf16", "auto"] | None = None
     """Precision of losh_sam2 and SAM 2. auto: bf16 where the GPU or CPU has it natively. null: fp32
     in the stages, auto in losh predict."""
@@ -53,7 +54,7 @@ class ZeroShotParams(Section):
     sam2_memory: Annotated[int, Field(ge=1, le=6)] | None = None
     """Recent frames that SAM 2 attends to; null: 2, for grounded_sam2 6."""
     sam2_step: int = Field(default=4, ge=1, le=16)
-    """Run SAM 2 on at least every Nth frame that changes; optical flow fills the gaps. For
+    """Run SAM 2 on at least every Nth frame, unless nothing moves; optical flow fills the gaps. For
     losh_sam2 and refinement."""
     class_detector: str = "facebook/detr-resnet-50@1d5f47bd3bdd2c4bbfa585418ffe6da5028b4c0b"
     """losh_sam2: weights of the object detector. Any of transformers will do."""
@@ -70,13 +71,13 @@ class ZeroShotParams(Section):
     """losh_sam2: short side in px of the detector's input. null: the frame's, kept within 320 to
     480."""
     least_prominence: Fraction = 0.0
-    """losh_sam2: skip a box whose area x score^4 is below this share of the frame's largest."""
+    """losh_sam2: skip a box whose area x score^4 is below this share of the top box's."""
     close_ups: bool = False
-    """losh_sam2: show SAM 2 close-ups of four boxes per pass instead of the frame; faster for few
+    """losh_sam2: give SAM 2 a mosaic of four cropped boxes instead of the frame; faster for few
     boxes."""
     absent_below: float = Field(default=-12.0, ge=NEVER_ABSENT, le=1000)
-    """losh_sam2: threshold in log odds below which the masks are empty. Lower it to refuse fewer
-    sentences, raise it to refuse more. -1000: never refuse."""
+    """losh_sam2: return no mask if the object's presence score, in log odds, is below this. Lower
+    it to refuse fewer sentences. -1000: never refuse."""
     track_all: bool = False
     """losh_sam2: track all candidates, not only the chosen ones. union and evaluate.chooser need
     this."""
