@@ -56,6 +56,7 @@ the disc that [moves down the most]
 the disc with the [largest change] in size
 the discs of the [same height] as the largest
 [some] discs
+the discs [with a diameter under 11 px]
 the discs moving faster [than the others]
 the discs [only] at the end
 the largest disc [in every] corner

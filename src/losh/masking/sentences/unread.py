@@ -89,10 +89,13 @@ def understood(
     dropped = frozenset[int]()
     for clause in _partly_read(whole, unknown):
         rest = reading_of(*given, dropped.union(clause))
-        if (
-            _computed(rest) != _computed(kept)
-            and rest.sentence.phrases[0].kind == whole.sentence.phrases[0].kind
-        ):
+        # Describing words beside an unknown one still count, unless the grammar failed there too.
+        is_broken = not whole.skipped.isdisjoint(clause) and any(
+            whole.tokens[i].typed in unseen for i in clause
+        )
+        if (is_broken or _computed(rest) != _computed(kept)) and rest.sentence.phrases[
+            0
+        ].kind == whole.sentence.phrases[0].kind:
             kept, dropped = rest, dropped.union(clause)
     indices = [i for i in range(len(whole.tokens)) if i not in dropped]
     unread = dropped.union(indices[i] for i in kept.skipped if i < len(indices))
