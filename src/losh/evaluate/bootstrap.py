@@ -90,7 +90,7 @@ def paired_intervals(
 
 def _samples(table: pd.DataFrame) -> list[tuple[str, ...]]:
     """Return those with a score: given masks have no rows for samples without a public truth."""
-    table = table[table[MEASURED].notna().any(axis=1)]
+    table = table[table.filter(MEASURED).notna().any(axis=1)]
     return sorted(table[SAMPLE].itertuples(index=False, name=None))
 
 
