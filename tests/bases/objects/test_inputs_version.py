@@ -20,7 +20,7 @@ READERS = {
     ),
     "bases/objects": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "f2d4657637b7"}
+DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "7ffd1e88eab1"}
 
 
 def literals(source):
