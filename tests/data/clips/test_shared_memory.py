@@ -2,10 +2,12 @@
 
 import multiprocessing
 import shutil
+import weakref
 from types import SimpleNamespace
 
 import pytest
 import torch
+from torch.utils.data import DataLoader
 
 from losh.data.clips import shared_memory
 from losh.data.clips.batches import load_batches
@@ -44,3 +46,27 @@ def test_a_batch_without_room_comes_through_the_pipe(monkeypatch):
     monkeypatch.setenv("LOSH_WORKERS", "1")
     *_, last = load_batches(CLIPS, BATCHES, torch.device("cpu"))
     assert torch.equal(last[1]["frames"], CLIPS[5]["frames"]) and not last[1]["frames"].is_shared()
+
+
+def test_a_kept_error_does_not_keep_the_loader(monkeypatch):
+    """The garbage collector would close its pipes twice, the second time perhaps another file."""
+
+    class Damaged(list):
+        def __getitem__(self, _):
+            try:
+                raise OSError("damaged")
+            except OSError as error:  # its traceback holds the frames of the callers
+                return error
+
+    made, start = [], DataLoader.__iter__
+
+    def watched(loader):
+        made.append(weakref.ref(iterator := start(loader)))
+        return iterator
+
+    monkeypatch.setattr(DataLoader, "__iter__", watched)
+    monkeypatch.setenv("LOSH_WORKERS", "1")
+    batches = load_batches(Damaged(), [[0]], torch.device("cpu"))
+    [error] = next(batches)
+    batches.close()
+    assert error.__traceback__ and made[0]() is None

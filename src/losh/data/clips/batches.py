@@ -167,6 +167,8 @@ def load_batches(
     finally:
         end_workers()
         atexit.unregister(end_workers)
+        # A clip's error keeps this frame, and the garbage collector would close the pipes twice.
+        del loaded
 
 
 def _end_with_parent(parent: int, _: int) -> None:
