@@ -152,6 +152,25 @@ def test_the_usual_kinds_of_png_are_read():
         assert (MaskFiles(Path("theirs")).mask("v/0/0.png", (4, 6)) == mask).all()
 
 
+@pytest.mark.parametrize(
+    ("palette", "index", "options"),
+    [
+        ([0, 0, 0, 128, 0, 0], 1, {}),
+        ([0, 0, 0, 0, 0, 0], 1, {}),  # indices saved without colours
+        ([68, 1, 84, 253, 231, 37], 1, {}),  # a colour map
+        ([255, 255, 255, 0, 0, 0], 0, {}),  # as Pillow's `quantize` and PNG optimisers order it
+        ([255, 0, 0, 9, 9, 9], 0, {"transparency": 1}),
+    ],
+)
+def test_an_indexed_mask_is_not_inverted(palette, index, options):
+    mask = np.eye(4, 6, dtype=bool)
+    image = Image.fromarray(np.uint8(np.where(mask, index, 1 - index)))
+    image.putpalette(palette)
+    Path("theirs/v/0").mkdir(parents=True)
+    image.save("theirs/v/0/0.png", **options)
+    assert (MaskFiles(Path("theirs")).mask("v/0/0.png", (4, 6)) == mask).all()
+
+
 def test_davis_takes_the_label_maps_of_released_codes():
     take_dataset("refer_davis17")
     store = FrameStore(Path("data/frames/d"))

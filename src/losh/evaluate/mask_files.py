@@ -176,7 +176,15 @@ class MaskFiles:
         Raises:
             UserError: as `pixels`, or the file holds probabilities or several labels.
         """
-        pixels = self.pixels(name, size).reshape(*size, -1)
+        image = self._image(name, size)
+        if image.mode == "P":
+            colours = image.convert("RGBA")
+            values, is_first = np.asarray(colours), np.asarray(image) == 0
+            is_blank = (values[..., 3] == 0) | ~values[..., :3].any(axis=2)
+            # Tools that reduce colours may give the object the index 0, and black another.
+            if is_blank.any() and not is_blank[is_first].any() and any(image.getpalette() or ()):
+                image = colours
+        pixels = np.asarray(image).reshape(*size, -1)
         if pixels.shape[2] in (2, 4):
             pixels = pixels[..., :-1] if pixels[..., -1].all() else pixels[..., -1:]
         mask = np.asarray(pixels.any(axis=2))
@@ -194,6 +202,9 @@ class MaskFiles:
         Raises:
             UserError: it is missing, damaged, or not of `size` (H, W).
         """
+        return np.asarray(self._image(name, size))
+
+    def _image(self, name: str, size: tuple[int, int]) -> Image.Image:
         if (file := self.find(name)) is None:
             raise UserError(f"{self.path} lacks {name}")
         try:
@@ -208,7 +219,7 @@ class MaskFiles:
                         f"annotation is {size[1]} x {size[0]}",
                         "Save the masks at the annotation's size",
                     )
-                return np.asarray(image.convert("L") if image.mode == "1" else image)
+                return image.convert("L") if image.mode == "1" else image.copy()
         except _UNREADABLE:
             what = f"{self.path}: {file} cannot be read as a PNG file"
             raise UserError(what, "Save or copy it again") from None
