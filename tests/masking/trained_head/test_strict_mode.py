@@ -66,6 +66,13 @@ the discs wider [than tall]
 the discs [not as large as] the leftmost
 the discs that are [growing] and shrinking
 the top [of the disc]
+the discs that [move above average]
+the [medium] bright discs
+the disc with the largest [distance to] the centre
+the discs that [go dark]
+the discs that [fall in] the top half
+the discs that are [brighter at the end]
+the two discs [farthest from each other]
 """
 
 

@@ -10,7 +10,9 @@ from dataclasses import replace
 
 from losh.masking.sentences.grammar import Reading, reading_of
 from losh.masking.sentences.meaning import Sentence
+from losh.masking.sentences.tokens import ADJECTIVES
 from losh.short_text.negation import EXCEPT
+from losh.short_text.words import any_of
 
 # The patterns read plain tokens, each followed by a space. "?" stands for an unread one.
 _OPENS = re.compile(rf"(?:,|and|but|that|which|who|whose|with|without|while|{EXCEPT}) ")
@@ -29,6 +31,7 @@ _PLACE = (
 )
 _OPPOSITES = "large and most small|small and most large|left and most right|top and most bottom"
 _MOVES = r"(?:mov|go|went|travel|drift|swim|walk|run)\w*"
+_ADJECTIVE = any_of(ADJECTIVES)
 _AMBIGUOUS = {
     "for the mean position": (
         rf"(?:stay|remain|appear|never)\w* (?={_PLACE})",
@@ -53,6 +56,17 @@ _AMBIGUOUS = {
         rf"{_MOVES} (?:to the )?(?:{_SIDE}|up|down) (?:the )?most (?:far )?$",
     ),
     "for an area": (r"(?:diameter|radius) than |most \w+ (?:change|increase|decrease) ",),
+    "for a size": (
+        rf"(?:{_MOVES}|gr[eo]w\w*|shr\w+) (?:above|below) (?:average|median) (?!speed |in )",
+        rf"(?:medium|(?:above|below) average) (?={_ADJECTIVE} )",
+    ),
+    "for motion": (
+        r"distance (?:to|from) ",
+        rf"(?:go|went)\w* (?:more )?(?!fast|slow|long|short){_ADJECTIVE} ",
+        r"falls? (?:in|within|inside|outside|between|on|below|above) ",
+    ),
+    "to compare objects, not moments": (r"more \w+ (?:at|by|in) the (?:start|end|-?1th frame) ",),
+    "for the most isolated": (r"most far (?:away )?from (?:each other|one another) ",),
     "for a position": (r"same height ",),
     "as no restriction": (
         r"some |(?<!every )single (?!most )|not both |(?:in|on|by) $",
