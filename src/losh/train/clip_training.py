@@ -58,8 +58,7 @@ class ClipTraining(ClipTask, OwnTraining):
         self.model.base.backbone.freeze_stages(options.backbone_frozen_stages)
         self.config: dict[str, Any] = {
             "model": params.model.model_dump(),
-            # An epoch's file is the same in a longer training.
-            "pipeline": params.pipeline.model_dump() | {"epochs": None},
+            "pipeline": params.pipeline.model_dump(),
             "window": len(self.trained[0].window),
             "datasets": {name: params.datasets[name].kind for name in options.datasets},
             **asdict(self.size),
