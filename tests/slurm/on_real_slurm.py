@@ -185,6 +185,25 @@ def test_scancel_cancels_and_a_time_limit_resumes_to_the_same_bytes(cluster, tra
     assert cluster.outputs("data/model") == trained[1] and "model.safetensors" in trained[1]
 
 
+def test_a_requeued_job_stops_after_an_edit_and_goes_on_when_told(cluster, trained):
+    cluster.run("rm -r scratch/train data/model; touch tmp/hold")
+    train, evaluate = cluster.submit()
+    cluster.wait_for_a_step(train)
+    cluster.run("echo 'EDITED = 1' >> $PYTHONPATH/losh/train/criterion.py; rm tmp/hold")
+    cluster.run(f"scancel {evaluate}; scancel --batch --signal=TERM {train}")  # as the time limit
+    cluster.wait_for_the_end()
+    line = cluster.log(train).splitlines()[-1]
+    assert [cluster.field(train, name) for name in ("JobState", "Restarts")] == ["FAILED", "1"]
+    assert "does not start over" in line and "train/criterion.py" in line
+
+    setting = re.search(r"LOSH_RESUME=\S+", line)[0]
+    train = re.search(r"^job (\d+): ", cluster.run(f"{setting} {SUBMIT}"), re.MULTILINE)[1]
+    cluster.wait_for_the_end()
+    assert "resuming at step 1" in cluster.log(train)
+    assert "train/criterion.py" in (cluster.root / "metrics/train.json").read_text()
+    assert cluster.outputs("data/model") == trained[1]
+
+
 def test_dask_workers_on_both_nodes_prepare_the_same_bytes(cluster, trained):
     page = (ROOT / "docs/reference/hardware.md").read_text(encoding="utf-8")
     certificate = re.search(r"^    mkdir -p -m 700 .*?^    cd \.\./\.\.$", page, re.M | re.S)[0]
