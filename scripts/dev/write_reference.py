@@ -255,9 +255,10 @@ def parts() -> str:
 def fit() -> str:
     """Show how full LoSh on each base fits a few real clips."""
     runs = recorded("real_video/losh_fit.json")
-    columns = [_fit_column(run) for run in runs.values()]
+    titles = {"mttr": "MTTR", "sgmg": "SgMg", "mttr_short_only": "MTTR, `--short-only`"}
+    columns = [_fit_column(runs[name]) for name in titles]
     rows = ([name, *(values[name] for values in columns)] for name in columns[0])
-    return table(" | ".join(["measure", *(BASES[base] for base in runs)]), rows, digits=2)
+    return table(" | ".join(["measure", *titles.values()]), rows, digits=2)
 
 
 def _fit_column(run: dict[str, Any]) -> dict[str, Any]:

@@ -7,6 +7,8 @@ the base's entry of metrics/real_video/losh_fit.json, and draws the masks in
 scratch/fit_real_clips/BASE/masks.png. The same command resumes a stopped run.
 
 SgMg runs without its coarsest feature level, unless `--side 160` makes room for it.
+With `--short-only`, only the short text tells the two people apart. The long stream, which is
+scored, can then choose only through the cross blocks.
 """
 
 import argparse
@@ -133,13 +135,16 @@ def _params(base: str, raft: str, steps: int, side: int) -> Params:
     return check_params(values)
 
 
-def _run_stages(params: Params) -> dict[str, Any]:
+def _run_stages(params: Params, short_only: bool) -> dict[str, Any]:
     """Run the stages up to train; return its summary."""
     raw = DATA / "raw" / NAME
     download(NAME, params.datasets[NAME], raw)
     extract_frames(raw, STORE, params.frames)
     compute_flow(STORE, DATA / "flow" / NAME, params.flow)
     parse_text(raw / "expressions.csv", TEXTS, params.short_text)
+    if short_only:
+        table = pd.read_csv(TEXTS, dtype=str)
+        table.assign(text="a person", short_text=table["text"]).to_csv(TEXTS, index=False)
     describe_train_data([NAME], DATA / "train_data.json")
     return train(params, MODEL.parent, Path("metrics"))
 
@@ -263,20 +268,22 @@ def main() -> None:
     parser.add_argument("--raft", default="things", help="RAFT-small's weights: flow.checkpoint")
     parser.add_argument("--steps", type=int, help=f"default: {STEPS}")
     parser.add_argument("--side", type=int, choices=(96, 160), default=96, help="of the input, px")
+    parser.add_argument("--short-only", action="store_true", help='each long text is "a person"')
     parser.add_argument("--out", type=Path, default=ROOT / "metrics/real_video/losh_fit.json")
     options = parser.parse_args()
     base, out = options.base, options.out
     raft = str(Path(options.raft).resolve()) if Path(options.raft).is_file() else options.raft
-    work = SCRATCH / "fit_real_clips" / base
+    name = f"{base}_short_only" if options.short_only else base
+    work = SCRATCH / "fit_real_clips" / name
     keep_freed_memory()  # as the stages do
     _write_clips(options.davis, work / DATA / "sources" / NAME)
     with chdir(work):
         params = _params(base, raft, options.steps or STEPS[base], options.side)
-        steps = _run_stages(params)["steps"]
+        steps = _run_stages(params, options.short_only)["steps"]
         entry = {"recipe": RECIPES[base], "steps": steps, "input_side": options.side}
         entry |= _rounded(_measure(params))
     others = read_json(out, f"rm '{out}'") if out.exists() else {}
-    write_json(out, others | {base: entry})
+    write_json(out, others | {name: entry})
     print(f"wrote {out} and {work / 'masks.png'}")
 
 
