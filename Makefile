@@ -10,7 +10,7 @@ COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version 3.1
 PYTEST := python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder
 
 .DEFAULT_GOAL := help
-.PHONY: help run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params reference deps docs install lock
+.PHONY: help run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -58,8 +58,8 @@ params: install ## write params.yaml's comments and docs/reference/parameters.md
 reference: install ## the same, and the manual's tables of commands, recipes and scores
 	python scripts/dev/write_reference.py
 
-deps: install ## write into dvc.yaml the code that each stage imports
-	python scripts/dev/write_deps.py
+deps: # earlier manuals name it
+	@echo "Nothing to do: the stage check finds the code that each stage imports."
 
 docs: install ## build the pages as a site, site/index.html; a broken link fails
 	@python -c "import furo, myst_parser" 2>/dev/null || python -m pip install --quiet -e ".[docs]"

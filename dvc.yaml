@@ -1,13 +1,14 @@
 # The workflow. Each stage runs the script of its name, and runs again when its params or deps change
-# (docs/design.md). `make deps` writes the lines of src/losh from the scripts' imports.
+# (docs/design.md). The deps name a stage's main code. data/code/STAGE.json stands for all the code that
+# it imports, and data/inputs/STAGE.json for the files that parameters name; `check` writes both.
 
 # Names are those of metrics/train.json; epochs count from 1. dvc_plots/ opens without a network.
+# Name a file inside an output under `y`: as a plot's own name, it fails experiments in a new clone.
 plots:
   - loss.total:
       x: step
       y:
-        metrics/train/plots/metrics/loss/total.tsv: total
-      x_label: epoch
+        metrics/train/plots/steps/loss/total.tsv: total
       y_label: loss.total
       title: Training loss (loss.total)
   - validation.mean_iou:
@@ -28,24 +29,16 @@ stages:
     always_changed: true
     deps:
       - stages/check.py
-      - src/losh/commands/check.py
     outs: # persist: a fault found here must cost nothing
-      - data/inputs/download.json:
-          persist: true
-      - data/inputs/sources:
-          persist: true
-      - data/inputs/compute_flow.json:
-          persist: true
-      - data/inputs/compute_features.json:
-          persist: true
-      - data/inputs/parse_text.json:
-          persist: true
-      - data/inputs/find_candidates.json:
-          persist: true
-      - data/inputs/train.json:
-          persist: true
-      - data/inputs/evaluate.json:
-          persist: true
+      - data/code: {persist: true}
+      - data/inputs/download.json: {persist: true}
+      - data/inputs/sources: {persist: true}
+      - data/inputs/compute_flow.json: {persist: true}
+      - data/inputs/compute_features.json: {persist: true}
+      - data/inputs/parse_text.json: {persist: true}
+      - data/inputs/find_candidates.json: {persist: true}
+      - data/inputs/train.json: {persist: true}
+      - data/inputs/evaluate.json: {persist: true}
 
   download:
     foreach: ${datasets}
@@ -56,22 +49,9 @@ stages:
         - datasets.${key}
       deps:
         - stages/download.py
-        - src/losh/core/media/containers.py
-        - src/losh/core/media/contrast.py
-        - src/losh/core/media/decoding.py
-        - src/losh/core/media/images.py
-        - src/losh/core/media/masks.py
-        - src/losh/core/media/patches.py
-        - src/losh/core/media/pictures.py
-        - src/losh/core/media/tiffs.py
-        - src/losh/core/params/data.py
-        - src/losh/core/runtime/spreadsheets.py
-        - src/losh/core/tables.py
         - src/losh/data/datasets
-        - src/losh/data/download
-        - src/losh/data/moving_shapes
-        - src/losh/short_text/colours.py
-        - data/inputs/download.json # it also makes `check` run first
+        - data/code/download.json
+        - data/inputs/download.json
         - data/inputs/sources/${key}.json # the digest of the dataset's files
       outs:
         - data/raw/${key}
@@ -85,21 +65,10 @@ stages:
         - frames
       deps:
         - stages/extract_frames.py
-        - src/losh/core/media/containers.py
-        - src/losh/core/media/contrast.py
-        - src/losh/core/media/decoding.py
-        - src/losh/core/media/images.py
-        - src/losh/core/media/masks.py
-        - src/losh/core/media/patches.py
-        - src/losh/core/media/pictures.py
-        - src/losh/core/media/tiffs.py
-        - src/losh/core/media/windows.py
-        - src/losh/core/params/data.py
-        - src/losh/data/datasets
         - src/losh/data/frames.py
-        - src/losh/short_text/colours.py
+        - data/code/extract_frames.json
+        - data/inputs/download.json # changes with each trial, which must time this stage
         - data/raw/${key}
-        - data/inputs/download.json # a reader outside the folders above
       outs:
         - data/frames/${key}
 
@@ -112,11 +81,8 @@ stages:
         - flow
       deps:
         - stages/compute_flow.py
-        - src/losh/core/media/images.py
-        - src/losh/core/media/masks.py
-        - src/losh/core/media/resizing.py
-        - src/losh/core/media/stores.py
         - src/losh/data/flow
+        - data/code/compute_flow.json
         - data/frames/${key}
         - data/inputs/compute_flow.json
       outs:
@@ -131,17 +97,8 @@ stages:
         - short_text
       deps:
         - stages/parse_text.py
-        - src/losh/core/runtime/spreadsheets.py
-        - src/losh/core/tables.py
-        - src/losh/short_text/colours.py
-        - src/losh/short_text/negation.py
-        - src/losh/short_text/openings.py
-        - src/losh/short_text/parse.py
         - src/losh/short_text/shorten.py
-        - src/losh/short_text/sides.py
-        - src/losh/short_text/subject.py
-        - src/losh/short_text/tags.py
-        - src/losh/short_text/words.py
+        - data/code/parse_text.json
         # The whole folder: `dvc exp run` in a new clone fails at a part of an output.
         - data/raw/${key}
         - data/inputs/parse_text.json
@@ -155,61 +112,7 @@ stages:
       cmd: python stages/compute_features.py ${key}
       deps:
         - stages/compute_features.py
-        - src/losh/bases/objects/appearance.py
-        - src/losh/bases/objects/inputs.py
-        - src/losh/bases/objects/scenes.py
-        - src/losh/bases/objects/words.py
-        - src/losh/core/media/images.py
-        - src/losh/core/media/masks.py
-        - src/losh/core/media/patches.py
-        - src/losh/core/media/resizing.py
-        - src/losh/core/media/stores.py
-        - src/losh/core/media/tiles.py
-        - src/losh/core/media/videos.py
-        - src/losh/core/media/windows.py
-        - src/losh/core/params/model.py
-        - src/losh/core/params/zero_shot.py
-        - src/losh/core/runtime/precision.py
-        - src/losh/data/clips/samples.py
-        - src/losh/data/clips/scale.py
-        - src/losh/masking/candidates/association.py
-        - src/losh/masking/candidates/close_ups.py
-        - src/losh/masking/candidates/key_frames.py
-        - src/losh/masking/candidates/neighbours.py
-        - src/losh/masking/candidates/outlines.py
-        - src/losh/masking/candidates/proposals.py
-        - src/losh/masking/candidates/regions.py
-        - src/losh/masking/tracking/cuts.py
-        - src/losh/masking/tracking/pictures.py
-        - src/losh/masking/tracking/thresholds.py
-        - src/losh/networks/losh/structures.py
-        - src/losh/networks/pretrained/computing.py
-        - src/losh/networks/pretrained/detectors.py
-        - src/losh/networks/pretrained/focus.py
-        - src/losh/networks/pretrained/frozen/recipe.py
-        - src/losh/networks/pretrained/frozen/store.py
-        - src/losh/networks/pretrained/frozen/text.py
-        - src/losh/networks/pretrained/frozen/vision.py
-        - src/losh/networks/pretrained/frozen/weights.py
-        - src/losh/networks/pretrained/prompts.py
-        - src/losh/networks/pretrained/sam2.py
-        - src/losh/networks/pretrained/siglip.py
-        - src/losh/networks/pretrained/weights.py
-        - src/losh/short_text/classes.py
-        - src/losh/short_text/colours.py
-        - src/losh/short_text/negation.py
-        - src/losh/short_text/openings.py
-        - src/losh/short_text/scope.py
-        - src/losh/short_text/sides.py
-        - src/losh/short_text/tags.py
-        - src/losh/short_text/things.py
-        - src/losh/short_text/wording.py
-        - src/losh/short_text/words.py
-        - src/losh/train/features/compute.py
-        - src/losh/train/features/detections.py
-        - src/losh/train/features/looks.py
-        - src/losh/train/features/plan.py
-        - src/losh/train/features/scenes.py
+        - data/code/compute_features.json
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/raw/${key} # true boxes
@@ -226,65 +129,7 @@ stages:
         - zero_shot
       deps:
         - stages/find_candidates.py
-        - src/losh/bases/objects/answers.py
-        - src/losh/bases/objects/appearance.py
-        - src/losh/bases/objects/files.py
-        - src/losh/bases/objects/geometry.py
-        - src/losh/bases/objects/inputs.py
-        - src/losh/bases/objects/kinds.py
-        - src/losh/bases/objects/mirror.py
-        - src/losh/bases/objects/network.py
-        - src/losh/bases/objects/presence.py
-        - src/losh/bases/objects/words.py
-        - src/losh/core/media/containers.py
-        - src/losh/core/media/decoding.py
-        - src/losh/core/media/images.py
-        - src/losh/core/media/j_and_f.py
-        - src/losh/core/media/masks.py
-        - src/losh/core/media/patches.py
-        - src/losh/core/media/resizing.py
-        - src/losh/core/media/stores.py
-        - src/losh/core/media/videos.py
-        - src/losh/core/media/windows.py
-        - src/losh/core/params/model.py
-        - src/losh/core/params/zero_shot.py
-        - src/losh/core/runtime/precision.py
-        - src/losh/data/clips/samples.py
-        - src/losh/data/validation.py
-        - src/losh/masking/candidates
-        - src/losh/masking/sentences/drafts.py
-        - src/losh/masking/sentences/grammar.py
-        - src/losh/masking/sentences/meaning.py
-        - src/losh/masking/sentences/tokens.py
-        - src/losh/masking/tracking
-        - src/losh/masking/trained_head/subjects.py
-        - src/losh/masking/trained_head/untrained.py
-        - src/losh/masking/trained_head/words.py
-        - src/losh/masking/zero_shot
-        - src/losh/networks/losh/cross_attention.py
-        - src/losh/networks/losh/files.py
-        - src/losh/networks/losh/header.py
-        - src/losh/networks/losh/layers.py
-        - src/losh/networks/losh/streams.py
-        - src/losh/networks/losh/structures.py
-        - src/losh/networks/pretrained/computing.py
-        - src/losh/networks/pretrained/detectors.py
-        - src/losh/networks/pretrained/focus.py
-        - src/losh/networks/pretrained/grounding_dino.py
-        - src/losh/networks/pretrained/prompts.py
-        - src/losh/networks/pretrained/sam2.py
-        - src/losh/networks/pretrained/siglip.py
-        - src/losh/networks/pretrained/weights.py
-        - src/losh/short_text/classes.py
-        - src/losh/short_text/colours.py
-        - src/losh/short_text/negation.py
-        - src/losh/short_text/openings.py
-        - src/losh/short_text/scope.py
-        - src/losh/short_text/sides.py
-        - src/losh/short_text/tags.py
-        - src/losh/short_text/things.py
-        - src/losh/short_text/wording.py
-        - src/losh/short_text/words.py
+        - data/code/find_candidates.json
         - data/frames/${key}
         - data/short_text/${key}.csv
         - data/inputs/find_candidates.json
@@ -304,7 +149,7 @@ stages:
       - zero_shot
     deps:
       - stages/train_data.py
-      - src/losh/data/train_data.py
+      - data/code/train_data.json
       - data/frames
       - data/flow
       - data/features
@@ -313,76 +158,7 @@ stages:
     outs:
       - data/train_data.json
 
-  train:
-    desc: Train LoSh; resumes where it was stopped
-    cmd: python stages/train.py
-    params:
-      - model
-      - ${model.base}
-      - train
-    deps:
-      - stages/train.py
-      - src/losh/bases/${model.base}
-      - src/losh/bases/deformable
-      - src/losh/bases/task.py
-      - src/losh/core/configuration.py
-      - src/losh/core/media/images.py
-      - src/losh/core/media/masks.py
-      - src/losh/core/media/resizing.py
-      - src/losh/core/media/stores.py
-      - src/losh/core/media/windows.py
-      - src/losh/core/params/model.py
-      - src/losh/core/params/start.py
-      - src/losh/core/params/training.py
-      - src/losh/core/runtime/distributed.py
-      - src/losh/core/runtime/precision.py
-      - src/losh/data/clips/augmentation.py
-      - src/losh/data/clips/batches.py
-      - src/losh/data/clips/dataset.py
-      - src/losh/data/clips/samples.py
-      - src/losh/data/clips/shared_memory.py
-      - src/losh/data/clips/transform.py
-      - src/losh/data/identity.py
-      - src/losh/data/validation.py
-      - src/losh/legacy/model_files.py
-      - src/losh/legacy/parameters.py
-      - src/losh/masking/inference/cached.py
-      - src/losh/masking/inference/overlap.py
-      - src/losh/masking/inference/predictor.py
-      - src/losh/masking/inference/text_cache.py
-      - src/losh/networks/backbones
-      - src/losh/networks/losh
-      - src/losh/networks/pretrained/frozen
-      - src/losh/networks/pretrained/weights.py
-      - src/losh/short_text/colours.py
-      - src/losh/short_text/sides.py
-      - src/losh/short_text/words.py
-      - src/losh/train/clip_task.py
-      - src/losh/train/clip_training.py
-      - src/losh/train/consistency.py
-      - src/losh/train/continuation.py
-      - src/losh/train/criterion.py
-      - src/losh/train/curves.py
-      - src/losh/train/inputs.py
-      - src/losh/train/micro_batch.py
-      - src/losh/train/monitor.py
-      - src/losh/train/optimizers.py
-      - src/losh/train/start_weights.py
-      - src/losh/train/stopped.py
-      - src/losh/train/trainer.py
-      - src/losh/train/training.py
-      - data/train_data.json
-      - data/inputs/train.json
-    outs:
-      - data/model
-      - metrics/train/plots # DVCLive's curves: the plots above name those that are shown
-    plots: # an output of its own: `dvc exp run` in a new clone fails at a picture inside a folder
-      - metrics/train/curves.png
-    metrics:
-      - metrics/train.json:
-          cache: false
-
-  evaluate:
+  evaluate: # runs after train, but stands first so that `dvc exp show` begins with the scores
     foreach: ${datasets}
     do:
       desc: Score the trained model by the dataset's published protocol
@@ -395,66 +171,10 @@ stages:
         - stages/evaluate.py
         - src/losh/bases/${model.base}
         - src/losh/bases/deformable
-        - src/losh/core/media/containers.py
-        - src/losh/core/media/decoding.py
-        - src/losh/core/media/drawing.py
-        - src/losh/core/media/images.py
-        - src/losh/core/media/j_and_f.py
-        - src/losh/core/media/masks.py
-        - src/losh/core/media/resizing.py
-        - src/losh/core/media/stores.py
-        - src/losh/core/media/tiles.py
-        - src/losh/core/media/videos.py
-        - src/losh/core/media/windows.py
-        - src/losh/core/params/evaluate.py
-        - src/losh/core/params/model.py
-        - src/losh/core/params/start.py
-        - src/losh/core/params/training.py
-        - src/losh/core/params/zero_shot.py
-        - src/losh/core/runtime/distributed.py
-        - src/losh/core/runtime/precision.py
-        - src/losh/core/runtime/spreadsheets.py
-        - src/losh/data/clips/batches.py
-        - src/losh/data/clips/dataset.py
-        - src/losh/data/clips/samples.py
-        - src/losh/data/clips/shared_memory.py
-        - src/losh/data/clips/transform.py
-        - src/losh/data/identity.py
-        - src/losh/data/moving_shapes/scene.py
-        - src/losh/data/moving_shapes/truth.py
-        - src/losh/evaluate/annotated_frames.py
-        - src/losh/evaluate/bootstrap.py
-        - src/losh/evaluate/cases.py
-        - src/losh/evaluate/davis.py
-        - src/losh/evaluate/diagnostics.py
-        - src/losh/evaluate/evaluation.py
-        - src/losh/evaluate/finished.py
-        - src/losh/evaluate/given_masks.py
-        - src/losh/evaluate/identity.py
-        - src/losh/evaluate/instances.py
-        - src/losh/evaluate/main_scores.py
-        - src/losh/evaluate/mask_files.py
-        - src/losh/evaluate/oracles.py
-        - src/losh/evaluate/protocols.py
-        - src/losh/evaluate/result_files.py
-        - src/losh/evaluate/setup.py
-        - src/losh/evaluate/subset.py
-        - src/losh/evaluate/untrained.py
-        - src/losh/evaluate/video_scorer.py
-        - src/losh/evaluate/videos.py
-        - src/losh/legacy/model_files.py
-        - src/losh/legacy/parameters.py
-        - src/losh/masking/inference
-        - src/losh/masking/segmenters/factory.py
-        - src/losh/masking/segmenters/network.py
-        - src/losh/masking/segmenters/segmenter.py
         - src/losh/networks/backbones
         - src/losh/networks/losh
-        - src/losh/networks/pretrained/frozen
-        - src/losh/networks/pretrained/weights.py
-        - src/losh/short_text/colours.py
-        - src/losh/short_text/sides.py
-        - src/losh/short_text/words.py
+        - src/losh/evaluate/evaluation.py
+        - data/code/evaluate.json
         - data/model
         - data/features/${key}
         - data/frames/${key}
@@ -478,8 +198,39 @@ stages:
             y: count
             title: IoU distribution
 
+  train:
+    desc: Train LoSh; resumes where it was stopped
+    cmd: python stages/train.py
+    params:
+      - model
+      - ${model.base}
+      - train
+    deps:
+      - stages/train.py
+      - src/losh/bases/${model.base}
+      - src/losh/bases/deformable
+      - src/losh/networks/backbones
+      - src/losh/networks/losh
+      - src/losh/train/clip_task.py
+      - src/losh/train/consistency.py
+      - src/losh/train/criterion.py
+      - src/losh/train/optimizers.py
+      - src/losh/train/trainer.py
+      - src/losh/train/training.py
+      - data/code/train.json
+      - data/train_data.json
+      - data/inputs/train.json
+    outs:
+      - data/model
+      - metrics/train/plots # DVCLive's curves: the plots above name those that are shown
+    plots: # an output of its own: `dvc exp run` in a new clone fails at a picture inside a folder
+      - metrics/train/curves.png
+    metrics: # not in outs, where `cache: false` would keep this stage out of DVC's run cache
+      - metrics/train.json:
+          cache: false
+
   report:
-    desc: One page of all that was measured, with the scores of the commit before beside them
+    desc: One page of all that was measured, beside the committed scores if you changed something
     cmd: python stages/report.py
     params: # all: the page says which differ from the commit's
       - datasets
@@ -493,14 +244,13 @@ stages:
       - evaluate
     deps:
       - stages/report.py
-      - src/losh/evaluate/main_scores.py
       - src/losh/evaluate/report
-      - src/losh/legacy/parameters.py
-      - src/losh/train/curves.py
+      - data/code/report.json
       - metrics/eval
       - metrics/plots
       - metrics/train
       - metrics/train.json
+      - data/train_data.json # for the picture of the flow
       - data/evaluate
       - data/short_text
     outs:

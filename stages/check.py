@@ -19,3 +19,4 @@ from losh.core.runtime.stage import running_stage
 if __name__ == "__main__":
     with running_stage() as params:
         check_inputs(params)
+        print("check: the parameters, and the files that they name, are in order")

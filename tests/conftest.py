@@ -1,5 +1,6 @@
 """Shared by the tests: tiny prepared data, and where real data lies if it is there."""
 
+import gc
 import os
 import shutil
 from collections.abc import Iterator
@@ -29,6 +30,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_wheel",
         "test_research_page",
         "test_days_of_training",
+        "test_what_ran",
         "test_default",
         "test_parity_whole_runs",
         "test_whole_pipeline",
@@ -38,6 +40,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_processes",
     )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
+    gc.freeze()  # else each full collection walks through all the libraries and tests
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -39,8 +39,9 @@ to_davis: {datasets.refer_davis17.kind: refer_davis17, evaluate.chunk: 36}
 ^losh:
   model: {short_stream: true, cross_attention: true, cross_attention_blocks: 2}
   model.cross_attention_place: inside
-  train.losses: {intersection: 0.8, consistency: 0.5}
-  train.consistency: {levels: [2], distance: cosine, occlusion: true, stop_gradient: none}
+  model.cross_attention_start: aligned
+  train.losses: {intersection: 0.8, consistency: 40.0}
+  train.consistency: {levels: [0, 1], distance: cosine, occlusion: true, stop_gradient: none}
   flow.model: raft
 
 # MTTR: its README, configurations and code.

@@ -140,7 +140,7 @@ def test_the_readme_quotes_the_recorded_scores():
         return (ROOT / "metrics" / name).read_text("utf-8")
 
     text = " ".join(README.read_text("utf-8").split())
-    runs = csv.DictReader(recorded("default_ablation.csv").splitlines())
+    runs = csv.DictReader(recorded("ablation.csv").splitlines())
     rows = {run["row"]: run for run in runs if run["seed"] == "0" and not run["changes"]}
     for key in ("map_all_queries", "mean_iou", "overall_iou"):
         assert f".{key} {rows['all'][key]} {rows['base'][key]} " in text

@@ -20,7 +20,7 @@ from losh.commands.experiments import cached_output, dvc
 from losh.errors import UserError, friendly
 
 SCORES = Path("metrics/eval/moving_shapes.json")
-RECORDED = Path("metrics/default_ablation.csv")
+RECORDED = Path("metrics/ablation.csv")
 WITHOUT_LOSH = ("model.short_stream=false", "train.losses.consistency=0")
 """Cross-attention and the intersection loss go with the short stream."""
 LOWEST = 0.65
@@ -73,6 +73,7 @@ def recorded_control() -> float:
     """Return the recorded mean IoU of the base alone with this seed; NaN if there is none."""
     seed = yaml.safe_load(Path("params.yaml").read_text(encoding="utf-8"))["train"]["seed"]
     runs = read_table(RECORDED)
+    runs = runs[(runs["base"] == "sgmg") & (runs["dataset"] == SCORES.stem)]  # users add theirs
     alike = (runs["row"] == "base") & (runs["seed"] == seed) & (runs["changes"] == "")
     return float(runs.loc[alike, "mean_iou"].mean())
 

@@ -24,11 +24,7 @@ from losh.data.datasets import published
 
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
-BASES = {"sgmg": "SgMg", "referformer": "ReferFormer", "mttr": "MTTR"}
-NO_SHORTCUT = " ".join(
-    f"datasets.moving_shapes.{change}"
-    for change in ("ambiguous=0.33", "misleading=0.33", "training_actions=0")
-)
+BASES = {"sgmg": "SgMg", "mttr": "MTTR"}
 
 
 def table(head: str, rows: Iterable[Iterable[Any]], digits: int = 3) -> str:
@@ -209,76 +205,70 @@ def jhmdb() -> str:
 
 
 def default() -> str:
-    """Compare the default and its controls."""
+    """Show the default's ablation."""
     rates = "train.learning_rate={} train.backbone_learning_rate={}".format
     runs = {
         "**LoSh**": ("all", ""),
+        "without cross-attention": ("-cross_attention", ""),
+        "without the intersection loss": ("-intersection", ""),
+        "without the consistency loss": ("-consistency", ""),
+        "the base with the short stream": ("short", ""),
         "the base alone": ("base", ""),
         "the base at twice the rates": ("base", rates(0.001, 0.0012)),
         "the base at half the rates": ("base", rates(0.00025, 0.0003)),
         "the base at a fifth of the rates": ("base", rates(0.0001, 0.00012)),
     }
-    rows = [
-        [name, *column("default_ablation.csv", "mean_iou", row=row, changes=changes), "", ""][:4]
-        for name, (row, changes) in runs.items()
-    ]
-    return table("mean IoU | seed 0 | seed 1 | seed 2", rows)
-
-
-def _long(base: str, row: str, changes: str, **where: str) -> list[float]:
-    return column("ablation.csv", "mean_iou", base=base, row=row, changes=changes, **where)
-
-
-def bases() -> str:
-    """Compare each published base with and without LoSh, in the long recipe."""
-    effects = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]
     rows = []
-    for changes, shortcut in {"": "yes", NO_SHORTCUT: "no"}.items():
-        for base, name in BASES.items():
-            alone, losh = _long(base, "base", changes), _long(base, "all", changes)
-            interval = "" if changes else "{low:.2f} to {high:.2f}".format(**effects[base])
-            rows.append([name, shortcut, len(losh), mean(alone), mean(losh), interval])
-    return table("mean IoU | shortcut | seeds | alone | with LoSh | the gain's 95 % interval", rows)
+    for name, (row, changes) in runs.items():
+        scores = column("ablation.csv", "mean_iou", row=row, changes=changes)
+        rows.append([name, *scores, mean(scores)] if scores[1:] else [name, *scores, "", "", ""])
+    return table("mean IoU | seed 0 | seed 1 | seed 2 | mean", rows)
 
 
-def parts() -> str:
-    """Show what each part of LoSh adds in the long recipe."""
-    runs = [("sgmg", "", "0"), ("sgmg", NO_SHORTCUT, "3"), ("referformer", NO_SHORTCUT, "3")]
+def cross_attention() -> str:
+    """Show how much of the short stream's answer reaches the long stream."""
     rows = []
-    for row in ("short", "-cross_attention", "-intersection", "-consistency", "all"):
-        gains = (_long(b, row, c, seed=s)[0] - _long(b, "base", c, seed=s)[0] for b, c, s in runs)
-        rows.append([f"`{row}`", *(f"{gain:+.3f}" for gain in gains)])
-    head = "gain of each [row](experiments.md#the-ablation) over the base, one seed"
-    return table(f"{head} | SgMg, shortcut | SgMg, no shortcut | ReferFormer, no shortcut", rows)
+    for name, run in sorted(recorded("cross_attention.json").items(), reverse=True):
+        base, start, *levels = name.split("_")
+        title = f"{BASES[base]}, `{start}`" + (f", only level {levels[-1]}" if levels else "")
+        real = run["real_texts"]
+        scores = real["base"], real["before_training"], run["ceiling"], run["through_cross_blocks"]
+        rows.append([title, *scores])
+    head = "mean IoU | real texts: the base | with new blocks | ceiling"
+    return table(f"{head} | through the blocks, after training", rows)
 
 
 def fit() -> str:
-    """Show how full LoSh on each base fits a few real clips."""
+    """Show how the long stream learns to choose through the cross blocks on real clips."""
     runs = recorded("real_video/losh_fit.json")
-    titles = {"mttr": "MTTR", "sgmg": "SgMg", "mttr_short_only": "MTTR, `--short-only`"}
-    columns = [_fit_column(runs[name]) for name in titles]
-    rows = ([name, *(values[name] for values in columns)] for name in columns[0])
-    return table(" | ".join(["measure", *titles.values()]), rows, digits=2)
-
-
-def _fit_column(run: dict[str, Any]) -> dict[str, Any]:
     masks = "{mean_iou:.2f}; {follow_the_sentence} of {samples}".format_map
-    before, after = (run[f"features_{t}"]["distance_between_cells"] for t in ("before", "after"))
-    change = max(run["cross_block_change"].values())
-    shares = "{long:.1%}, {short:.1%}, {intersection:.1%}, {consistency:.1%}".format_map(
-        run["gradient_share"]["backbone"]
-    )
-    return {
-        "steps": run["steps"],
-        "training IoU; masks that follow their sentence": masks(run["training_frames"]),
-        "the same, six frames later": masks(run["later_frames"]),
-        "training IoU without cross blocks": run["training_frames_without_cross_blocks"][
-            "mean_iou"
-        ],
-        "largest change of the tokens by a cross block": f"{change:.1%}",
-        "cosine distance between a frame's features (0 is collapse)": f"{before:.2f} → {after:.2f}",
-        "shares of the backbone's gradient: long, short, intersection, consistency": shares,
+    measures = {
+        "base": "the fitted base, real texts",
+        "before_training": "with new blocks, real texts",
+        "training_frames_short_stream": "after training: the short stream",
+        "training_frames": "**after training: the long stream**",
+        "later_frames": "the long stream, six frames later",
+        "training_frames_without_cross_blocks": "the long stream with the blocks removed",
     }
+    starts = runs["mttr_short_only"], runs["mttr_short_only_zero"]
+    rows = ([title, *(masks(run[key]) for run in starts)] for key, title in measures.items())
+    return table("IoU; masks that follow their sentence | `aligned` | `zero`", rows)
+
+
+def consistency() -> str:
+    """Compare trainings with RAFT's flow, with zero flow and without the consistency loss."""
+    runs = recorded("real_video/consistency.json")
+    measures = {
+        "cosine distance along RAFT's flow": "{consistency:.4f}",
+        "cosine distance at zero flow": "{consistency_with_zero_flow:.4f}",
+        "cosine distance between a frame's cells (0 is collapse)": "{distance_between_cells:.3f}",
+        "effective rank of a frame's cells (1 is collapse)": "{effective_rank:.1f}",
+        "[stability](reference/artefacts.md#scores) of the masks": "{stability:.3f}",
+        "mean IoU": "{mean_iou:.3f}",
+    }
+    trainings = [runs[name] for name in ("raft", "zero_flow", "no_loss")]
+    rows = ([title, *map(form.format_map, trainings)] for title, form in measures.items())
+    return table("trained with | RAFT's flow | zero flow | no loss", rows)
 
 
 def speed() -> str:

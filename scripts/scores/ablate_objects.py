@@ -26,8 +26,10 @@ from losh.bases.objects.words import WordVectors
 from losh.commands.ablation.rows import SWITCHES
 from losh.core.configuration import check_params, parse_yaml, read_yaml
 from losh.core.params import Params
+from losh.core.runtime.cache_key import cache_key
+from losh.core.runtime.code import TOOL
 from losh.core.runtime.files import atomic_write
-from losh.core.runtime.stage import SCRATCH, fingerprint, stage_digest
+from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.boxes import BoxScorer
 from losh.networks.pretrained.weights import find_weights
@@ -71,7 +73,9 @@ _tracks = cache(score_tracks.read_tracks)
 
 def run(params: Params, tracks: Path | None) -> pd.DataFrame:
     """Train one model; return how many sentences are right, by column and image or video."""
-    code = [stage_digest(stage, **params.by_section()) for stage in ("train", "evaluate")]
+    code = [
+        cache_key(stage, "", params.by_section(), [TOOL]).files for stage in ("train", "evaluate")
+    ]
     mark = fingerprint(code, params.by_section(), (DATA / "train_data.json").read_text(), tracks)
     folder = SCRATCH / "ablate_objects" / mark
     if not (folder / "scores.csv").exists():

@@ -4,11 +4,11 @@
 
 This checks that the code learns. It is no evidence of a gain: the clips are memorised. It writes
 the base's entry of metrics/real_video/losh_fit.json, and draws the masks in
-scratch/fit_real_clips/BASE/masks.png. The same command resumes a stopped run.
+scratch/fit_real_clips/BASE/ENTRY/masks.png. The same command resumes a stopped run.
 
 SgMg runs without its coarsest feature level, unless `--side 160` makes room for it.
-With `--short-only`, only the short text tells the two people apart. The long stream, which is
-scored, can then choose only through the cross blocks.
+With `--short-only`, the base is fitted alone first. LoSh then starts from it, and only the short
+text tells the two people apart: the long stream can choose only through the cross blocks.
 """
 
 import argparse
@@ -19,51 +19,40 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
+import small_runs as runs
 import torch
 import torch.nn.functional as F
 from PIL import Image
 from torch import Tensor
 
 from losh.commands.ablation.shares import shares
-from losh.commands.recipe import merge, use_recipe
-from losh.core.configuration import check_params, read_yaml
 from losh.core.media.drawing import outline, overlay
-from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
-from losh.core.runtime.files import read_json, write_json
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.stage import SCRATCH
 from losh.data.clips.batches import Batch, make_batch
 from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import build_samples, group_samples, read_expressions
 from losh.data.datasets.published.refer_davis17 import Reader
-from losh.data.download import download
-from losh.data.flow.compute import compute_flow
-from losh.data.frames import extract_frames
-from losh.data.train_data import describe_train_data
 from losh.errors import UserError, friendly
-from losh.masking.inference.predictor import Predictor, TextCache
-from losh.networks.losh.checkpoint import build_model, load_model
+from losh.masking.inference.predictor import Predictor
 from losh.networks.losh.cross_attention import ShortAttention
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import FrameSizes
-from losh.short_text.parse import parse_text
 from losh.train.consistency import consistency_loss
-from losh.train.training import train
 
-ROOT = Path(__file__).resolve().parents[2]
 RECIPES = {"mttr": "losh_a2d_sentences", "sgmg": "losh_sgmg_a2d_sentences"}
 STEPS = {"mttr": 800, "sgmg": 480}
+SHORT_ONLY_STEPS = 120
+"""After those of the base alone."""
 OBJECTS = {"judo": (1, 2), "india": (1, 3), "loading": (1, 3)}
 FRAMES = {2: "train", 8: "train", 14: "test"}
 """Annotated frame -> its split. A clip is that frame between its two neighbours."""
 SIDE = 160
 """Pixels of a stored frame, at which masks are scored."""
 EPOCHS = 10
-NAME, DATA, CPU = "clips", Path("data"), torch.device("cpu")
-STORE, TEXTS = DATA / "frames" / NAME, DATA / "short_text" / f"{NAME}.csv"
-MODEL = DATA / "model/model.safetensors"
+NAME = "clips"
 
 
 def _write_clips(davis: Path, out: Path) -> None:
@@ -99,11 +88,10 @@ def _write_clips(davis: Path, out: Path) -> None:
     table.to_csv(out / "expressions.csv", index=False)
 
 
-def _params(base: str, raft: str, steps: int, side: int) -> Params:
-    """Return the recipe, scaled down to a CPU. Width, depth, text encoder and losses stay."""
-    use_recipe(RECIPES[base], ROOT / "recipes")
-    values = read_yaml(Path("params.yaml"))
-    changes = {
+def for_a_cpu(base: str, raft: str, steps: int, side: int) -> dict[str, Any]:
+    """Return the changes that scale a recipe down. Width, depth, text encoder and losses stay."""
+    raft = str(Path(raft).resolve()) if Path(raft).is_file() else raft
+    changes: dict[str, Any] = {
         "datasets": {NAME: {"kind": "folder"}},
         "frames": {"window": 3},
         "flow": {"model": "raft_small", "checkpoint": raft},
@@ -129,32 +117,19 @@ def _params(base: str, raft: str, steps: int, side: int) -> Params:
             },
         },
     }
-    merge(values, changes)
     if base == "sgmg" and side <= 128:  # the level of stride 64 needs three cells a side
-        values["sgmg"]["feature_levels"] = 3
-    return check_params(values)
+        changes["sgmg"] = {"feature_levels": 3}
+        changes["model"]["cross_attention_levels"] = [1, 2]
+    return changes
 
 
-def _run_stages(params: Params, short_only: bool) -> dict[str, Any]:
-    """Run the stages up to train; return its summary."""
-    raw = DATA / "raw" / NAME
-    download(NAME, params.datasets[NAME], raw)
-    extract_frames(raw, STORE, params.frames)
-    compute_flow(STORE, DATA / "flow" / NAME, params.flow)
-    parse_text(raw / "expressions.csv", TEXTS, params.short_text)
-    if short_only:
-        table = pd.read_csv(TEXTS, dtype=str)
-        table.assign(text="a person", short_text=table["text"]).to_csv(TEXTS, index=False)
-    describe_train_data([NAME], DATA / "train_data.json")
-    return train(params, MODEL.parent, Path("metrics"))
-
-
-def _batch(model: LoSh, size: InputSize, training: bool) -> Batch:
-    """Load all clips of a split; the two sentences of a clip follow each other."""
-    samples, _ = build_samples(FrameStore(STORE), read_expressions(TEXTS), training)
-    dataset = ClipDataset(DATA, group_samples(samples, 2), size, with_flow=training)
+def load_clips(predictor: Predictor, name: str, training: bool) -> Batch:
+    """Load all clips of a dataset's split; the sentences of a clip follow each other."""
+    store, table = FrameStore(runs.DATA / "frames" / name), read_expressions(runs.texts_file(name))
+    groups = group_samples(build_samples(store, table, training)[0], 2)
+    dataset = ClipDataset(runs.DATA, groups, predictor.input_size, with_flow=training)
     clips = readable([dataset[i] for i in range(len(dataset))])
-    return make_batch(clips, CPU, model.base.window_format())
+    return make_batch(clips, runs.CPU, predictor.model.base.window_format())
 
 
 def _mask_scores(masks: np.ndarray, truth: np.ndarray) -> dict[str, float]:
@@ -170,13 +145,21 @@ def _mask_scores(masks: np.ndarray, truth: np.ndarray) -> dict[str, float]:
     }
 
 
-def _predict(predictor: Predictor, batch: Batch) -> tuple[dict[str, float], np.ndarray]:
+@torch.no_grad()
+def _predict(
+    predictor: Predictor, batch: Batch, short_stream: bool = False
+) -> tuple[dict[str, float], np.ndarray]:
     """Return `_mask_scores`, and a picture: a column per clip, the true outline in white."""
-    output = predictor.run(batch.clips, batch.long, batch.short)
+    output = predictor.model(batch.clips, *map(predictor.texts.inputs, (batch.long, batch.short)))
+    if short_stream:
+        output = replace(output, long=output.short)
     sizes = FrameSizes(output.video.size, output.video.size, (SIDE, SIDE))
     best = predictor.predictions(output, best_only=True)
     masks = np.concatenate([predictor.masks(one, 0, sizes, "a2d") for one in best])
-    store, samples = FrameStore(STORE), [sample for _, sample in batch.samples()]
+    store, samples = (
+        FrameStore(runs.DATA / "frames" / NAME),
+        [sample for _, sample in batch.samples()],
+    )
     truth = np.stack([store.masks(one.video, 1)[one.instance] for one in samples])
     tiles = [
         outline(overlay(store.frame(one.video, 1), mask), true, (255, 255, 255))
@@ -216,47 +199,60 @@ def _spread(level: Tensor) -> dict[str, float]:
 
 
 @torch.no_grad()
-def _features(model: LoSh, batch: Batch, params: Params) -> dict[str, float]:
-    """Measure the level that the consistency loss reads, and that loss; wrong flow is a control."""
+def measure_features(model: LoSh, batch: Batch, params: Params) -> dict[str, float]:
+    """Measure the consistency loss, also with zero flow, and the mean `_spread` of its levels."""
     video = model.eval().base.encode_video(batch.clips.frames, batch.clips.pad)
     options, flow = params.train.consistency, batch.flow
     assert flow is not None
-    negated = replace(flow, forward=-flow.forward, backward=-flow.backward)
-    return _spread(video.levels[options.levels[0]][:, 1]) | {
+    zeros = torch.zeros_like(flow.forward)
+    still = replace(flow, forward=zeros, backward=zeros)
+    spread = pd.DataFrame([_spread(video.levels[i][:, 1]) for i in options.levels]).mean()
+    return spread.to_dict() | {
         name: float(consistency_loss(video, batch.clips.annotated, one, options) / one.valid.sum())
-        for name, one in (("consistency", flow), ("consistency_with_negated_flow", negated))
+        for name, one in (("consistency", flow), ("consistency_with_zero_flow", still))
     }
 
 
-def _measure(params: Params) -> dict[str, Any]:
-    """Measure the trained model file, and draw its masks."""
-    model, config = load_model(MODEL)
-    size = InputSize.from_config(config)
-    predictor = Predictor(model, TextCache(model.text_encoder, CPU), size, torch.float32)
-    seen, later = (_batch(model, size, training) for training in (True, False))
+def _measure(params: Params, file: Path) -> dict[str, Any]:
+    """Measure a trained model file, and draw its masks beside it."""
+    predictor = runs.predictor_of(file, params)
+    model = predictor.model
+    seen, later = (load_clips(predictor, NAME, training) for training in (True, False))
     scores, pictures = zip(*(_predict(predictor, batch) for batch in (seen, later)), strict=True)
-    Image.fromarray(np.hstack(pictures)).save("masks.png")
-    untrained = build_model(params.model, params.pipeline, model.text_encoder)
-    gradients = shares(params, MODEL, batches=len(seen.clips.frames))
-    changes = _cross_block_changes(predictor, seen)
-    gains = [x for name, x in model.cross_blocks.state_dict().items() if "norm.weight" in name]
-    del model.cross_blocks[:]
-    return {
+    Image.fromarray(np.hstack(pictures)).save(file.with_name("masks.png"))
+    gradients = shares(params, file, batches=len(seen.clips.frames))
+    entry = {
+        "steps": params.train.epochs * params.train.steps_per_epoch,
         "training_frames": scores[0],
-        "training_frames_without_cross_blocks": _predict(predictor, seen)[0],
+        "training_frames_short_stream": _predict(predictor, seen, short_stream=True)[0],
         "later_frames": scores[1],
-        "cross_block_change": changes,
-        "cross_block_mean_gain": float(torch.cat(gains).abs().mean()),
-        "features_before": _features(untrained, seen, params),
-        "features_after": _features(model, seen, params),
+        "cross_block_change": _cross_block_changes(predictor, seen),
+        "features_before": measure_features(runs.model_before_training(params), seen, params),
+        "features_after": measure_features(model, seen, params),
         "gradient_share": gradients.xs("share", axis=1, level=1).to_dict(),
     }
+    del model.cross_blocks[:]
+    return entry | {"training_frames_without_cross_blocks": _predict(predictor, seen)[0]}
 
 
-def _rounded(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _rounded(part) for key, part in value.items()}
-    return round(value, 4) if isinstance(value, float) else value
+def _fit(
+    recipe: str, changes: dict[str, Any], start: str, short_only: bool, name: str
+) -> dict[str, Any]:
+    """Run the stages in the working folder; return the measures."""
+    blocks = {"model": {"cross_attention_start": start}}
+    params = runs.recipe_params(recipe, changes, blocks)
+    table, entry = runs.prepare_dataset(params, NAME), {}
+    if short_only:
+        alone = runs.recipe_params(recipe, changes, runs.BASE_ALONE)
+        base = runs.train_model(alone, "base")
+        options = {"start_from": str(base), "steps_per_epoch": -(-SHORT_ONLY_STEPS // EPOCHS)}
+        params = runs.recipe_params(recipe, changes, blocks, {"train": options})
+        for key, model in (("base", base), ("before_training", runs.model_before_training(params))):
+            predictor = runs.predictor_of(model, params)
+            entry[key] = _predict(predictor, load_clips(predictor, NAME, training=True))[0]
+        table = table.assign(text="a person", short_text=table["text"])
+        table.to_csv(runs.texts_file(NAME), index=False)
+    return entry | _measure(params, runs.train_model(params, name))
 
 
 @friendly
@@ -269,22 +265,26 @@ def main() -> None:
     parser.add_argument("--steps", type=int, help=f"default: {STEPS}")
     parser.add_argument("--side", type=int, choices=(96, 160), default=96, help="of the input, px")
     parser.add_argument("--short-only", action="store_true", help='each long text is "a person"')
-    parser.add_argument("--out", type=Path, default=ROOT / "metrics/real_video/losh_fit.json")
+    parser.add_argument(
+        "--start", choices=("aligned", "zero"), default="aligned", help="of the cross blocks"
+    )
+    parser.add_argument("--out", type=Path, default=runs.ROOT / "metrics/real_video/losh_fit.json")
     options = parser.parse_args()
-    base, out = options.base, options.out
-    raft = str(Path(options.raft).resolve()) if Path(options.raft).is_file() else options.raft
+    base, work = options.base, SCRATCH / "fit_real_clips" / options.base
     name = f"{base}_short_only" if options.short_only else base
-    work = SCRATCH / "fit_real_clips" / name
+    if options.start == "zero":
+        name += "_zero"
+    changes = for_a_cpu(base, options.raft, options.steps or STEPS[base], options.side)
+    if options.short_only:
+        # On so few clips, MTTR alone learns to tell its queries apart by dropout's noise, and then
+        # fails without that noise.
+        changes.setdefault(base, {})["dropout"] = 0.0
     keep_freed_memory()  # as the stages do
-    _write_clips(options.davis, work / DATA / "sources" / NAME)
+    _write_clips(options.davis, work / runs.DATA / "sources" / NAME)
     with chdir(work):
-        params = _params(base, raft, options.steps or STEPS[base], options.side)
-        steps = _run_stages(params, options.short_only)["steps"]
-        entry = {"recipe": RECIPES[base], "steps": steps, "input_side": options.side}
-        entry |= _rounded(_measure(params))
-    others = read_json(out, f"rm '{out}'") if out.exists() else {}
-    write_json(out, others | {name: entry})
-    print(f"wrote {out} and {work / 'masks.png'}")
+        entry = _fit(RECIPES[base], changes, options.start, options.short_only, name)
+    runs.record(options.out, name, {"recipe": RECIPES[base], "input_side": options.side} | entry)
+    print(f"drew the masks in {work / name / 'masks.png'}")
 
 
 if __name__ == "__main__":

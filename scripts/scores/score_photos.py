@@ -25,9 +25,10 @@ from losh.core.runtime.files import content_digest, read_json, write_json
 from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, draw, fingerprint
+from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.data.datasets.published.refcoco import KINDS
 from losh.data.datasets.reader import reader_class
+from losh.data.sampling import draw
 from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded

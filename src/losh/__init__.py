@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from losh.predict.model import Model, load
     from losh.predict.settings import Settings
 
-__version__ = "0.6.0"
+__version__ = "0.8.0"
 __all__ = ["Instance", "MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 
 _PLACES = {

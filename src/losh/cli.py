@@ -591,6 +591,22 @@ def summary(
 
 
 @app.command()
+def disk(
+    free: Annotated[
+        bool, typer.Option("--free", help="remove outputs that no commit or experiment holds")
+    ] = False,
+    own_cache: Annotated[
+        bool, typer.Option("--own-cache", help="also in a cache outside the project")
+    ] = False,
+) -> None:
+    """Show the space that DVC's cache and scratch/ take."""
+    require_repository("losh disk")
+    from losh.commands.space import show_space
+
+    show_space(free, own_cache)
+
+
+@app.command()
 def doctor(
     gpu: Annotated[
         bool, typer.Option("--gpu", help="train and predict on the GPUs, and compare with the CPU")

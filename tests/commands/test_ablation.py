@@ -8,7 +8,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.repository import WHOLE_PARAMS, git
+from fixtures.repository import WHOLE_PARAMS, default_params, git
 from fixtures.tiny_training import shipped, tiny_params
 
 from losh.commands.ablation.results import params_digest, runs_of
@@ -212,10 +212,10 @@ def test_more_than_chance_means_other_seeds_and_other_clips(p_value, interval, b
     assert gain_text(0.1, p_value, interval).startswith("**+0.100**") is bold
 
 
-def test_the_recorded_effect_is_that_of_the_long_recipe():
+def test_the_recorded_effect_is_that_of_the_default():
     """Else its summary does not say what LoSh adds: record it anew (docs/experiments.md)."""
     effects = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]
-    text = WHOLE_PARAMS.read_text()
+    text = default_params()
     assert {base: effect["settings"] for base, effect in effects.items()} == {
         base: params_digest(text, base) for base in effects
     }

@@ -32,7 +32,6 @@ PARAMS = check_params(VALUES)
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("LOSH_WORKERS", "0")
-    monkeypatch.setattr(check, "unnamed_code", lambda *_: None)  # takes seconds
     subprocess.run(["git", "init", "-q"], check=True)
     Repo.init().close()
     for name in (".dvcignore", ".gitignore", ".dvc/config"):

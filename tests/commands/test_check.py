@@ -107,8 +107,12 @@ def test_what_a_given_model_file_names_is_fetched_and_its_base_is_watched(hub, t
     found = inputs_of("evaluate", tmp_path, train__epochs=0, train__start_from=given)
     assert len(found["models"]) == 2 and is_at_hand(*frozen.values())
     assert cached_model("some/words", with_network=False) and not is_at_hand("some/words")
-    assert "code" not in inputs_of("evaluate", tmp_path)
-    assert "code" in inputs_of("evaluate", tmp_path, evaluate__chooser=given)
+    digests = []
+    for changes in ({}, {"evaluate__chooser": given}):
+        inputs_of("evaluate", tmp_path, **changes)
+        digests.append(json.loads((tmp_path / "code/evaluate.json").read_text()))
+    assert "other_bases" not in digests[0] and digests[1]["other_bases"]
+    assert digests[0]["code"] != digests[1]["code"]
 
 
 def test_a_chooser_that_is_scored_on_videos_needs_the_phrase_detector():

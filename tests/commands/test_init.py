@@ -92,7 +92,8 @@ def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch, capsys)
     main(["init", "."])
     for name in ("stages/train.py", "stages/report.py"):
         Path(name).write_text("mine")
-    later = project.project_files() | {"dvc.yaml": b"new", "stages/train.py": b"new"}
+    new_graph = Path("dvc.yaml").read_bytes() + b"# new\n"
+    later = project.project_files() | {"dvc.yaml": new_graph, "stages/train.py": b"new"}
     for module in (project, init):
         monkeypatch.setattr(module, "project_files", lambda: later)
     project.write_code_digests()  # its stages still read and write the same
@@ -107,7 +108,7 @@ def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch, capsys)
     changed = {str(path): content for path, content in contents().items() - before.items()}
     del changed[project.RECORD]
     assert changed == {
-        "dvc.yaml": b"new",
+        "dvc.yaml": new_graph,
         "stages/train.py": b"new",
         "stages/train.py.previous": b"mine",
     }

@@ -165,7 +165,7 @@ def test_a_dropped_start_is_named_in_every_comparison(params, compared, capsys):
     for said in (notes, capsys.readouterr().out, page_of(Path(), params)):
         assert "without the embedded start, which has sgmg.num_queries 5" in said
     commit(Path(), "dropped")
-    assert "earlier run was trained without" in page_of(Path(), run(0.6, "c"))
+    assert "earlier run was trained without" in page_of(Path(), run(0.6, "c", train__seed=1))
 
 
 @pytest.mark.integration

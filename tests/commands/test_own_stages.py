@@ -15,6 +15,7 @@ from fixtures.tiny_training import ROOT
 from losh.cli import main
 from losh.commands import project
 from losh.commands.check import require_watched_params
+from losh.commands.merging import merged
 from losh.core.params import load_params
 from losh.core.runtime import stage
 
@@ -68,8 +69,7 @@ def test_in_a_clone_they_pass_the_checks_and_stay_out_of_new_projects(tmp_path, 
     Path("dvc.yaml").write_text((ROOT / "dvc.yaml").read_text() + MINE)
     assert set(stage.STAGES) == set(yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"])
     expected, params = project.project_graph(), load_params()
-    for module in (stage, project):
-        monkeypatch.setattr(module, "ROOT", tmp_path)
+    monkeypatch.setattr(project, "ROOT", tmp_path)
     require_watched_params()
     assert project.project_graph() == expected
     append("params.yaml", SECTIONS)
@@ -112,3 +112,10 @@ def test_a_project_for_own_data_first_asks_for_the_clips(recipe, capsys):
     said = capsys.readouterr().out
     steps = ["study/data/sources/my_clips", "losh check-data data/sources/my_clips", "dvc repro"]
     assert sorted(steps, key=said.index) == steps
+
+
+def test_upgrade_keeps_what_the_user_has_added_to_our_stages():
+    ours, theirs = project.project_files()["dvc.yaml"], project.project_graph()
+    theirs["stages"]["train"]["params"].append("mine")
+    theirs["stages"]["evaluate"]["do"]["deps"].append("configs/${key}.txt")
+    assert yaml.safe_load(merged("dvc.yaml", yaml.safe_dump(theirs).encode(), ours)[0]) == theirs

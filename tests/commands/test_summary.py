@@ -47,10 +47,11 @@ def test_the_scores_before_training_are_beside_each_split(brief, shown):
     top, below = page.split("</table>", 1)
     cells = Page(top).text
     assert cells[cells.index("J&F (test)") :] == [
-        *("J&F (test)", "0.8000", "-", "J&F (test), before training", "0.6000"),
-        *("J&F (valid)", "0.7000", "J&F (valid), before training", "0.5000"),
+        *("J&F (test)", "0.8000", "0.6000"),
+        *("J&F (valid)", "0.7000", "0.5000"),
     ]
-    assert top.count('rowspan="4"') == 3 and "untrained" not in below
+    assert cells.index("this run") < cells.index("before training") < cells.index("J&F (test)")
+    assert top.count('rowspan="2"') == 2 and "untrained" not in below
 
 
 @pytest.mark.parametrize("brief", [False, True])

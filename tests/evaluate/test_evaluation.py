@@ -110,8 +110,8 @@ def test_summary_shows_interval_and_kinds(scored: Path, capsys, monkeypatch) -> 
     interval, looks = metrics["mean_iou_interval"], metrics["kinds"]["looks"]
     line = f"mean_iou {metrics['mean_iou']:.3f} ({interval['low']:.3f}, {interval['high']:.3f})"
     assert line in shown
-    (row,) = [line for line in shown.splitlines() if line.startswith("looks decide")]
-    assert row.split()[2:4] == [str(looks["samples"]), f"{looks['mean_iou']:.3f}"]
+    (row,) = [line for line in shown.splitlines() if line.startswith("identified by appearance")]
+    assert row.split()[3:5] == [str(looks["samples"]), f"{looks['mean_iou']:.3f}"]
     assert row.split()[-1] == "1.000"  # the oracle stands last
     print_summary(brief=True)
     brief = capsys.readouterr().out

@@ -81,13 +81,14 @@ def truths():
         (lambda path: save(path, np.indices((48, 64), np.uint8)[0]), "not a binary mask"),
     ],
 )
-def test_a_fault_is_named_or_skipped_and_counted(damage, words, truths):
+def test_a_fault_is_named_or_counts_as_an_empty_mask(damage, words, truths):
     damage(Path("theirs", FIRST))
     with one_line_error(FIRST, words):
         score(truths)
     assert not Path("metrics").exists()
     rest = score(truths, on_error="skip")
-    assert (rest["j_and_f"], rest["samples"], rest["skipped"]) == (1, 4, 4)
+    assert (rest["j_and_f"], rest["samples"], rest["skipped"]) == (round(31 / 32, 4), 8, 0)
+    assert "1 of 32 masks count as empty" in Path("metrics/main/d.json").read_text()
 
 
 def test_a_corrected_mask_is_scored_anew_after_a_stop(truths):
@@ -121,7 +122,7 @@ def test_only_one_of_several_datasets_may_be_left_out():
 
 
 def test_check_watches_the_masks_and_refuses_what_cannot_be_scored(monkeypatch):
-    for name in ("unnamed_code", "watch_sources", "check_disk", "opencv_problem"):
+    for name in ("watch_sources", "check_disk", "opencv_problem"):
         monkeypatch.setattr(check, name, lambda *_: None)
 
     def checked(path):
@@ -187,7 +188,7 @@ def test_davis_takes_the_label_maps_of_released_codes():
     assert without_maps["per_expression"] == scores["per_expression"]
     assert "davis_unsupervised" not in without_maps
     save("theirs/anno_0/motorbike/00000.png", np.uint8(masks["1"]) * 255)
-    with one_line_error("not a label map of 2"):
+    with one_line_error("not a label map of 20"):
         score(masks_as_model("theirs"))
 
 

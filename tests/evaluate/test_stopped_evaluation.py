@@ -7,7 +7,8 @@ import pytest
 import torch
 from fixtures.scored_datasets import OUT, outputs, score, take_dataset
 
-from losh.evaluate import evaluation, identity
+from losh.core.runtime import cache_key
+from losh.evaluate import evaluation
 from losh.evaluate.finished import FinishedParts
 from losh.masking.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import load_model, save_model
@@ -79,9 +80,7 @@ def test_nothing_of_other_inputs_is_reused(change, untrained, passes, monkeypatc
         network, config = load_model(untrained)
         save_model(model, network, config | {"short_side": 40})
     elif change == "code":
-        Path("edited.py").touch()
-        monkeypatch.setattr(identity, "PACKAGE", Path())
-        monkeypatch.setattr(identity, "stage_digest", lambda *_, **__: "edited")
+        monkeypatch.setattr(cache_key, "code_digest", lambda _: "edited")
     elif change in files:
         file = Path(files[change])
         file.write_text(file.read_text().replace("green", "blue").replace('256": "', '256": "0'))
@@ -115,3 +114,31 @@ def test_a_video_that_does_not_fit_is_read_in_shorter_chunks(untrained, monkeypa
     room = 0
     with pytest.raises(torch.OutOfMemoryError):
         score(untrained)
+
+
+def test_a_requeued_job_keeps_its_videos_although_it_was_told_to_start_over(
+    untrained, passes, monkeypatch
+):
+    take_dataset("folder")
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    for restarts, predicted in (("0", 2), ("1", 1)):
+        stop_after(1, untrained)
+        monkeypatch.setenv("SLURM_RESTART_COUNT", restarts)
+        passes.clear()
+        score(untrained)
+        assert len(passes) == predicted
+
+
+def test_halved_batches_mark_the_main_scores(untrained, monkeypatch):
+    take_dataset("a2d_sentences")
+    run = Predictor.run
+
+    def small_device(self, clips, long, *others):
+        if len(long) > 2:
+            raise torch.OutOfMemoryError("CUDA out of memory")
+        return run(self, clips, long, *others)
+
+    monkeypatch.setattr(Predictor, "run", small_device)
+    for size, is_marked in ((2, False), (4, True)):
+        score(untrained, batch_size=size)
+        assert ("out_of_memory" in Path("metrics/main/d.json").read_text()) == is_marked

@@ -2,6 +2,7 @@
 
 import re
 import shutil
+from functools import partial
 
 import pytest
 import torch
@@ -9,9 +10,10 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import tiny_params
 
-from losh.core.runtime import stage
+from losh.core.runtime import cache_key
 from losh.core.runtime.program import code_digest
-from losh.train import clip_training, training
+from losh.errors import UserError
+from losh.train import clip_training, optimizers, trainer, training
 from losh.train.clip_training import ClipTraining
 from losh.train.trainer import Trainer
 
@@ -44,7 +46,7 @@ def edit(monkeypatch):
         def digest(path):
             return "edited" if any(map(path.match, names)) else code_digest(path)
 
-        monkeypatch.setattr(stage, "code_digest", digest)
+        monkeypatch.setattr(cache_key, "code_digest", digest)
 
     return change
 
@@ -157,7 +159,7 @@ def test_a_job_never_starts_over_unattended(stopped, tiny_data, edit, monkeypatc
     monkeypatch.delenv("LOSH_REUSE")
     monkeypatch.delenv("SLURM_RESTART_COUNT")
     monkeypatch.setenv("SLURM_JOB_ID", "8")
-    with pytest.raises(training.UserError, match="unattended") as refusal:
+    with pytest.raises(UserError, match="unattended") as refusal:
         run(stopped, tiny_data)
     accept(refusal.value, monkeypatch)
     with stopped_at(3):
@@ -178,3 +180,12 @@ def test_a_state_of_another_network_is_refused(stopped, tiny_data, monkeypatch):
     monkeypatch.setattr(clip_training, "build_model", with_gate)
     with one_line_error("does not fit", "base.gate"):
         run(stopped, tiny_data)
+
+
+def test_a_checkpoint_overrides_no_setting_of_the_run(stopped, tiny_data, monkeypatch):
+    monkeypatch.setattr(optimizers, "AdamW", partial(optimizers.AdamW, eps=1e-3))
+    monkeypatch.setattr(trainer, "pick_precision", lambda *_: torch.float16)
+    assert run(stopped, tiny_data)[1] == [3]
+    state = torch.load(next(stopped.glob("scratch/train/*/state.pt")))
+    assert {group["eps"] for group in state["optimizer"]["param_groups"]} == {1e-3}
+    assert state["scaler"]["scale"] >= trainer.INITIAL_SCALE / 2

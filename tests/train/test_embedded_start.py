@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 import torch
-from fixtures.repository import ROOT, default_params, git, recipe_text
+from fixtures.repository import ROOT, WHOLE_PARAMS, default_params, git, recipe_text
 from fixtures.tiny_training import changed
 from safetensors.torch import load_file
 
@@ -73,10 +73,11 @@ def test_every_row_of_the_ablation_starts_from_it_and_a_note_names_the_long_reci
     assert LONG in capsys.readouterr().err
 
 
-def test_the_long_recipes_ablation_is_not_the_defaults():
+def test_the_defaults_ablation_is_not_the_long_recipes():
     """`losh summary` prints a recorded effect only under the same digest."""
     effects = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]
-    assert all(x["settings"] != params_digest(default_params(), b) for b, x in effects.items())
+    text = WHOLE_PARAMS.read_text()
+    assert effects and all(x["settings"] != params_digest(text, b) for b, x in effects.items())
 
 
 @pytest.mark.parametrize("text", ["train: {seed: 3}", "base: moving_shapes\ntrain: {seed: 3}"])

@@ -46,12 +46,12 @@ def padded_video(size, strides, channels):
     return VideoFeats(levels, pads, strides, pad)
 
 
-def flow_with_gaps(size):
+def flow_with_gaps(size, offsets=(-1, 1)):
     """Flows that fail the check here and there. The second clip and the windows' ends have none."""
-    shape = (3, 2, 2, 2, size[0] // 4, size[1] // 4)
+    shape = (3, 2, len(offsets), 2, size[0] // 4, size[1] // 4)
     motion = 0.8 * torch.randn(*shape[:4], 1, 1)
     forward, backward = (x + 0.12 * torch.randn(shape) for x in (motion, -motion))
-    neighbour = torch.stack([ANNOTATED - 1, ANNOTATED + 1], -1)
+    neighbour = torch.stack([ANNOTATED + offset for offset in offsets], -1)
     valid = (neighbour >= 0) & (neighbour < 4)
     valid[1] = False
     forward[~valid] = backward[~valid] = torch.nan
@@ -61,6 +61,8 @@ def flow_with_gaps(size):
 CONSISTENCY = {
     "three levels": {"levels": [0, 1, 2]},
     "a stride of 14": {"levels": [3, 1], "stop_gradient": "target"},
+    "l2": {"levels": [1, 2], "distance": "l2"},
+    "two neighbours": {"levels": [2]},
     "l1": {"levels": [2, 3], "distance": "l1", "occlusion": False, "stop_gradient": "neighbour"},
 }
 
@@ -69,7 +71,11 @@ CONSISTENCY = {
 def consistency_case(name):
     """The sides are no multiples of the coarser strides."""
     torch.manual_seed(0)
-    video, flow = padded_video((36, 52), [4, 8, 16, 14], [3, 4, 5, 3]), flow_with_gaps((36, 52))
+    offsets = (-1, 1, -2, 2) if name == "two neighbours" else (-1, 1)
+    video, flow = (
+        padded_video((36, 52), [4, 8, 16, 14], [3, 4, 5, 3]),
+        flow_with_gaps((36, 52), offsets),
+    )
     flow.forward[0, 1, 0] = 99.0  # a pair without a visible cell
     params = consistency_params(**{"occlusion": True} | CONSISTENCY[name])
     expected = with_gradients(consistency(video, ANNOTATED, flow, params), video.levels)
@@ -78,10 +84,25 @@ def consistency_case(name):
 
 
 @pytest.mark.parametrize("name", CONSISTENCY)
-def test_consistency_and_its_gradients_follow_the_formula(name):
+@pytest.mark.parametrize("pairs_at_once", [3, 100])
+def test_consistency_and_its_gradients_follow_the_formula(name, pairs_at_once, monkeypatch):
+    monkeypatch.setattr("losh.train.consistency._PAIRS_AT_ONCE", pairs_at_once)
     video, flow, params, expected = consistency_case(name)
     found = consistency_loss(video, ANNOTATED, flow, params) / flow.valid.sum()
     assert_close(with_gradients(found, video.levels), expected)
+
+
+def test_the_consistency_of_many_pairs_keeps_no_warped_features(monkeypatch):
+    video, flow, params, _ = consistency_case("three levels")
+
+    def kept(pairs_at_once):
+        monkeypatch.setattr("losh.train.consistency._PAIRS_AT_ONCE", pairs_at_once)
+        sizes = []
+        with torch.autograd.graph.saved_tensors_hooks(lambda x: sizes.append(x.nbytes), id):
+            consistency_loss(video, ANNOTATED, flow, params)
+        return sum(sizes)
+
+    assert kept(3) < 0.01 * kept(100)
 
 
 @pytest.mark.parametrize("form", ["hard", "soft"])

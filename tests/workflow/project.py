@@ -10,13 +10,18 @@ from unittest.mock import patch
 
 import yaml
 from dvc.repo import Repo
+from fixtures import fork_server
 from fixtures.repository import ROOT, WHOLE_PARAMS, git
 
 
-def environment() -> dict[str, str]:
-    """Return what a command of a project needs: these tests' Python before others."""
+def environment(forked: bool = False) -> dict[str, str]:
+    """Return what a command of a project needs: these tests' Python before others.
+
+    With `forked`, DVC's stages start from `fork_server`.
+    """
     return {
         **os.environ,
+        **({"SHELL": fork_server.shell()} if forked else {}),
         "DVC_NO_ANALYTICS": "1",
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }

@@ -15,7 +15,7 @@ from losh.errors import UserError
 pytestmark = pytest.mark.integration
 
 SCRIPT = runpy.run_path(str(ROOT / "scripts/dev/check_default.py"))
-LOSH, CONTROL, RECORDED = "src/true-1", "src/false-0", "metrics/default_ablation.csv"
+LOSH, CONTROL, RECORDED = "src/true-1", "src/false-0", "metrics/ablation.csv"
 FILES = {
     "dvc.yaml": """
 stages:
@@ -44,6 +44,7 @@ train: {seed: 0, losses: {consistency: 1}}
 sgmg,base,0,,,moving_shapes,0123456,success,0.61
 sgmg,base,0,train.learning_rate=1,,moving_shapes,0123456,success,0.1
 sgmg,base,1,,,moving_shapes,0123456,success,0.1
+mttr,base,0,,,moving_shapes,0123456,success,0.1
 sgmg,all,0,,,moving_shapes,0123456,success,0.7
 """,
     ".gitignore": "/data\n/trainings\n",
@@ -104,7 +105,7 @@ def test_a_control_that_catches_up_fails_and_leaves_the_workspace_alone():
 @pytest.mark.parametrize(("old", "new"), [("0.61", "0.66"), ("base,0,,", "short,0,,")])
 def test_a_recorded_control_that_is_close_or_absent_fails(old, new):
     edit(RECORDED, old, new)
-    with pytest.raises(UserError, match=r"default_ablation\.csv.: the gain is below 0\.05"):
+    with pytest.raises(UserError, match=r"ablation\.csv.: the gain is below 0\.05"):
         SCRIPT["check_default"](train=False)
 
 

@@ -2,7 +2,6 @@
 
 import ast
 import json
-import runpy
 import subprocess
 import sys
 from pathlib import Path
@@ -12,8 +11,8 @@ import yaml
 from fixtures.tiny_training import shipped
 
 from losh import bases
-from losh.core.params import Params, check_params
-from losh.core.runtime import code
+from losh.core.params import Params
+from losh.core.runtime import cache_key, code
 from losh.core.runtime import stage as stages
 
 ROOT = Path(__file__).parents[2]
@@ -40,12 +39,14 @@ def filled(dep: str) -> str:
     return dep.replace("${model.base}", BASE)
 
 
-def test_the_lists_are_up_to_date():
-    graph = (ROOT / "dvc.yaml").read_text()
-    written = runpy.run_path(str(ROOT / "scripts/dev/write_deps.py"))["with_deps"](graph)
-    assert written == graph, "Run `make deps`"
-    params = check_params(shipped())
-    assert not [name for name in PIPELINE if name != "check" and stages.unnamed_code(name, params)]
+@pytest.mark.parametrize("name", [name for name in PIPELINE if name != "check"])
+def test_a_stage_lists_the_digest_of_its_code_and_only_code_that_it_runs(name):
+    watched = cache_key.StageCode(name, shipped())
+    assert f"data/code/{name}.json" in stage(name)["deps"]
+    assert all((ROOT / dep).exists() for dep in watched.entry.deps if dep.startswith("src/"))
+    imported = watched.digests(map(watched.name_of, watched.imports.found))
+    exempt = {f"src/losh/{name}" for name in code.HARMLESS}  # imported, but in no digest
+    assert not watched.digests(watched.code_deps()).keys() - imported.keys() - exempt
 
 
 @pytest.mark.integration
@@ -74,6 +75,7 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
         ("from losh.media.stores import X", {"core/media/stores.py"}),
         ("from losh.datasets.media import X", {"core/media/decoding.py"}),
         ("if TYPE_CHECKING:\n    import losh.a.one\nelse:\n    import losh.b.two", {"b/two.py"}),
+        ("import_module('losh.b.two')", {"b/two.py"}),
         ("import losh.a.one,", set()),
     ],
 )
@@ -108,10 +110,10 @@ def test_an_edit_keeps_the_trainings_of_bases_that_do_not_run_it(file, readers, 
             (name, stages.stage_digest("train", model={"base": name})) for name in bases.names()
         }
 
-    monkeypatch.setattr(stages, "code_digest", str)
+    monkeypatch.setattr(cache_key, "code_digest", str)
     before, edited = digests(), code.PACKAGE / file
     assert edited.is_file()
-    monkeypatch.setattr(stages, "code_digest", lambda p: str(p) * (1 + edited.is_relative_to(p)))
+    monkeypatch.setattr(cache_key, "code_digest", lambda p: str(p) * (1 + edited.is_relative_to(p)))
     assert {name for name, _ in digests() - before} == readers
 
 

@@ -13,7 +13,7 @@ from fixtures.tiny_training import ROOT, tiny_params, tiny_raw
 from safetensors.numpy import save_file
 
 from losh.commands import check
-from losh.core.runtime import code, stage
+from losh.core.runtime import cache_key, code, stage
 from losh.evaluate.evaluation import evaluate
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED
@@ -56,7 +56,9 @@ def test_training_and_evaluating_a_network_import_no_tool(copied_data, tmp_path)
     files = [Path(file) for file in files if code.has_code(Path(file))]
     loaded = {file.relative_to(code.PACKAGE).as_posix() for file in files}
     assert {f"bases/{base}/network.py" for base in BASES} <= loaded
-    assert {name for name in loaded if name.startswith(TOOL + code.OF_THE_TOOL)} == SCHEMA
+    tiles = "core/media/tiles.py"  # evaluation's tracker imports it, so that stage watches it
+    assert tiles in code.stage_code(ROOT / "stages/evaluate.py", BASES)
+    assert {name for name in loaded if name.startswith(TOOL + code.OF_THE_TOOL)} == {*SCHEMA, tiles}
 
 
 @pytest.mark.parametrize("name", ["train", "evaluate"])
@@ -69,8 +71,7 @@ def edit(monkeypatch, name):
     """Let digests of code be those of the files' names, and another for the file `name`."""
     file = code.PACKAGE / name
     assert file.exists()
-    for digest in ("content_digest", "code_digest"):  # for DVC, and for scratch/
-        monkeypatch.setattr(stage, digest, lambda p: str(p) * (1 + file.is_relative_to(p)))
+    monkeypatch.setattr(cache_key, "code_digest", lambda p: str(p) * (1 + file.is_relative_to(p)))
 
 
 @pytest.mark.integration
@@ -110,7 +111,7 @@ def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_p
         check.check_inputs(params)
         names = ("train", "evaluate")
         return (
-            {(name, Path(f"data/inputs/{name}.json").read_text()) for name in names},
+            {(name, Path(f"data/code/{name}.json").read_text()) for name in names},
             {(name, stage.stage_digest(name, **params.by_section())) for name in names},
         )
 
@@ -145,6 +146,7 @@ ALLOWED = {
     "train": (
         *(f"bases/{name}/" for name in (*BASES, "deformable")),
         *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
+        "data/sampling.py",  # chooses the held-out videos
         *(f"masking/inference/{n}.py" for n in ("cached", "overlap", "predictor", "text_cache")),
         *("networks/backbones/", "networks/losh/"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),

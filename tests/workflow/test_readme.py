@@ -117,8 +117,8 @@ def install(root: Path) -> None:
     (there / ".installed").touch()
 
 
-def type_in(root: Path, command: str, fails: bool = False) -> str:
-    variables = environment() | {"PYTHONPATH": str(root / "src"), "TQDM_MININTERVAL": "60"}
+def type_in(root: Path, command: str, fails: bool = False, forked: bool = False) -> str:
+    variables = environment(forked) | {"PYTHONPATH": str(root / "src"), "TQDM_MININTERVAL": "60"}
     for role in ("AUTHOR", "COMMITTER"):
         variables |= {f"GIT_{role}_NAME": "t", f"GIT_{role}_EMAIL": "t@example.invalid"}
     if command == "make run":

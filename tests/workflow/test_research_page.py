@@ -43,7 +43,7 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
         for line in commands(section):
             # `losh report` draws the page once; the stage would draw it in every run.
             target = " evaluate" if line.startswith("dvc exp run") else ""
-            said[line] = type_in(root, f"COLUMNS=300 {line}{target}")
+            said[line] = type_in(root, f"COLUMNS=300 {line}{target}", forked=True)
 
     training = json.loads((root / "metrics/train.json").read_text())
     assert training["loss"]["uncertainty"] > 0 and "dropped_start" not in training
@@ -51,8 +51,9 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     table, differences, *_ = said["losh compare"].split("\n\n")
     rows = {line.split()[0]: line for line in table.splitlines()}
     assert "bases/sgmg/network.py, bases/sgmg/parameters.py" in rows["idea"]
+    assert "workspace" not in rows, "it would repeat the row idea"
     assert "(given masks)" in rows["theirs"] and ".py" not in rows["theirs"]
-    control, theirs = (re.findall(r"\d\.\d{3}", x) for x in (table.splitlines()[3], rows["theirs"]))
+    control, theirs = (re.findall(r"\d\.\d{3}", x) for x in (table.splitlines()[2], rows["theirs"]))
     assert theirs == control[:4] and float(control[0]) > 0.3, "the same scores, and no mAP"
     assert re.search(r"theirs .* mIoU \+0\.000 +\(\+0\.000, \+0\.000\)", differences)
     assert re.search(r"idea .* mIoU \S+ +\(\S+, \S+\)", differences)

@@ -60,7 +60,7 @@ def test_an_edit_of_them_or_of_what_they_import_reruns_their_stages(project):
         "masking/tracking/cuts.py": {"train", "evaluate@tiny"},
     }.items():
         with (project.root / "src/losh" / file).open("a") as opened:
-            opened.write("# edited\n")
+            opened.write("EDITED = 1\n")
         assert stages <= set(project.repro())
 
 

@@ -26,6 +26,7 @@ from losh.commands import check
 from losh.commands.recipe import merge, read_recipe
 from losh.core.params import Params, Section, check_params, parse_yaml
 from losh.core.runtime import stage
+from losh.core.runtime.code import Imports
 from losh.data.flow import compute as flow
 from losh.errors import UserError
 from losh.train.features import compute, plan
@@ -33,7 +34,7 @@ from losh.train.features import compute, plan
 pytestmark = pytest.mark.integration
 
 GRAPH = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
-STAGES = {name: entry.get("do", entry) for name, entry in GRAPH.items() if name != "check"}
+STAGES = {name: GRAPH[name].get("do", GRAPH[name]) for name in stage.STAGES[1:]}
 HARMLESS = {
     # By these, both only refuse early what train would refuse.
     "download": ["train.datasets", "train.epochs"],
@@ -48,7 +49,7 @@ HARMLESS = {
 """Keys that a stage may read without watching them."""
 NOT_OF_ITEMS = {
     "extract_frames": ["frames.on_error"],  # faults are not kept
-    "compute_flow": ["flow.on_error", "flow.batch_size"],
+    "compute_flow": ["flow.on_error", "flow.batch_size", "flow.neighbours"],  # it adds pairs
     "compute_features": ["model.text_encoder"],  # the chooser's word vectors are not kept
     "find_candidates": [],
     "train": ["train.on_error", "train.checkpoint_blocks", "train.keep_every"],
@@ -234,7 +235,7 @@ def test_each_key_that_a_stage_reads_is_watched(recipe, expected, networks, tmp_
     monkeypatch.setenv("LOSH_WORKERS", "0")
     monkeypatch.setattr(flow, "_new_estimator", lambda *_: FakeEstimator())
     monkeypatch.setattr(check, "opencv_problem", lambda: None)
-    monkeypatch.setattr(stage, "stage_code", lambda *_: set())  # slow, and no code changes here
+    monkeypatch.setattr(Imports, "follow", lambda self, *_: self)  # no code changes here
     params, reads, keys = recipe(networks), Reads(monkeypatch), {}
     Path("params.yaml").write_text(yaml.safe_dump(params.by_section()))
     check.check_inputs(params)

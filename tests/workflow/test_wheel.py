@@ -48,7 +48,7 @@ class Installed:
     def upgrade(self, *names):
         for name in names:
             with (self.site / "losh" / name).open("a") as file:
-                file.write("# a later version\n")
+                file.write("LATER_VERSION = 1\n")
 
 
 @pytest.fixture(scope="module")

@@ -27,8 +27,8 @@ pytestmark = pytest.mark.integration
 DATASETS = ["moving_shapes", "a2d_sentences", "refer_youtube_vos", "refer_davis17"]
 
 
-def call(root: Path, *command: str, fails: bool = False) -> str:
-    variables = {**environment(), "TQDM_MININTERVAL": "60"}
+def call(root: Path, *command: str, fails: bool = False, forked: bool = True) -> str:
+    variables = {**environment(forked), "TQDM_MININTERVAL": "60"}
     done = subprocess.run(command, cwd=root, env=variables, capture_output=True, text=True)
     assert (done.returncode != 0) == fails, done.stdout[-3000:] + done.stderr[-3000:]
     return done.stdout + done.stderr
@@ -103,7 +103,7 @@ def test_every_stage_is_deterministic(project):
         "parse_text@a2d_sentences",
         "evaluate@refer_youtube_vos",
     )
-    call(project, sys.executable, "-m", "dvc", "repro", "-f", "-s", *stages)
+    call(project, sys.executable, "-m", "dvc", "repro", "-f", "-s", *stages, forked=False)
     assert (project / "dvc.lock").read_text() == before
 
 

@@ -9,26 +9,17 @@ A base that reads no frames has `task.py` (class `Training`), and needs no `Pipe
 
 from __future__ import annotations
 
-import pkgutil
 from importlib import import_module
-from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
+from losh.core.configuration import base_names
+from losh.core.configuration import parameters_class as parameters_class
+
 if TYPE_CHECKING:
-    from losh.bases.task import OwnTraining
-    from losh.core.params import PipelineParams
+    from losh.bases.task import TrainingTask
     from losh.networks.losh.contract import RVOSPipeline
 
-
-def names() -> list[str]:
-    """Return the names that `model.base` takes."""
-    folders = (module.name for module in pkgutil.iter_modules(__path__) if module.ispkg)
-    return sorted(name for name in folders if find_spec(f"{__name__}.{name}.parameters"))
-
-
-def parameters_class(name: str) -> type[PipelineParams]:
-    """Return the class of a pipeline's section of params.yaml; imports no network."""
-    return import_module(f"{__name__}.{name}.parameters").Parameters
+names = base_names
 
 
 def pipeline_class(name: str) -> type[RVOSPipeline]:
@@ -36,6 +27,6 @@ def pipeline_class(name: str) -> type[RVOSPipeline]:
     return import_module(f"{__name__}.{name}.network").Pipeline
 
 
-def training_class(name: str) -> type[OwnTraining]:
+def training_class(name: str) -> type[TrainingTask]:
     """Return the training of a base that reads no frames."""
     return import_module(f"{__name__}.{name}.task").Training

@@ -44,8 +44,8 @@ class Task(ABC):
         """Name the items, for the error about a loss that is not finite."""
 
 
-class OwnTraining(Task, Dataset):
-    """A task with its own model, items and validation.
+class TrainingTask(Task, Dataset):
+    """All that a training needs besides the optimiser: model, items, losses and validation.
 
     Item `request.index` depends on `request.seed` alone (`ClipRequest`), so that a resume is exact.
     """
@@ -79,3 +79,7 @@ class OwnTraining(Task, Dataset):
     @abstractmethod
     def save(self, path: Path) -> None:
         """Write the model file."""
+
+
+OwnTraining = TrainingTask
+"""Its name in earlier releases."""

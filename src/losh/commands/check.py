@@ -3,33 +3,43 @@
 It runs first, before any output is touched.
 """
 
+import os
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from losh.commands.added import require_stored
+from losh.commands.added import BASELINE, require_stored
 from losh.commands.disk import check_disk
 from losh.commands.models import (
+    code_of_stages,
     fetch_from_libraries,
     is_flow_file,
     is_path,
     loaded_models,
     require_fitting_start,
-    scored_bases,
     trained_chooser,
     warned,
     zero_shot_models,
 )
+from losh.commands.run_cache import enter_equal_runs
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
-from losh.core.runtime.files import content_digest, resolve_in_repo, write_json
+from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode
+from losh.core.runtime.files import (
+    content_digest,
+    fingerprint,
+    project_folder,
+    resolve_in_repo,
+    write_json,
+)
+from losh.core.runtime.git import require_tracked
 from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
-from losh.core.runtime.stage import TRIAL, missing_params, prune, unnamed_code
+from losh.core.runtime.stage import NAMED_FILES, OUTPUTS, TRIAL, missing_params, prune
 from losh.core.runtime.tagger import tagger_digest
 from losh.errors import DISKS, UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -45,33 +55,16 @@ STAGES = (
     "train",
     "evaluate",
 )
-"""Each has its own file, so that a changed file reruns only the stages that read it.
-
-`download` shares its file with `extract_frames`. It also makes DVC run `check` first.
-"""
-
-OUTPUTS = (
-    "",
-    "inputs",
-    "raw",
-    "frames",
-    "flow",
-    "features",
-    "short_text",
-    "candidates",
-    "model",
-    "evaluate",
-)
-"""Folders of data/ that DVC writes."""
+"""Each has its own file, so that a changed file reruns only the stages that read it."""
 
 
 def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     """Check every file that the parameters name; write `out`/<stage>.json for each stage.
 
     A stage's file holds what DVC cannot see: `files` (parameter -> SHA-256 of the file or folder),
-    and, if there are any, `models` (parameter -> owner/name@commit) and `code` (`unnamed_code`).
+    and, if there are any, `models` (parameter -> owner/name@commit).
     compute_flow's also says whether a loss reads flow, compute_features's what decides its items,
-    and find_candidates's which model runs.
+    and find_candidates's which model runs. The digests of the stages' code go to data/code/.
 
     Models are fetched now, so that a wrong name or a missing network is found before any work.
 
@@ -103,7 +96,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     fetch_from_libraries(params)
     models = fetch_models(params)
     require_fitting_start(params)
-    scored = scored_bases(params)
+    codes = code_of_stages(params)
+    _require_tracked_code(codes.values())
     read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
     digest_of = {
         file.key: _checked_masks(file.path, out.parent)
@@ -117,8 +111,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         }
         if stage in models:
             content["models"] = models[stage]
-        if code := unnamed_code(stage, params, scored if stage == "evaluate" else ()):
-            content["code"] = code
+        if f"{CODE_DIGESTS}/{stage}.json" not in codes[stage].entry.deps:  # an earlier dvc.yaml
+            content["code"] = fingerprint(codes[stage].for_dvc())
         if stage == "compute_flow":
             content["datasets"] = params.flow_datasets
         if stage == "compute_features":
@@ -132,8 +126,31 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             content["trial"] = time.time_ns()
         write_json(out / f"{stage}.json", content)
     watch_sources(params, out)
-    require_stored([*(file.path for file in named), *_further_files(params)])
+    for code in codes.values():
+        code.write_digest(out.with_name("code"))
+    files = [*(file.path for file in named), *_further_files(params)]
+    require_stored(files)
+    sources = [Path("data/sources", name) for name in params.datasets]  # download may fill them
+    write_json(NAMED_FILES, [str(p) for file in files + sources for p in (file, file.resolve())])
     check_disk(params, out.parent)
+    enter_equal_runs(codes.values())
+
+
+def _require_tracked_code(stages: Iterable[StageCode]) -> None:
+    """Refuse an experiment that would lack a new file of its code.
+
+    DVC adds untracked files only if they are deps, and only in the workspace.
+    """
+    if BASELINE not in os.environ:
+        return
+    used, listed = set[str](), set[str]()
+    for code in stages:
+        used |= {*code.for_dvc()}
+        listed |= code.digests(code.code_deps()).keys()
+        if project_folder() != Path.cwd():
+            missing = (path for path in code.imports.tried if not os.path.exists(path))
+            used |= set(map(code.name_of, missing))
+    require_tracked(name for name in used if not (name in listed and os.path.exists(name)))
 
 
 def _check_scoring(params: Params) -> None:
@@ -280,7 +297,7 @@ def refuse_links(data: Path) -> None:
     Raises:
         UserError: names the link.
     """
-    for folder in (data / name for name in OUTPUTS):
+    for folder in (data / name for name in ("", *OUTPUTS)):
         outside = not folder.resolve().is_relative_to(data.parent.resolve())
         if folder.is_symlink() and outside:
             raise UserError(

@@ -1,20 +1,18 @@
 """The part of the stage check that says how much disk a run needs, and refuses one without it."""
 
 import hashlib
-import re
 import shutil
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from losh.core.params import Params, Section
+from losh.core.runtime.dvc_files import dvc_cache, locked_stages, project_params, value_at
 from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.git import text_at
 from losh.core.runtime.items import release_items, settings_mark
 from losh.core.runtime.machine import whole_number
 from losh.core.runtime.stage import PARAMS, SCRATCH
@@ -45,7 +43,7 @@ def check_disk(params: Params, data: Path = Path("data"), scratch: Path = SCRATC
     """
     for stage in SHARED:
         for folder in resolve_in_repo(scratch / stage).glob("[!.]*"):
-            release_items(folder, _dvc_cache)
+            release_items(folder, dvc_cache)
     refuses = whole_number("LOSH_DISK_CHECK", least=0) != 0
     by_disk: dict[Path, Counter[str]] = {}
     for need in _needs(params, data, scratch):
@@ -54,10 +52,10 @@ def check_disk(params: Params, data: Path = Path("data"), scratch: Path = SCRATC
     lines, is_lacking = [], False
     for disk, sizes in by_disk.items():
         total, free = sizes.total(), shutil.disk_usage(disk).free
-        parts = [f"{what} {_bytes(size)}" for what, size in sizes.items() if size >= total / 100]
+        parts = [f"{what} {as_size(size)}" for what, size in sizes.items() if size >= total / 100]
         lines.append(
-            f"about {_bytes(total)} more on {disk} ({', '.join(parts)}), "
-            f"which has {_bytes(free)} free"
+            f"about {as_size(total)} more on {disk} ({', '.join(parts)}), "
+            f"which has {as_size(free)} free"
         )
         is_lacking |= total > free
     needed = f"this run needs {', and '.join(lines)}"
@@ -68,12 +66,13 @@ def check_disk(params: Params, data: Path = Path("data"), scratch: Path = SCRATC
             "estimate: LOSH_DISK_CHECK=0 runs all the same",
         )
     if is_lacking or sum(sizes.total() for sizes in by_disk.values()) >= QUIET:
-        is_twice = disk_of(_dvc_cache()) != disk_of(resolve_in_repo(scratch))
+        is_twice = disk_of(dvc_cache()) != disk_of(resolve_in_repo(scratch))
         twice = f". With scratch/ on the disk of DVC's cache, all is stored once ({DISKS})"
         print(f"disk: {needed}{twice * is_twice}")
 
 
-def _bytes(size: float) -> str:
+def as_size(size: float) -> str:
+    """Write a number of bytes in MB or GB."""
     return (
         f"{size / 1e9:,.1f} GB" if size >= 1e9 else f"{size / 1e6:.{0 if size >= 1e7 else 1}f} MB"
     )
@@ -92,9 +91,9 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         """Count an output in scratch/, and again if DVC's cache cannot link to it there."""
         items = resolve_in_repo(scratch / stage)
         yield _Need(what, size - finished, items)
-        if disk_of(_dvc_cache()) != disk_of(items):
+        if disk_of(dvc_cache()) != disk_of(items):
             # Of a stopped stage, which has no output, the cache has nothing yet.
-            yield _Need(f"{what} in DVC's cache", size - finished * out.exists(), _dvc_cache())
+            yield _Need(f"{what} in DVC's cache", size - finished * out.exists(), dvc_cache())
 
     videos = {}
     for name in unprepared:
@@ -131,15 +130,15 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
         yield _Need("training state", state - max(map(_size_of, stopped), default=0), work)
         if disk_of(data) != disk_of(work):  # until DVC has taken it
             yield _Need("model in data/", model, data)
-        if disk_of(data) != disk_of(_dvc_cache()):
-            yield _Need("model in DVC's cache", model, _dvc_cache())
+        if disk_of(data) != disk_of(dvc_cache()):
+            yield _Need("model in DVC's cache", model, dvc_cache())
 
 
 def _finished_videos(items: Path, stage: str, section: Section) -> int:
     """Count the videos that have an item of these settings."""
     if not items.is_dir():
         return 0
-    mark = f".{settings_mark(stage, section)}."
+    mark = f".{settings_mark(stage, section, items.name)}."
     return len({path.name.partition(mark)[0] for path in items.glob(f"*{mark}*.json")})
 
 
@@ -157,7 +156,7 @@ class _DueStages:
     """
 
     def __init__(self) -> None:
-        self.stages, self.values = _read(Path("dvc.lock")).get("stages") or {}, _read(PARAMS)
+        self.stages, self.values = locked_stages(text_at(None, "dvc.lock")), project_params()
         self.makers = {
             out["path"]: name for name, one in self.stages.items() for out in one.get("outs", ())
         }
@@ -170,10 +169,7 @@ class _DueStages:
 
     def _has_changed(self, stage: dict[str, Any]) -> bool:
         for key, value in stage.get("params", {}).get(PARAMS.name, {}).items():
-            now: Any = self.values
-            for part in key.split("."):
-                now = now.get(part) if isinstance(now, dict) else None
-            if now != value:
+            if value_at(self.values, key) != value:
                 return True
         for dep in stage.get("deps", ()):
             path, maker = Path(dep["path"]), self.makers.get(dep["path"], "check")
@@ -182,34 +178,3 @@ class _DueStages:
             if path.is_file() and hashlib.md5(path.read_bytes()).hexdigest() != dep.get("md5"):
                 return True
         return not all(Path(out["path"]).exists() for out in stage.get("outs", ()))
-
-
-class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
-    """PyYAML's fast loader, which here reads 1e-05 as a number, as DVC's does."""
-
-
-_Loader.add_implicit_resolver(
-    "tag:yaml.org,2002:float", re.compile(r"[\d.]+[eE][-+]?\d+$"), list("0123456789")
-)
-
-
-def _read(path: Path) -> dict[str, Any]:
-    with suppress(OSError, yaml.YAMLError, TypeError, ValueError):
-        return dict(yaml.load(path.read_bytes(), _Loader))
-    return {}
-
-
-def _dvc_cache() -> Path:
-    return _cache_of(Path.cwd())
-
-
-@cache
-def _cache_of(folder: Path) -> Path:
-    """Return the folder of the cache of the DVC repository that holds `folder`."""
-    from dvc.config import Config, ConfigError
-
-    for root in (folder, *folder.parents):
-        if (root / ".dvc").is_dir():
-            with suppress(ConfigError):
-                return Path(Config(str(root / ".dvc"))["cache"].get("dir", root / ".dvc/cache"))
-    return folder

@@ -97,7 +97,7 @@ def compare(everything: bool = False) -> None:
     Args:
         everything: also the experiments of other commits.
     """
-    experiments = read_experiments(everything)
+    experiments = _without_repeated_workspace(read_experiments(everything))
     print(_experiment_table(experiments, shutil.get_terminal_size((120, 24)).columns))
     if differences := list(_differences(experiments)):
         head = ["experiment", "minus", "dataset", "difference", "paired 95 % interval"]
@@ -109,6 +109,16 @@ def compare(everything: bool = False) -> None:
             print(f"\n{line}")
     if note := _baseline_note(experiments):
         print(f"\n{note}")
+
+
+def _without_repeated_workspace(experiments: list[Experiment]) -> list[Experiment]:
+    """Leave the workspace out if it only holds one of the listed experiments."""
+
+    def state(one: Experiment) -> tuple[Any, ...]:
+        return one.params, one.scores, one.results, one.outdated, one.code
+
+    saved = [state(one) for one in experiments if one.name != one.baseline and one.scores]
+    return [one for one in experiments if one.rev != "workspace" or state(one) not in saved]
 
 
 def _differences(experiments: list[Experiment]) -> Iterator[list[str]]:

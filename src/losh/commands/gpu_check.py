@@ -69,7 +69,8 @@ def check_gpus() -> Iterator[Row]:
         start = time.monotonic()
         compute_flow(DATA / "frames" / NAME, DATA / "flow" / NAME, params.flow)
         yield f"flow {gpus[0].type}", f"{time.monotonic() - start:.1f} s"
-        describe_train_data([NAME], DATA / "train_data.json", DATA)
+        with contextlib.redirect_stdout(io.StringIO()):
+            describe_train_data([NAME], DATA / "train_data.json", DATA)
 
         with _variables(LOSH_DEVICE="cpu"):
             cpu_loss, seconds = _train(params, Path("cpu"), 1)

@@ -1,12 +1,15 @@
 """Carry a user's additions to a project's file over into the installed version's."""
 
 import io
+import re
 from typing import Any
 
 from ruamel.yaml import YAML, YAMLError
 
 RETIRED = {"/checkpoints/", "/data/*", "scratch/", "/scratch/", "*.egg-info/"}
 """Lines of earlier versions' .gitignore and .dvcignore, which hide files from `dvc add`."""
+_OURS = re.compile(r"data/(inputs|code)/|data/raw/\$\{key\}/")
+"""Deps that earlier versions listed."""
 
 
 def merged(name: str, theirs: bytes, ours: bytes) -> tuple[bytes, str] | None:
@@ -32,6 +35,7 @@ def _graph(theirs: str, ours: str) -> str:
     yaml.preserve_quotes, yaml.width = True, 100
     graph, new = yaml.load(theirs), yaml.load(ours)
     for name, stage in new["stages"].items():
+        _keep_additions(graph["stages"].get(name, {}), stage)
         _update(graph["stages"], name, stage)
     plots = graph.setdefault("plots", [])
     for plot in new.get("plots", []):
@@ -43,6 +47,15 @@ def _graph(theirs: str, ours: str) -> str:
     text = io.StringIO()
     yaml.dump(graph, text)
     return text.getvalue()
+
+
+def _keep_additions(theirs: Any, ours: Any) -> None:
+    """Add the user's own deps and params of one of our stages to its new version."""
+    theirs, ours = theirs.get("do", theirs), ours.get("do", ours)
+    for kind in ("deps", "params"):
+        for item in theirs.get(kind, []):
+            if item not in ours.get(kind, []) and not _OURS.match(str(item)):
+                ours.setdefault(kind, []).append(item)
 
 
 def _update(into: Any, key: str, value: Any) -> None:

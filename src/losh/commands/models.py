@@ -11,7 +11,9 @@ from typing import Any
 from safetensors import SafetensorError, safe_open
 
 from losh.core.params import Params
+from losh.core.runtime.cache_key import StageCode
 from losh.core.runtime.code import TOOL
+from losh.core.runtime.dvc_files import STAGES
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
@@ -104,6 +106,12 @@ def scored_bases(params: Params) -> list[str]:
     has_tool = bool(proposes or params.evaluate.refine or not params.pipeline.reads_frames)
     bases = [config["model"].get("base", "") for config in scored_files(params).values()]
     return bases + [TOOL] * has_tool
+
+
+def code_of_stages(params: Params) -> dict[str, StageCode]:
+    """Return the code that each stage after check runs with these parameters and model files."""
+    sections, others = params.by_section(), {"evaluate": scored_bases(params)}
+    return {name: StageCode(name, sections, others.get(name, ())) for name in STAGES[1:]}
 
 
 def require_fitting_start(params: Params) -> None:

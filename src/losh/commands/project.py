@@ -1,7 +1,7 @@
 """The workflow without src/: what a project of `losh init` holds, and its stage installed_code.
 
-Its graph is derived from our dvc.yaml. Where a stage depends on files of src/losh there, here it
-depends on their digest, data/code/<stage>.json, which installed_code writes before each run. So an
+Its graph is derived from our dvc.yaml. A stage depends on no file of src/losh here, only on their
+digest, data/code/<stage>.json, which installed_code writes before each run. So an
 upgrade of the package reruns the stages whose code changed, and no others.
 """
 
@@ -12,11 +12,13 @@ from typing import Any
 
 import yaml
 
+from losh.commands.models import code_of_stages
 from losh.core.configuration import read_yaml
 from losh.core.params import load_params
+from losh.core.runtime.cache_key import CODE_DIGESTS
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import ROOT, SOURCE
-from losh.core.runtime.stage import STAGES, watched_digest
+from losh.core.runtime.stage import STAGES
 from losh.core.runtime.stopping import stop_quietly
 from losh.core.runtime.way_back import way_back
 from losh.errors import UserError, friendly
@@ -29,6 +31,7 @@ RECORD = ".losh.json"
 """Digests of the files as `losh init` wrote them: they tell an upgrade from the user's edits."""
 HEADER = "# Written by `losh init`. data/code/ holds the digest of each stage's installed code.\n"
 FOR_THE_RECORD = {
+    "data/train_data.json in the deps of report",
     "metrics/main/${key}.json in the metrics of evaluate",
     *(
         f"{section} in the params of train_data"
@@ -65,7 +68,8 @@ def project_graph() -> dict[str, Any]:
     for name, entry in graph["stages"].items():
         stage = entry.get("do", entry)
         others = [dep for dep in stage["deps"] if not Path(dep).is_relative_to(SOURCE)]
-        stage["deps"] = [*others, _digest_file(name)]
+        stage["deps"] = list(dict.fromkeys([*others, _digest_file(name)]))
+        stage["outs"] = [out for out in stage["outs"] if out != {CODE_DIGESTS: {"persist": True}}]
     first = {
         "desc": "Write the digest of each stage's code in the installed package",
         "cmd": "python -m losh.commands.project",
@@ -119,9 +123,9 @@ def write_code_digests() -> None:
             )
         risk = ", and DVC may miss changes of your data" if lacking - FOR_THE_RECORD else ""
         print(f"note: this project is of another version of losh{risk}. Run {UPGRADE}")
-    sections = load_params().model_dump()
-    for name in _our_graph()["stages"]:
-        write_json(Path(_digest_file(name)), {"code": watched_digest(name, **sections)})
+    write_json(Path(_digest_file("check")), {})  # which always runs
+    for code in code_of_stages(load_params()).values():
+        code.write_digest()
 
 
 def _links(graph: dict[str, Any]) -> set[str]:
@@ -144,7 +148,7 @@ def _our_graph() -> dict[str, Any]:
 
 
 def _digest_file(stage: str) -> str:
-    return f"data/code/{stage}.json"
+    return f"{CODE_DIGESTS}/{stage}.json"
 
 
 if __name__ == "__main__":

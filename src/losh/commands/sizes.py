@@ -103,7 +103,8 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
         if video.is_train and name in params.flow_datasets:
             rows, columns = running_size(*video.size, params.flow)
             values = 4 * rows * columns / params.flow.stored_stride**2  # u and v, both ways
-            flow += video.count * len(neighbour_pairs(annotated, stored)) * values * FLOW_BYTES
+            pairs = neighbour_pairs(annotated, stored, params.flow.neighbours)
+            flow += video.count * len(pairs) * values * FLOW_BYTES
         if params.caches_frames:
             row = {"annotated": annotated, "stored": stored, "usable_frames": video.length}
             row["split"] = "train" if video.is_train else "test"

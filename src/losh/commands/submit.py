@@ -85,7 +85,7 @@ def check_job(processes: int, stage: str, dataset: str = "") -> None:
 
 def _refuse_to_start_over(params: Params) -> None:
     if params.train.epochs and (SCRATCH / "train").is_dir():
-        from losh.train.training import planned_run  # imports torch
+        from losh.train.run_folder import planned_run  # imports torch
 
         planned_run(params)
 

@@ -15,6 +15,7 @@ from losh.evaluate.report.likeness import RunData, caveat_among
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import (
     KINDS,
+    ORACLE,
     UNTRAINED,
     code_changes,
     dropped_start,
@@ -22,6 +23,7 @@ from losh.evaluate.report.scores import (
     kind_score,
     numbers,
     parameter_count,
+    predictor_name,
     skipped_steps,
     splits_of,
 )
@@ -35,7 +37,6 @@ SHOWN = (
     "map_all_queries",
     "map_best_query",
 )
-ORACLE = "best_single_frame_guess"
 NEXT = {
     "data/evaluate/*/pictures/": "cases (green: truth, red: prediction)",
     "data/evaluate/*/expressions.csv": "the scores of every expression",
@@ -148,7 +149,7 @@ def _print_main_scores(scores: dict[str, Any], model: str) -> None:
     """Print three scores each of the model, of its splits or sets, and of trivial predictors."""
     trivial = {name: row for name, row in scores.get("trivial", {}).items() if name != ORACLE}
     rows = _with_untrained(parts_of(scores), parts_of(scores.get(UNTRAINED, {})), model)
-    rows |= {_label(name): row for name, row in trivial.items()}
+    rows |= {predictor_name(name): row for name, row in trivial.items()}
     keys = main_keys(rows.values())
     table = {"": keys} | {
         label: [f"{row[key]:.3f}" if key in row else "-" for key in keys]
@@ -168,10 +169,12 @@ def _with_untrained(
     """
     rows = {}
     for name, part in parts.items():
-        rows[_label(name) or ("after training" if before.get(name) else model)] = part
+        rows[predictor_name(name) or ("after training" if before.get(name) else model)] = part
         if before.get(name):
             sample = f" ({n} clips)" if (n := before[name].get("sampled_videos")) else ""
-            rows[f"{_label(name)}, before training{sample}".removeprefix(", ")] = before[name]
+            rows[f"{predictor_name(name)}, before training{sample}".removeprefix(", ")] = before[
+                name
+            ]
     return rows
 
 
@@ -196,7 +199,7 @@ def _print_scores(scores: dict[str, Any], model: str) -> None:
         trivial = scores.get("trivial", {})
         _print_row("", keys)
         rows = _with_untrained({"": scores}, {"": before}, model)
-        rows |= {_label(name): trivial[name] for name in _last(trivial)}
+        rows |= {predictor_name(name): trivial[name] for name in _last(trivial)}
         for label, row in rows.items():
             _print_row(label, [f"{row[key]:.3f}" if key in row else "-" for key in keys])
     earlier = numbers(before)
@@ -217,7 +220,7 @@ def _print_row(name: str, cells: list[str]) -> None:
 def _print_kinds(kinds: dict[str, Any], model: str) -> None:
     trivial, score = _last(next(iter(kinds.values())).get("trivial", {})), kind_score(kinds)
     print(f"\n{score} where ...")
-    heads = [_label(name) for name in trivial]
+    heads = [predictor_name(name) for name in trivial]
     widths = [max(8, len(head) + 2) for head in heads]
     print(
         f"{'':34}{'samples':>8}{model:>22}"
@@ -236,10 +239,6 @@ def _print_kinds(kinds: dict[str, Any], model: str) -> None:
 def _last(trivial: dict[str, Any]) -> list[str]:
     """Return the predictors' keys with the oracle at the end: it is not a competitor."""
     return sorted(trivial, key=lambda name: name == ORACLE)
-
-
-def _label(name: str) -> str:
-    return "upper bound for one frame (oracle)" if name == ORACLE else name.replace("_", " ")
 
 
 def _with_interval(row: dict[str, Any], score: str = "mean_iou") -> str:

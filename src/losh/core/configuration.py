@@ -1,8 +1,12 @@
 """Read params.yaml: the sections of `losh.core.params` with those of the base pipelines."""
 
+import copy
+import pkgutil
 import re
 import sys
-from functools import cache
+from functools import cache, lru_cache
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -10,16 +14,36 @@ from pydantic import ValidationError
 from pydantic_core import to_jsonable_python
 from ruamel.yaml import YAML, YAMLError
 
-from losh import bases
 from losh.core.params import Params, PipelineParams
 from losh.core.params.section import Section, explain
 from losh.core.params.start import Start
 from losh.errors import UserError
 from losh.legacy.parameters import translate
 
+_BASES = "losh.bases"
+"""The package in which base pipelines are plugged in, one folder each."""
+
+
+def base_names() -> list[str]:
+    """Return the names that `model.base` takes."""
+    folders = (
+        one.name for one in pkgutil.iter_modules(import_module(_BASES).__path__) if one.ispkg
+    )
+    return sorted(name for name in folders if find_spec(f"{_BASES}.{name}.parameters"))
+
+
+def parameters_class(name: str) -> type[PipelineParams]:
+    """Return the class of a base pipeline's section of params.yaml; imports no network."""
+    return import_module(f"{_BASES}.{name}.parameters").Parameters
+
 
 def parse_yaml(text: str) -> Any:
     """Parse YAML 1.2, as DVC does: `1e-4` is a number, and a key given twice is an error."""
+    return copy.deepcopy(_parsed(text))
+
+
+@lru_cache(maxsize=128)  # a stage reads params.yaml several times, and `losh recipe` every recipe
+def _parsed(text: str) -> Any:
     return YAML(typ="safe").load(text)
 
 
@@ -74,7 +98,7 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
     raw, changes = translate(raw)
     if changes:
         _note_once(f"{where} has an earlier format ({'; '.join(changes)}). Run `losh upgrade`")
-    known = bases.names()
+    known = base_names()
     sections = dict(raw) if isinstance(raw, dict) else raw
     try:
         if isinstance(raw, dict):
@@ -136,7 +160,7 @@ def users_sections(values: dict[str, Any], graph: Path = Path("dvc.yaml")) -> li
 
     A stage names them under `params` or in `${...}`. Any other is most likely misspelt.
     """
-    others = [name for name in values if name not in {*Params.model_fields, *bases.names()}]
+    others = [name for name in values if name not in {*Params.model_fields, *base_names()}]
     if not others or not graph.is_file():
         return []
     keys = re.findall(r"\$\{\s*([^}\s]+)", read_text(graph))
@@ -150,14 +174,14 @@ def users_sections(values: dict[str, Any], graph: Path = Path("dvc.yaml")) -> li
 def check_pipeline(name: str, raw: Any, where: str) -> PipelineParams:
     """Check a base pipeline's own section, or what a checkpoint says of it."""
     try:
-        return bases.parameters_class(name).model_validate(raw)
+        return parameters_class(name).model_validate(raw)
     except ValidationError as error:
         raise UserError(f"{where}: {explain(error, name)}") from None
 
 
 def _no_pipeline(base: Any, where: str) -> UserError:
     """Make the error where `model.base` names no pipeline, or one without its section."""
-    known = bases.names()
+    known = base_names()
     if base in known:
         return UserError(
             f"{where}: model.base is {base}, but there is no section {base}",
@@ -174,8 +198,8 @@ def add_defaults(values: dict[str, Any]) -> None:
     Entries of `datasets` stay as they are, and so do absent sections of base pipelines.
     """
     _add_defaults(values, Params)
-    for name in bases.names():
-        _add_defaults(values.get(name), bases.parameters_class(name))
+    for name in base_names():
+        _add_defaults(values.get(name), parameters_class(name))
 
 
 def _add_defaults(values: Any, section: type[Section]) -> None:

@@ -17,6 +17,7 @@ from losh.core.media.decoding import VOID, decode_image
 from losh.core.media.masks import Rle, area
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
+from losh.core.runtime.cache_key import say_reused
 from losh.core.runtime.files import (
     add_to_zip,
     atomic_write,
@@ -71,7 +72,8 @@ def _extract(
     rows: dict[str, dict[str, Any]] = {}
     skipped: list[tuple[str, str]] = []
     clamped: list[tuple[str, str]] = []
-    work = partial(_pack_or_explain, raw, items, params, settings_mark("extract_frames", params))
+    settings, kept = settings_mark("extract_frames", params, reader.name), set(items.iterdir())
+    work = partial(_pack_or_explain, raw, items, params, settings)
     versions = video_versions(reader.root, videos, scratch)
     with map_items(work, [(video, versions[video.video]) for video in videos]) as results:
         bar = Progress(results, f"frames {reader.name}", len(videos), unit="video")
@@ -101,6 +103,8 @@ def _extract(
         _note_unnamed(reader.name, rows)
     out.mkdir(parents=True, exist_ok=True)
     packed = {video: items / row.pop("scratch") for video, row in rows.items()}
+    if reused := sum(_row_of(path) in kept for path in packed.values()):
+        say_reused(f"extract_frames@{reader.name}", f"{reused} of {len(packed)} videos")
     for name, path in packed.items():
         link_item(path, out / f"{quoted(name)}.zip")
     prune_items(items, {file.name for path in packed.values() for file in (path, _row_of(path))})
@@ -203,6 +207,7 @@ def pack_video(
     stored = list(range(usable)) if whole else frames_of_windows(sources, usable, params.window)
     instances: dict[str, list[str]] = {}
     without_pixels: list[str] = []
+    official = None
     pictures = [(t, hashlib.sha256(encoded[t]).hexdigest()) for t in stored]
     with atomic_write(target) as part, zipfile.ZipFile(part, "w") as archive:
         for t in stored:
@@ -221,6 +226,8 @@ def pack_video(
                 name for name, mask in masks.items() if area(mask) and name != str(VOID)
             )
             add_to_zip(archive, f"masks/{t:06d}.json", _encode_masks(masks, size))
+            if (official := reader.benchmark_codes(video, source)) is not None:
+                add_to_zip(archive, f"masks/{t:06d}.benchmark.json", _encode_masks(official, size))
     return {
         "split": video.split,
         "num_frames": count,
@@ -235,6 +242,7 @@ def pack_video(
         "clamped": clamped,
         "sha256": sha256_of(target),
         "frames_digest": fingerprint(pictures),
+        **({} if official is None else {"benchmark_masks": True}),
         **({"unions": video.unions} if video.unions else {}),
         **({"sources": list(video.sources)} if video.sources else {}),
     }

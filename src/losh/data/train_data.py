@@ -30,4 +30,5 @@ def describe_train_data(names: list[str], out: Path, root: Path = Path("data")) 
             paths["untrained"] = untrained
         digests[name] = {key: sha256_of(path) for key, path in paths.items()}
     write_json(out, {"datasets": digests})
+    print(f"train_data: recorded the version of {', '.join(names)}")
     return digests

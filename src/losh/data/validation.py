@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from losh.core.runtime.stage import draw
+from losh.data.sampling import draw
 
 if TYPE_CHECKING:
     import pandas as pd

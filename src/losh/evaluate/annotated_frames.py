@@ -93,7 +93,7 @@ def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
     baselines = Baselines(setup.store, setup.params.trivial)
     batch_of = {_key(sample): batch for batch in batches for sample in batch}
     for sample, masks in bar:
-        scored[_key(sample)] = _score(setup, baselines, sample, masks, wanted.truths(sample))
+        scored[_key(sample)] = _score(setup, baselines, sample, masks, wanted)
         if all(_key(one) in scored for one in batch_of[_key(sample)]):
             _keep(setup, batch_of[_key(sample)], scored)
     for batch in batches if skipped else ():
@@ -149,10 +149,10 @@ def _score(
     baselines: Baselines,
     sample: Sample,
     predicted: SamplePrediction,
-    truths: dict[str, np.ndarray],
+    wanted: SampleSet,
 ) -> ScoredSample:
-    """Score one sample against the true masks of its frame, by instance."""
-    t = frame_of(sample)
+    """Score one sample against the true masks of its frame."""
+    t, truths = frame_of(sample), wanted.truths(sample)
     truth, best, scores = truths[sample.instance], predicted.best, predicted.scores
     *codes, true_code = encode(np.concatenate([predicted.masks, truth[None]]))
     streams = setup.encoded_streams(predicted.streams)
@@ -175,6 +175,8 @@ def _score(
         kind=kind,
         right_object=is_right_object(masks[MODEL], truths, sample.instance),
         box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if sample.picture else None,
+        lowered_to=min(wanted.halved, default=None),
+        missing_masks=1 if setup.given and t in setup.given.gaps(sample) else None,
         shown=ShownMask(t, codes[best], streams, sample),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)

@@ -1,11 +1,13 @@
 """Stage evaluate: score the trained model on one dataset by its published protocol."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import fields
+from dataclasses import dataclass, fields, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
+
+import pandas as pd
 
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, Params, ZeroShotParams
@@ -24,7 +26,7 @@ from losh.core.runtime.stage import (
 )
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
-from losh.evaluate.finished import finished_parts
+from losh.evaluate.finished import FinishedParts, finished_parts
 from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.identity import code_identity, input_identity
 from losh.evaluate.main_scores import GIVEN
@@ -40,9 +42,32 @@ from losh.evaluate.setup import EvaluationSetup, Result
 from losh.evaluate.subset import marked
 from losh.evaluate.untrained import score_untrained
 from losh.masking.segmenters.factory import Options, make_segmenter
+from losh.masking.segmenters.segmenter import Segmenter
 from losh.networks.losh.checkpoint import read_model_file
-from losh.networks.losh.header import FINE_TUNED, GIVEN_MASKS
-from losh.networks.pretrained.frozen.store import SCENES
+from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, FINE_TUNED, GIVEN_MASKS
+
+_Scored = tuple[EvaluationSetup, Result]
+"""The setup with the model that was scored, and its result."""
+
+
+@dataclass(frozen=True)
+class _Request:
+    """What is to be scored; see the arguments of `evaluate`."""
+
+    name: str
+    model: Path
+    config: dict[str, Any]
+    """The model file's configuration."""
+    zero_shot: ZeroShotParams
+    start: Path | None
+    scratch: Path
+    has_others: bool
+
+    @property
+    def masks(self) -> Path | None:
+        """The given masks that the model file stands for, if any."""
+        given = self.config.get(GIVEN_MASKS)
+        return resolve_in_repo(Path(given["path"])) if given else None
 
 
 def evaluate_dataset(params: Params, name: str) -> None:
@@ -74,8 +99,8 @@ def evaluate(
 
     Writes metrics/eval/<name>.json, its main scores to metrics/main/, metrics/plots/<name>/ (for
     `dvc plots`) and data/evaluate/<name>/: the table of samples, each score's interval, pictures,
-    strips for the report, a submission, and the masks if they are wanted. A stopped evaluation
-    resumes.
+    strips for the report, a submission, and the masks if they are wanted. An interrupted
+    evaluation resumes.
 
     Args:
         name: of the dataset.
@@ -93,17 +118,16 @@ def evaluate(
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
         store = FrameStore(root / "frames" / name)
-        setup = EvaluationSetup(None, store, root, params, processes, out)
         path = model_file(Path(model or root / "model" / "model.safetensors"))
         config = read_model_file(path, weights=False)[0] if path.is_file() else {}
-        given, zero_shot = config.get(GIVEN_MASKS), zero_shot or ZeroShotParams()
-        masks = resolve_in_repo(Path(given["path"])) if given else None
-        path = path if given else _file_of_epoch(path, params.epoch)
-        with _resumable(setup, path, masks, zero_shot, scratch):
-            if given:
-                result = _score_masks(setup, name, given, has_others)
-            else:
-                result = _score_model(setup, name, path, zero_shot, start, scratch)
+        if GIVEN_MASKS not in config:
+            path = _file_of_epoch(path, params.epoch)
+        zero_shot = zero_shot or ZeroShotParams()
+        request = _Request(name, path, config, zero_shot, start, scratch, has_others)
+        data = EvaluationSetup(None, store, root, params, processes, out)
+        score = _kind_of_evaluation(config, data.protocol)
+        with _resumable(data, request) as finished:
+            setup, result = score(replace(data, finished=finished), request)
             parts = [file for files in processes.gather(setup.finished.files) for file in files]
             if not processes.is_main:
                 return {}
@@ -113,6 +137,88 @@ def evaluate(
             return write_result(setup, result, name, metrics)
     finally:
         stop()
+
+
+def _kind_of_evaluation(
+    config: dict[str, Any], protocol: str
+) -> Callable[[EvaluationSetup, _Request], _Scored]:
+    """Choose how to score, by the model file's configuration and the dataset's protocol."""
+    if GIVEN_MASKS in config:
+        return _score_given_masks
+    if CHOOSES_FOR in config and protocol == "refcoco":
+        return _score_boxes
+    if FALLBACK in config:
+        return _score_with_fallback
+    return _score_network
+
+
+def _score_network(data: EvaluationSetup, request: _Request) -> _Scored:
+    """Score a network or a zero-shot model and, if asked, the start of its training."""
+    setup = replace(data, model=_segmenter(data, request, request.model))
+    protocol, expressions = protocol_of(data.store.index), _expressions(data, request)
+    is_fine_tuned = setup.segmenter.network and request.config.get(FINE_TUNED)
+    with tf32_products(data.params.tf32):
+        result = protocol.evaluate(setup, expressions, request.name)
+        if data.params.untrained and request.start and is_fine_tuned:
+            make = partial(_segmenter, data, request, request.start)
+            identity = content_digest(request.start), request.zero_shot.model_dump()
+            before = score_untrained(setup, protocol, expressions, make, identity, request.scratch)
+            before.add_to(result)
+    return setup, result
+
+
+def _score_given_masks(data: EvaluationSetup, request: _Request) -> _Scored:
+    """Score another method's masks."""
+    assert request.masks is not None
+    masks = GivenMasks(request.masks, data.store, skips=data.params.on_error == "skip")
+    setup, given = replace(data, model=masks), request.config[GIVEN_MASKS]
+    if request.has_others and not masks.files.mentions(data.store.videos):
+        result, notes = Result(), [f"it has no video of {request.name}, which gets no scores"]
+    else:
+        protocol, notes = protocol_of(data.store.index, given["whole_videos"]), masks.layout.notes
+        result = protocol.evaluate(setup, _expressions(data, request), request.name)
+    for note in notes if data.processes.is_main else ():
+        print(f"note: {request.masks}: {note}")
+    result.metrics[GIVEN] = given["path"]
+    return setup, result
+
+
+def _score_boxes(data: EvaluationSetup, request: _Request) -> _Scored:
+    """Score a chooser by the boxes that it picks among cached detections."""
+    from losh.evaluate.boxes import evaluate_boxes  # imports the detectors
+
+    if not data.processes.is_main:  # one process needs only seconds
+        return data, Result()
+    if data.params.write_masks:
+        print(f"note: this model is scored on {request.name} by boxes, so no masks are written")
+    rule, device = data.params.rule, data.processes.device
+    return data, evaluate_boxes(request.model, request.name, data.root, rule, device)
+
+
+def _score_with_fallback(data: EvaluationSetup, request: _Request) -> _Scored:
+    """Score a model of `train.fallback` and, if asked, its fallback alone."""
+    from losh.evaluate.subjects import evaluate_with_fallback  # imports the chooser
+
+    setup = replace(data, model=_segmenter(data, request, request.model))
+    expressions = _expressions(data, request)
+    with tf32_products(data.params.tf32):
+        return setup, evaluate_with_fallback(setup, expressions, request.name, request.scratch)
+
+
+def _segmenter(data: EvaluationSetup, request: _Request, file: Path) -> Segmenter:
+    """Load a model file with the settings of the section `evaluate`."""
+    options = Options(
+        data.protocol,
+        protocol_of(data.store.index).own_data,
+        stored=data.root / "candidates" / request.name,
+        zero_shot=lambda: request.zero_shot,
+        **data.params.model_dump(include={option.name for option in fields(Options)}),
+    )
+    return make_segmenter(file, data.processes.device, options)
+
+
+def _expressions(data: EvaluationSetup, request: _Request) -> pd.DataFrame:
+    return read_expressions(data.root / "short_text" / f"{request.name}.csv")
 
 
 def _file_of_epoch(best: Path, epoch: int | str | None) -> Path:
@@ -131,83 +237,18 @@ def _file_of_epoch(best: Path, epoch: int | str | None) -> Path:
 
 
 @contextmanager
-def _resumable(
-    setup: EvaluationSetup,
-    model: Path,
-    masks: Path | None,
-    zero_shot: ZeroShotParams,
-    scratch: Path,
-) -> Iterator[None]:
-    """Keep the videos that the block finishes, until it has ended without an error."""
-    processes, mark = setup.processes, ""
+def _resumable(data: EvaluationSetup, request: _Request) -> Iterator[FinishedParts]:
+    """Keep the videos that the block finishes, until the block has ended without an error."""
+    processes, model, key = data.processes, request.model, ""
     if processes.is_main:
-        code, values = code_identity(setup, model), text_at(None, str(PARAMS))
-        mark = fingerprint(code, input_identity(setup, model, masks), zero_shot.model_dump())
-    folder = resolve_in_repo(scratch / "evaluate") / "unfinished" / processes.gather(mark)[0]
-    with finished_parts(folder, processes) as setup.finished:
-        yield
+        code, values = code_identity(data, model), text_at(None, str(PARAMS))
+        inputs = input_identity(data, model, request.masks)
+        key = fingerprint(code, inputs, request.zero_shot.model_dump())
+    folder = resolve_in_repo(request.scratch / "evaluate") / "unfinished" / processes.gather(key)[0]
+    with finished_parts(folder, processes) as finished:
+        yield finished
         if not processes.is_main:
             return
         # After an edit meanwhile the stage fails, and undoing the edit must find the work.
-        if code == code_identity(setup, model) and values == text_at(None, str(PARAMS)):
+        if code == code_identity(data, model) and values == text_at(None, str(PARAMS)):
             keep_newest([folder], 0)
-
-
-def _score_masks(
-    setup: EvaluationSetup, name: str, given: dict[str, Any], has_others: bool
-) -> Result:
-    """Score the masks that a model file names under GIVEN_MASKS."""
-    path, store = resolve_in_repo(Path(given["path"])), setup.store
-    setup.model = masks = GivenMasks(path, store, skips=setup.params.on_error == "skip")
-    if has_others and not masks.files.mentions(store.videos):
-        result = Result()
-        if setup.processes.is_main:
-            print(f"note: {path} has no video of {name}, which therefore gets no scores")
-    else:
-        expressions = read_expressions(setup.root / "short_text" / f"{name}.csv")
-        result = protocol_of(store.index, given["whole_videos"]).evaluate(setup, expressions, name)
-    result.metrics[GIVEN] = given["path"]
-    return result
-
-
-def _score_model(
-    setup: EvaluationSetup,
-    name: str,
-    path: Path,
-    zero_shot: ZeroShotParams,
-    start: Path | None,
-    scratch: Path,
-) -> Result:
-    """Score a model file and, if that is asked, the start of its training."""
-    root, params, device = setup.root, setup.params, setup.processes.device
-    if (root / "features" / name / SCENES).is_file():
-        from losh.evaluate.boxes import evaluate_boxes  # imports the detectors
-
-        if not setup.processes.is_main:  # it takes seconds
-            return Result()
-        if params.write_masks:
-            print(f"note: this model is scored on {name} by boxes, so no masks are written")
-        return evaluate_boxes(path, name, root, params.rule, device)
-    protocol = protocol_of(setup.store.index)
-    options = Options(
-        setup.protocol,
-        protocol.own_data,
-        stored=root / "candidates" / name,
-        zero_shot=lambda: zero_shot,
-        **params.model_dump(include={option.name for option in fields(Options)}),
-    )
-    setup.model = segmenter = make_segmenter(path, device, options)
-    expressions = read_expressions(root / "short_text" / f"{name}.csv")
-    is_fine_tuned = segmenter.network and segmenter.network.config.get(FINE_TUNED)
-    with tf32_products(params.tf32):
-        if hasattr(segmenter.tracker, "untrained"):
-            from losh.evaluate.subjects import evaluate_with_fallback  # imports the chooser
-
-            result = evaluate_with_fallback(setup, expressions, name, scratch)
-        else:
-            result = protocol.evaluate(setup, expressions, name)
-        if params.untrained and start and is_fine_tuned:
-            make = partial(make_segmenter, start, device, options)
-            identity = content_digest(start), zero_shot.model_dump()
-            score_untrained(setup, protocol, expressions, make, identity, scratch).add_to(result)
-    return result

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from losh.core.runtime.cache_key import must_recompute
 from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import add_to_zip, atomic_write
-from losh.core.runtime.machine import whole_number
 from losh.core.runtime.stage import fingerprint, keep_newest, locked
 
 KEPT = 8
@@ -75,7 +75,7 @@ def finished_parts(folder: Path, processes: Processes) -> Iterator[FinishedParts
         if processes.is_main:
             others = [path for path in folder.parent.iterdir() if path.is_dir() and path != folder]
             keep_newest(others, KEPT - 1)
-            if whole_number("LOSH_REUSE", least=0) == 0:
+            if must_recompute():
                 shutil.rmtree(folder, ignore_errors=True)
             if count := sum(1 for _ in folder.glob("[!.]*.zip")):
                 print(f"evaluate: resumes with {count} finished videos or batches from {folder}")

@@ -6,11 +6,15 @@ from typing import Any
 BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box_accuracy")
 """In the order of preference."""
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
+GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
 MARKS = {
     SUBSET: "are a subset's: {}",
     GIVEN: "are those of the masks in {}; no model was run",
     VARIANT: "are of {}",
     LOWERED: "can differ on a larger device: {}",
+    GAPS: "have gaps: {}",
+    ASSUMED: "assume, where they are per sentence, {}",
+    NO_OBJECT: "include sentences whose object has no pixel: {}",
 }
 """Keys of texts in metrics/eval/D.json and metrics/main/D.json -> what "The scores ..." are."""
 

@@ -21,6 +21,7 @@ from PIL import Image
 from losh.core.runtime.digests import files_below, remembered
 from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
 from losh.errors import UserError, reason
+from losh.evaluate.run_lengths import decode_run_lengths, read_run_lengths
 
 MASKS_ZIP = "masks.zip"
 """In data/evaluate/D, with `evaluate.write_masks`."""
@@ -121,7 +122,7 @@ def masks_digest(path: Path) -> str:
 
 
 class MaskFiles:
-    """The PNG files of a folder or zip, found by the end of their paths.
+    """The PNG files of a folder or zip, or a JSON file's masks, found by the end of their paths.
 
     Any folders may lie above them, such as `Annotations/`.
 
@@ -134,21 +135,45 @@ class MaskFiles:
 
     def __init__(self, path: Path, dataset: str = "") -> None:
         self.path, self._zips = path, None if path.is_dir() else OpenFiles(zipfile.ZipFile)
+        is_json = path.suffix.lower() == ".json" and not path.is_dir()
+        self._codes = read_run_lengths(path) if is_json else {}
         try:
-            if self._zips:
+            if self._codes:
+                names = list(self._codes)
+            elif self._zips:
                 names = self._zips.get(path).namelist()
             else:
                 names = [name.removeprefix("./") for name, _ in files_below(path, ["."])]
         except _UNREADABLE as error:
             what = f"{path} cannot be read as a zip ({reason(error)})"
             raise UserError(what, "Copy it again, or name the unpacked folder") from None
-        names = [name for name in names if name.lower().endswith(".png")]
+        names = [n for n in names if n.lower().endswith(".png") and "__MACOSX" not in n]
         if not names:
-            raise UserError(f"{path} holds no PNG file", f"Name a model file, or masks as {LAYOUT}")
+            advice = f"Name a model file, a JSON file of run lengths, or masks as {LAYOUT}"
+            raise UserError(f"{path} holds no PNG file", advice)
         self.names = [name for name in names if dataset in _parts_of(name)[:-3]] or names
         self._by_end: dict[tuple[str, ...], list[str]] = {}
+        self._stems: dict[tuple[str, ...], set[str]] = {}
         for name in self.names:
-            self._by_end.setdefault(_parts_of(name)[-3:], []).append(name)
+            parts = _parts_of(name)
+            self._stems.setdefault(parts[:-1], set()).add(parts[-1])
+            for end in {parts[-2:], parts[-3:]}:
+                self._by_end.setdefault(end, []).append(name)
+        self._folders: dict[tuple[str, ...], list[tuple[str, ...]]] = {}
+        self._below: dict[tuple[str, ...], set[str]] = {}
+        for folder in self._stems:
+            for start in range(len(folder)):
+                self._folders.setdefault(folder[start:], []).append(folder)
+                self._below.setdefault(folder[start:-1], set()).add(folder[-1])
+
+    def stems(self, folder: str) -> set[str]:
+        """Return the names, without suffix, of the files in folders whose path ends so."""
+        found = self._folders.get(_parts_of(f"{folder}.png"), ())
+        return {stem for one in found for stem in self._stems[one]}
+
+    def subfolders(self, folder: str) -> set[str]:
+        """Return the names of the folders of masks in folders whose path ends so."""
+        return self._below.get(_parts_of(f"{folder}.png"), set())
 
     def mentions(self, videos: Iterable[str]) -> bool:
         """Whether a folder or file has the name of one of these videos."""
@@ -182,14 +207,14 @@ class MaskFiles:
             values, is_first = np.asarray(colours), np.asarray(image) == 0
             is_blank = (values[..., 3] == 0) | ~values[..., :3].any(axis=2)
             # Tools that reduce colours may give the object the index 0, and black another.
-            if is_blank.any() and not is_blank[is_first].any() and any(image.getpalette() or ()):
+            is_swapped = is_blank.any() and not is_blank[is_first].any()
+            if (is_swapped and any(image.getpalette() or ())) or not values[~is_first, 3].all():
                 image = colours
         pixels = np.asarray(image).reshape(*size, -1)
         if pixels.shape[2] in (2, 4):
-            pixels = pixels[..., :-1] if pixels[..., -1].all() else pixels[..., -1:]
+            pixels = _without_alpha(pixels, f"{self.path}: {name}")
         mask = np.asarray(pixels.any(axis=2))
-        values = pixels[mask]
-        if (values != values[:1]).any():
+        if not _is_uniform(pixels[mask]):
             raise UserError(
                 f"{self.path}: {name} is not a binary mask: it has several values besides 0",
                 "Threshold it, and save 0 for the background and 255 for the object",
@@ -207,6 +232,9 @@ class MaskFiles:
     def _image(self, name: str, size: tuple[int, int]) -> Image.Image:
         if (file := self.find(name)) is None:
             raise UserError(f"{self.path} lacks {name}")
+        if self._codes:
+            mask = decode_run_lengths(self._codes[file], size, f"{self.path}: {file[:-4]}")
+            return Image.fromarray(mask.astype(np.uint8))
         try:
             if self._zips:
                 data = self._zips.get(self.path).read(file)
@@ -223,6 +251,33 @@ class MaskFiles:
         except _UNREADABLE:
             what = f"{self.path}: {file} cannot be read as a PNG file"
             raise UserError(what, "Save or copy it again") from None
+
+
+def _without_alpha(pixels: np.ndarray, name: str) -> np.ndarray:
+    """Return the channels of [H, W, colours + alpha] that hold the mask, 0 for the background.
+
+    Raises:
+        UserError: colours and alpha could each be the mask.
+    """
+    colour, alpha = pixels[..., :-1], pixels[..., -1:]
+    visible, coloured = alpha[..., 0] > 0, colour.any(axis=2)
+    shown = visible & coloured
+    if visible.all() and _is_uniform(alpha[visible]):
+        return colour
+    if shown.any() and _is_uniform(colour[shown]):  # one colour, on black or on nothing
+        return np.where(shown[..., None], alpha, 0)
+    # A black object or a cut-out; or else a black or grey picture with a few transparent pixels.
+    hides_a_mask = not shown.any() and coloured.any() and not _is_uniform(colour[~visible])
+    if visible.mean() <= 0.5 and not hides_a_mask:
+        return alpha
+    raise UserError(
+        f"{name} has colours and an alpha channel that give different masks",
+        "Save it without alpha: 0 for the background and 255 for the object",
+    )
+
+
+def _is_uniform(values: np.ndarray) -> bool:
+    return bool((values == values[:1]).all())
 
 
 def _parts_of(name: str) -> tuple[str, ...]:

@@ -11,10 +11,11 @@ import pandas as pd
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import write_csv, write_json
 from losh.core.runtime.spreadsheets import write_table
+from losh.data.clips.samples import read_expressions
 from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
-from losh.evaluate.main_scores import LOWERED, VARIANT, main_scores
+from losh.evaluate.main_scores import GAPS, LOWERED, SUBSET, VARIANT, main_scores, marks_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
 from losh.masking.inference.cached import UncachedSize
 
@@ -27,7 +28,7 @@ def write_result(
         print(f"skipped: {why}")
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
-    scores |= _marks(setup, result.rows)
+    scores |= _marks(setup, result.rows) | _subset_mark(setup, result, name)
     scores["scored_samples"] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)
@@ -53,6 +54,8 @@ def write_result(
     summary = rounded(scores)
     write_json(metrics / "eval" / f"{name}.json", summary)
     write_json(metrics / "main" / f"{name}.json", main_scores(name, summary))
+    for mark in marks_of(summary):
+        print(f"note: the scores of {name} {mark}")
     return summary
 
 
@@ -67,7 +70,19 @@ def _marks(setup: EvaluationSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     marks = {VARIANT: " and ".join(changes)} if changes else {}
     if videos := {row.video for row in rows if row.lowered_to}:
         marks[LOWERED] = f"memory ran out for {len(videos)} video(s), which were read in parts"
+    if missing := sum(row.missing_masks or 0 for row in rows):
+        marks[GAPS] = f"{missing} of {sum(row.frames for row in rows)} masks count as empty"
     return marks
+
+
+def _subset_mark(setup: EvaluationSetup, result: Result, name: str) -> dict[str, str]:
+    """Say what `on_error: skip`, here or in an earlier stage, has kept from being scored."""
+    table = read_expressions(setup.root / "short_text" / f"{name}.csv")
+    videos = set(table.loc[table["split"] != "train", "video"])
+    damaged = videos & {one["file"] for one in setup.store.index.get("skipped", ())}
+    parts = [f"{len(result.skipped)} sample(s) skipped"] if result.skipped else []
+    parts += [f"{len(damaged)} video(s) not extracted whole"] if damaged else []
+    return {SUBSET: ", ".join(parts)} if parts else {}
 
 
 def _name_scored(store: FrameStore, rows: Iterable[ExpressionRow]) -> dict[str, str]:

@@ -90,7 +90,9 @@ class ExpressionRow:
     best_iou: float | None = field(default=None, kw_only=True)
     """Both of `outcomes.FirstOutlines`, where candidates are stored."""
     lowered_to: int | None = field(default=None, kw_only=True)
-    """Frames per chunk, where memory ran out for those of `evaluate.chunk`."""
+    """Frames per chunk or samples per batch, where memory ran out for the asked number."""
+    missing_masks: int | None = field(default=None, kw_only=True)
+    """Frames whose given mask was missing or unreadable, and counted as empty."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""

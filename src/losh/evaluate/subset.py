@@ -21,6 +21,7 @@ def marked(
     """
     scores = evaluate()
     if scores and trial:
-        scores = scores | {SUBSET: f"a trial on {trial} videos of each split"}
+        parts = f"a trial on {trial} videos of each split", scores.get(SUBSET)
+        scores = scores | {SUBSET: ", ".join(filter(None, parts))}
         write_json(metrics / "eval" / f"{name}.json", scores)
         write_json(metrics / "main" / f"{name}.json", main_scores(name, scores))

@@ -9,8 +9,10 @@ from typing import Any
 
 import pandas as pd
 
+from losh.core.runtime.cache_key import cache_key, must_recompute, say_reused
+from losh.core.runtime.code import TOOL
 from losh.core.runtime.files import read_json, resolve_in_repo, sha256_of, write_json
-from losh.core.runtime.stage import fingerprint, keep_newest, library_versions, stage_digest
+from losh.core.runtime.stage import keep_newest
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle
 from losh.masking.segmenters.segmenter import Segmenter
@@ -70,10 +72,13 @@ def score_untrained(
     params = setup.params.model_copy(update=_PLAIN)
     data = sha256_of(store.root / "index.json"), expressions.to_csv()
     trained = network.config.get("model", {}) if (network := setup.segmenter.network) else {}
-    code = stage_digest("evaluate", model=trained), library_versions("torch", "transformers")
-    mark = fingerprint(identity, params.model_dump(), data, code, processes.device.type)
+    key = cache_key("evaluate", store.root.name, other_bases=[trained.get("base", ""), TOOL])
+    mark = key.digest(identity, params.model_dump(), data, processes.device.type)
     path = resolve_in_repo(scratch / "evaluate") / mark / "scores.json"
-    if not processes.main_sees(path):
+    if processes.gather(processes.is_main and path.exists() and not must_recompute())[0]:
+        if processes.is_main:
+            say_reused(f"evaluate@{store.root.name}", "the scores before training")
+    else:
         # What the protocol writes, such as a submission, is not wanted of this model.
         with tempfile.TemporaryDirectory(dir=setup.out) as folder:
             out = processes.gather(Path(folder))[0]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 import numpy as np
 import pandas as pd
@@ -16,6 +16,7 @@ from losh.core.runtime.progress import Progress
 from losh.errors import UserError
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
 from losh.evaluate.finished import Part
+from losh.evaluate.given_masks import MOST_PROPOSALS
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
 from losh.evaluate.setup import (
@@ -32,6 +33,15 @@ from losh.networks.losh.structures import size_of
 
 if TYPE_CHECKING:
     from losh.evaluate.outcomes import FirstOutlines
+
+
+@runtime_checkable
+class _Choosing(Protocol):
+    """A tracker of stored candidates, which can tell what it chose among."""
+
+    def choices(self, video: StoredVideo, sentences: list[tuple[str, str]]) -> list[Any]: ...
+
+    def replay(self, video: StoredVideo, choices: list[Any]) -> Generator: ...
 
 
 class _Annotation:
@@ -157,8 +167,9 @@ class _OneVideo:
         tracks = [_Track(row) for row in self.rows]
         annotated, davis = store.videos[video]["annotated"], None
         if self.scorer.objects is not None and (given is None or given.has_label_maps):
-            first = store.masks(video, annotated[0])
-            davis = UnsupervisedVideo(len(tracks), [name for name, m in first.items() if m.any()])
+            first = store.benchmark_annotation(video, annotated[0])
+            labels = MOST_PROPOSALS if given else len(tracks)
+            davis = UnsupervisedVideo(labels, [name for name, m in first.items() if m.any()])
         stored = SomeFrames(store, video, annotated) if given else StoredVideo(store, video)
         with closing(self._start(tracker, stored, tracks)) as tracked:
             for t, (_, found) in zip(stored.indices, tracked, strict=False):
@@ -166,15 +177,24 @@ class _OneVideo:
                 for track, tracked_object in zip(tracks, found, strict=True):
                     self._score_frame(t, track, tracked_object, truth)
                 if davis is not None and truth is not None:
-                    truths = np.stack([truth.mask(name) for name in davis.instances])
-                    davis.add(self._labels(t, found, truth.stored.size), truths, truth.void)
+                    official = store.benchmark_annotation(video, t)
+                    truths = np.stack([official.mask(name) for name in davis.instances])
+                    davis.add(self._labels(t, found, official.size), truths, official.void())
         scores = {
-            "rows": [_row_of(video, track).as_json() for track in tracks],
+            "rows": [self._row(track).as_json() for track in tracks],
             "areas": self.overlap.areas,
             "objects": davis.scores() if davis else [],
             "instances": [self.instances.matched, self.instances.missed, self.instances.false],
         }
         return Part(scores, self.masks)
+
+    def _row(self, track: _Track) -> ExpressionRow:
+        row, given = _row_of(self.video, track), self.setup.given
+        if given is None:
+            return row
+        if given.scores_zero(self.video):
+            row = replace(row, j=0.0, f=0.0, j_and_f=0.0, t_iou=0.0, v_iou=0.0)
+        return replace(row, missing_masks=len(given.gaps(track.row)) or None)
 
     def _labels(self, t: int, found: list[TrackedObject], size: tuple[int, int]) -> np.ndarray:
         """Return DAVIS's label map of a frame, and write it if masks are wanted."""
@@ -193,7 +213,7 @@ class _OneVideo:
         if given := self.setup.given:
             return given.objects(video, self.rows)
         sentences = [(track.row.text, track.row.short_text) for track in tracks]
-        if not (self.scorer.explains and hasattr(tracker, "choices")):
+        if not (self.scorer.explains and isinstance(tracker, _Choosing)):
             return tracker.start(video, sentences)
         from losh.evaluate.outcomes import FirstOutlines  # imports the candidates
 

@@ -16,6 +16,7 @@ from losh.core.media.decoding import NOTHING
 from losh.core.runtime.files import atomic_write
 from losh.evaluate.davis import JF, mean_scores
 from losh.evaluate.instances import InstanceCounts
+from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
 from losh.evaluate.mask_files import Submission, merge_submissions
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import (
@@ -109,7 +110,25 @@ def evaluate_davis(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
                 "several_objects": _counted([row for row in result.rows if row.objects != 1]),
             },
         } | _by_kind(result.rows)
+        result.metrics |= _object_marks(setup, result.rows)
     return result
+
+
+def _object_marks(setup: EvaluationSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+    """Say where DAVIS's sentences may have met other objects than their own."""
+    videos, marks = setup.store.videos, {}
+    if not all(videos[row.video].get("benchmark_masks") for row in rows):
+        marks[ASSUMED] = "equal object numbers in DAVIS/Annotations, which is missing"
+    lost = [
+        row
+        for row in sorted(rows, key=lambda row: row.key)
+        if not any(row.instance in seen for seen in videos[row.video]["instances"].values())
+    ]
+    for row in lost if setup.processes.is_main else ():
+        print(f"note: object {row.instance} of {row.video} has no pixel: {row.text!r}")
+    if lost:
+        marks[NO_OBJECT] = ", ".join(dict.fromkeys(f"{x.video} {x.instance}" for x in lost))
+    return marks
 
 
 def _counted(rows: list[ExpressionRow]) -> dict[str, Any]:

@@ -1,9 +1,45 @@
 """Names that `losh.runtime.stage` had in earlier releases."""
 
 import sys
+from collections.abc import Iterable
 from typing import Any
 
-from losh.core.runtime.stage import stage_digest
+from losh.core.params import Params
+from losh.core.runtime.cache_key import StageCode, cache_key
+from losh.core.runtime.code import TOOL
+from losh.core.runtime.dvc_files import value_at, written_entry
+from losh.core.runtime.files import fingerprint
+from losh.core.runtime.way_back import ABSENT
+
+CODE = ("stages/", "src/")
+
+
+def stage_files(stage: str, **sections: Any) -> dict[str, str]:
+    """Return `CacheKey.files` of a stage, for these sections of params.yaml."""
+    return cache_key(stage, "", sections, [TOOL] if stage == "evaluate" else []).files
+
+
+def stage_digest(stage: str, **sections: Any) -> str:
+    """Digest the `stage_files`."""
+    return fingerprint(stage_files(stage, **sections))
+
+
+def watched_digest(stage: str, **sections: Any) -> str:
+    """Return the digest by which DVC watches a stage's code."""
+    return fingerprint(StageCode(stage, sections, [TOOL] if stage == "evaluate" else []).for_dvc())
+
+
+def unnamed_code(stage: str, params: Params, other_bases: Iterable[str] = ()) -> str | None:
+    """Digest the code that a stage runs and dvc.yaml does not list; None if there is none."""
+    code = StageCode(stage, params.by_section(), other_bases)
+    unlisted = code.for_dvc().items() - code.digests(code.code_deps()).items()
+    return fingerprint(dict(unlisted)) if unlisted else None
+
+
+def stage_params(stage: str, **sections: Any) -> dict[str, Any]:
+    """Return the parameters that a stage depends on, by their dotted names in dvc.yaml."""
+    keys = written_entry(stage, sections.get("model", {}).get("base", "")).params
+    return {key: value for key in keys if (value := value_at(sections, key)) is not ABSENT}
 
 
 def warn_if_changed(digest: str, stage: str, **sections: Any) -> None:

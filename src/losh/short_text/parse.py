@@ -70,11 +70,11 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     with _writing(out_csv), atomic_write(out_csv) as part:
         rows[[*COLUMNS, "step", ALIKE]].to_csv(part, index=False, lineterminator="\n")
     steps, skipped = dict(sorted(Counter(rows["step"]).items())), int(empty.sum())
-    by_step = ", ".join(f"{step} {count}" for step, count in steps.items())
+    shortened = int((rows["text"] != rows["short_text"]).sum())
     note = f"; {skipped} empty ones skipped" if skipped else ""
     if cut := int((rows["text"].str.split().str.len() > READ).sum()):
         note += f"; {cut} of more than {READ} words, of which text encoders read the beginning"
-    print(f"{len(rows)} expressions shortened (by step: {by_step}){note}")
+    print(f"parse_text: shortened {shortened} of {len(rows)} expressions{note}")
     return {"mode": params.mode, "expressions": len(table), "skipped": skipped, "steps": steps}
 
 

@@ -5,7 +5,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from losh.bases.task import HeldOut, OwnTraining
+from losh.bases.task import HeldOut, TrainingTask
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
@@ -22,15 +22,21 @@ from losh.networks.losh.header import FINE_TUNED
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.clip_task import ClipTask
-from losh.train.inputs import load_train_samples, load_validation, read_sentences, without_held_out
+from losh.train.inputs import (
+    load_train_samples,
+    load_validation,
+    read_sentences,
+    text_cache,
+    without_held_out,
+)
 from losh.train.start_weights import start_file, start_from
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
 
 
-class ClipTraining(ClipTask, OwnTraining):
-    """See OwnTraining. An item is a window of frames with its expressions."""
+class ClipTraining(ClipTask, TrainingTask):
+    """See TrainingTask. An item is a window of frames with its expressions."""
 
     model: LoSh
 
@@ -65,11 +71,22 @@ class ClipTraining(ClipTask, OwnTraining):
             **({FINE_TUNED: True} if start_file(params) else {}),
         }
         self.make_clips: Callable[..., AugmentedClips] = AugmentedClips
+        self.sources = [group[0].dataset for group in self._windows()]
+        super().__init__(self.model, text_cache(self.model, params, root), options)
+
+    def _windows(self) -> list[list[Sample]]:
+        return group_samples(self.trained, self.params.train.expressions_per_window)
+
+    @property
+    def predictor(self) -> Predictor:
+        """The model as validation runs it."""
+        dtype = pick_precision(self.params.train.precision, self.texts.device)
+        return Predictor(self.model, self.texts, self.size, dtype)
 
     def prepare_items(self, work: Path, processes: Processes) -> AugmentedClips:
         params, options, root, model = self.params, self.params.train, self.root, self.model
-        groups = group_samples(self.trained, options.expressions_per_window)
-        self.sources = [group[0].dataset for group in groups]
+        groups = self._windows()
+        self.sources = [group[0].dataset for group in groups]  # a subclass may have other samples
         if options.batch_size > len(groups):
             self.notes.append(
                 f"train.batch_size is {options.batch_size}, but there are only {len(groups)} "
@@ -78,10 +95,8 @@ class ClipTraining(ClipTask, OwnTraining):
         if processes.is_main and self.notes:
             print("\n".join(self.notes))
         cached = open_features(model, self.size, root, options.datasets)
-        texts = read_sentences(model, params, self.samples + self.held_out, root, work, processes)
-        ClipTask.__init__(self, model, texts, options)
-        dtype = pick_precision(options.precision, processes.device)
-        self.predictor = Predictor(model, texts, self.size, dtype)
+        samples = self.samples + self.held_out
+        self.texts = read_sentences(model, params, samples, root, work, processes)
         has_flow = options.losses.consistency > 0
         return self.make_clips(
             root, groups, self.size, options.flip, options.augmentation, has_flow, cached

@@ -6,9 +6,12 @@ rest open, and we have not read the paper's text: levels, distance, occlusion te
 and averages are our choices.
 """
 
+from functools import partial
+
 import torch
 import torch.nn.functional as F
 from torch import Tensor
+from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import ConsistencyParams
 from losh.data.clips.dataset import FLOW_STRIDE
@@ -20,6 +23,9 @@ RELATIVE, ABSOLUTE = 0.01, 0.5 / FLOW_STRIDE**2
 slack of 0.5 is in squared pixels of the frame, ours in those of the flow's grid."""
 WHOLLY = 0.999
 """A bilinear sample of less weight touches the outside or padding."""
+_PAIRS_AT_ONCE = 8
+"""Of more pairs, the backward pass warps this many again at a time. Keeping the finest level's
+tensors for a clip of 12 annotated frames would take 0.6 GB."""
 
 
 def consistency_loss(
@@ -45,8 +51,19 @@ def consistency_loss(
             f"train.consistency.levels: the backbone has no level {max(params.levels)}",
             f"Use 0 to {len(video.levels) - 1}",
         )
-    pairs = flow.valid.nonzero(as_tuple=True)
-    clip, frame, side = (i.to(flow.forward.device, non_blocking=True) for i in pairs)
+    pairs = flow.valid.nonzero().to(flow.forward.device, non_blocking=True)
+    distance = partial(_distance_of_pairs, video, annotated, flow, params)
+    if len(pairs) <= _PAIRS_AT_ONCE:
+        return distance(pairs)
+    recomputed = partial(checkpoint, distance, use_reentrant=False, preserve_rng_state=False)
+    return torch.stack([recomputed(some) for some in pairs.split(_PAIRS_AT_ONCE)]).sum()
+
+
+def _distance_of_pairs(
+    video: VideoFeats, annotated: Tensor, flow: ClipFlow, params: ConsistencyParams, pairs: Tensor
+) -> Tensor:
+    """Compute `consistency_loss` for `pairs` [P, 3], which are indices into `flow.valid`."""
+    clip, frame, side = pairs.unbind(1)
     forward, backward = (way[clip, frame, side].float() for way in (flow.forward, flow.backward))
     seen = torch.ones_like(forward[:, 0], dtype=torch.bool)  # [P, h, w]
     if params.occlusion:
@@ -154,6 +171,9 @@ def _mean_distance(target: Tensor, warped: Tensor, valid: Tensor, distance: str)
     if distance == "cosine":
         target, warped = (F.normalize(x, dim=1, eps=1e-6) for x in (target, warped))
         apart = 1 - (target * warped).sum(1)
+    elif distance == "l2":
+        # Not sqrt, whose gradient is infinite where both frames are equal.
+        apart = torch.linalg.vector_norm(target - warped, dim=1) / target.shape[1] ** 0.5
     else:
         apart = (target - warped).abs().mean(1)
     return torch.where(valid, apart, 0).sum((1, 2)) / valid.sum((1, 2)).clamp(min=1)

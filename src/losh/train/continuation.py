@@ -7,10 +7,13 @@ import os
 from contextlib import suppress
 
 from losh.core.params import TrainParams
+from losh.core.runtime.dvc_files import locked_stages, project_params, value_at
 from losh.core.runtime.files import UNREADABLE, link, load_tensors
+from losh.core.runtime.git import text_at
 from losh.core.runtime.stage import RESUME
+from losh.core.runtime.way_back import edits
 from losh.errors import UserError
-from losh.train.stopped import BEST, MICRO_BATCH, STATE, Run, note_start, recently_stopped
+from losh.train.stopped import BEST, MICRO_BATCH, SCHEDULE, STATE, Run, note_start, recently_stopped
 from losh.train.trainer import rate_factor, warmup_steps
 
 
@@ -57,6 +60,21 @@ def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
         )
     else:
         note_start(run.folder, run.inputs)
+        if not own:
+            _note_missing_checkpoint(run)
+
+
+def _note_missing_checkpoint(run: Run) -> None:
+    """Say why the epochs of the model in dvc.lock are repeated, if only its length differs."""
+    recorded = locked_stages(text_at(None, "dvc.lock")).get("train", {})
+    then, now = recorded.get("params", {}).get("params.yaml", {}), project_params()
+    changed = [key for key, _, _ in edits("", then, {key: value_at(now, key) for key in then})]
+    if changed and all(map(SCHEDULE.fullmatch, changed)):
+        print(
+            f"train: starts over for the new {' and '.join(changed)}, because {run.folder.parent} "
+            "has no checkpoint to continue: DVC stores a model, but not the optimiser's state",
+            flush=True,
+        )
 
 
 def _steps_done(run: Run, steps: int) -> int:

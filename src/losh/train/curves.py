@@ -1,5 +1,6 @@
 """The curves of a training: DVCLive's files for `dvc plots`, and a picture to look at."""
 
+import shutil
 from contextlib import chdir
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -12,6 +13,9 @@ if TYPE_CHECKING:
 
 PLOTTED = ("loss/total", "validation/mean_iou")
 """The curves that dvc.yaml names."""
+BY_STEP = "plots/steps"
+"""The folder, in metrics/train, of the losses by step."""
+Curves = dict[str, list[tuple[float, float]]]
 
 
 def open_live(out: Path) -> "Live":
@@ -45,6 +49,20 @@ def write_curves(history: list[dict[str, float]], out: Path) -> None:
     write_empty_curves(out)
 
 
+def write_step_curves(sums: list[dict[str, float]], out: Path) -> Curves:
+    """Write and return the mean of each loss of the last layer, from `TrainingState.curve`."""
+    curves: Curves = {}
+    for point in sums:
+        for name in filter(is_of_last_layer, sorted(point.keys() - {"step", "count"})):
+            curves.setdefault(name, []).append((point["step"], point[name] / point["count"]))
+    shutil.rmtree(out / BY_STEP, ignore_errors=True)  # a Slurm job runs without DVC's removal
+    for name in {"loss/total", *curves}:  # `dvc plots` needs the total
+        rows = "".join(f"{step}\t{value:.6g}\n" for step, value in curves.get(name, []))
+        with atomic_write(path := out / BY_STEP / f"{name}.tsv") as part:
+            part.write_text(f"step\t{path.stem}\n{rows}", encoding="utf-8")
+    return curves
+
+
 def write_empty_curves(out: Path) -> None:
     """Write those of PLOTTED that `out` lacks, empty: `dvc plots` fails at a missing one."""
     for name in PLOTTED:
@@ -54,8 +72,8 @@ def write_empty_curves(out: Path) -> None:
                 part.write_text(f"step\t{path.stem}\n", encoding="utf-8")
 
 
-def draw_curves(history: list[dict[str, float]], out: Path) -> None:
-    """Draw each loss term, the validation scores and the rates over epochs.
+def draw_curves(history: list[dict[str, float]], out: Path, by_step: Curves | None = None) -> None:
+    """Draw each loss term, the validation scores and the rates, by epoch unless `by_step` has them.
 
     Each term has its own axes: next to the total, small terms would be flat lines.
     """
@@ -73,10 +91,11 @@ def draw_curves(history: list[dict[str, float]], out: Path) -> None:
     )
     for axis, (title, names) in zip(grid.flat, panels.items(), strict=False):
         for name in names:
-            points = [(epoch, row[name]) for epoch, row in enumerate(history, 1) if name in row]
+            by_epoch = [(epoch, row[name]) for epoch, row in enumerate(history, 1) if name in row]
+            points = (by_step or {}).get(name) or by_epoch
             axis.plot(*zip(*points, strict=True), marker=".", label=name.split("/", 1)[1])
         axis.set_title(title, fontsize=10)
-        axis.set_xlabel("epoch")
+        axis.set_xlabel("step" if by_step and by_step.keys() & names else "epoch")
         axis.xaxis.set_major_locator(MaxNLocator(integer=True, min_n_ticks=1))
         axis.grid(alpha=0.3)
         if len(names) > 1:

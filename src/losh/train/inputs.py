@@ -14,15 +14,11 @@ from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import (
     atomic_write,
-    content_digest,
     link,
     load_tensors,
-    read_json,
-    resolve_in_repo,
     sha256_of,
     write_json,
 )
-from losh.core.runtime.stage import fingerprint, library_versions, stage_params
 from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
@@ -36,18 +32,12 @@ from losh.networks.losh.header import GIVEN_MASKS
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import SentenceFeatures
 from losh.short_text.sides import mirror_words
-from losh.train.curves import draw_curves, write_empty_curves
-from losh.train.start_weights import start_file
+from losh.train.curves import draw_curves, write_empty_curves, write_step_curves
 
 BATCH = 64
 """Sentences encoded at once. The last bits of a sentence's features depend on its batch, so the
 batches do not depend on the number of processes.
 """
-LIBRARIES = (
-    *("torch", "torchvision", "timm", "transformers", "tokenizers", "numpy", "scipy"),
-    *("pillow", "opencv-python", "opencv-python-headless"),
-)
-"""Distributions whose versions can change the result of a training."""
 
 
 def load_train_samples(
@@ -133,6 +123,17 @@ def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> l
     return rest
 
 
+def text_cache(
+    model: LoSh, params: Params, root: Path, device: torch.device | str = "cpu"
+) -> TextCache:
+    """Put the text encoder on a device; return a cache that encodes sentences as they come."""
+    frozen = params.train.text_encoder_learning_rate == 0
+    model.text_encoder.frozen = frozen
+    protocols = [FrameStore(root / "frames" / n).index["protocol"] for n in params.train.datasets]
+    folds = all(model.base.folds_text(protocol, training=True) for protocol in protocols)
+    return TextCache(model.text_encoder.to(device), torch.device(device), frozen, folds)
+
+
 def read_sentences(
     model: LoSh, params: Params, samples: list[Sample], root: Path, work: Path, processes: Processes
 ) -> TextCache:
@@ -142,13 +143,8 @@ def read_sentences(
     process encodes a share. The file in `work` is mapped into memory: the processes of one machine
     hold it once.
     """
-    frozen = params.train.text_encoder_learning_rate == 0
-    model.text_encoder.frozen = frozen
-    protocols = [FrameStore(root / "frames" / n).index["protocol"] for n in params.train.datasets]
-    folds = all(model.base.folds_text(protocol, training=True) for protocol in protocols)
-    encoder = model.text_encoder.to(processes.device)
-    texts = TextCache(encoder, processes.device, frozen, folds)
-    if not frozen:
+    texts = text_cache(model, params, root, processes.device)
+    if not texts.frozen:
         return texts
     path = work / "text_features.pt"
     if not processes.main_sees(path):
@@ -196,42 +192,6 @@ def _load_features(path: Path) -> dict[str, SentenceFeatures]:
     }
 
 
-def training_fingerprint(params: Params, root: Path, code: str) -> str:
-    """Return 16 hex digits of `training_inputs`: they name a training's folder in scratch/train."""
-    return fingerprint(training_inputs(params, root, code))
-
-
-def training_inputs(params: Params, root: Path, code: str) -> dict[str, Any]:
-    """Return all that decides a training's result, by the name that a user knows it by.
-
-    Args:
-        params: all parameters.
-        root: the folder data/.
-        code: `stage_digest` of the stage train.
-    """
-    values = stage_params("train", **params.by_section())
-    # These change no step that was done: a training that ran out of memory, or met a loss that is
-    # not finite, resumes with another value.
-    free = ("checkpoint_blocks", "on_error", "keep_every")
-    values["train"] = {k: v for k, v in values["train"].items() if k not in free}
-    data = read_json(root / "train_data.json", "dvc repro train_data")
-    named = (params.model.backbone.checkpoint, params.model.text_encoder)
-    paths = [resolve_in_repo(Path(name)) for name in named if name is not None]
-    paths += filter(None, [start_file(params)])
-    files = [content_digest(path) for path in paths if path.exists()]
-    # All that makes DVC run the stage again: commits of the hub, for one.
-    inputs = root / "inputs" / "train.json"
-    checked = read_json(inputs, "dvc repro check") if inputs.is_file() else {}
-    files += sorted(mark for part in ("files", "models") for mark in checked.get(part, {}).values())
-    return {
-        "parameters": values,
-        "data": data,
-        "weights to start from": sorted(set(files)),
-        "code": code,
-        "versions of libraries": library_versions(*LIBRARIES),
-    }
-
-
 def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
     """Copy the model of `train.start_from` to `out`, as a training of 0 epochs; return the summary.
 
@@ -259,8 +219,10 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
             save_file({}, part, {METADATA: json.dumps(config)})
     link(out / "model.safetensors", out / "last.safetensors")
     write_empty_curves(metrics / "train")
+    write_step_curves([], metrics / "train")
     draw_curves([], metrics / "train" / "curves.png")
     summary: dict[str, Any] = {"epochs": 0, "loss": {}, "validation": {}}
     summary |= {"start_from": start.name, "sha256": sha256_of(out / "model.safetensors")}
     write_json(metrics / "train.json", summary)
+    print(f"train: nothing is trained; {start.name} is scored as it is")
     return summary

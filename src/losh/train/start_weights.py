@@ -104,7 +104,8 @@ def start_from(model: LoSh, params: Params) -> list[str]:
         model.base.backbone.origin = _backbone_origin(config)
 
     title = EMBEDDED_NAME if params.train.start.is_embedded else path
-    notes = [f"train: starts from {title}, {len(taken)} of its {len(state)} weights"]
+    share = f", {len(taken)} of its {len(state)} weights" if len(taken) < len(state) else ""
+    notes = [f"train: starts from {title}{share}"]
     if sizes:
         notes.append(f"train: it was trained with {sizes}")
     if left_out := state.keys() - taken.keys():

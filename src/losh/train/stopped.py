@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from losh.core.runtime.cache_key import may_reuse
 from losh.core.runtime.files import write_json
-from losh.core.runtime.machine import is_restarted, whole_number
+from losh.core.runtime.machine import is_restarted
 from losh.core.runtime.stage import RESUME, changed_files, locked, resume_value
 from losh.core.runtime.way_back import ABSENT, edits
 from losh.errors import UserError
@@ -24,7 +25,7 @@ _RECORD = "run.json"
 SHOWN = 5
 """Differences that a note names."""
 _LIBRARIES = "versions of libraries"
-_SCHEDULE = re.compile(r"\w+\.epochs|train\.(milestones|gamma)")
+SCHEDULE = re.compile(r"\w+\.epochs|train\.(milestones|gamma)")
 """The parameters that may leave the first steps as they are."""
 
 
@@ -36,7 +37,7 @@ class Run:
     inputs: dict[str, Any]
     """Its `training_inputs`; empty for the first releases."""
     files: dict[str, str] = field(default_factory=dict)
-    """Its `stage_files`; empty up to 0.6.0."""
+    """Its `CacheKey.files`; empty up to 0.6.0."""
     job: str | None = None
     """The Slurm job that ran it last."""
     code_changes: list[dict[str, Any]] = field(default_factory=list)
@@ -79,7 +80,7 @@ class Run:
             return False
         is_edited = bool(self.edited_since(other))  # an edit may add or remove a parameter
         return all(
-            _SCHEDULE.fullmatch(key) or (is_edited and ABSENT in values)
+            SCHEDULE.fullmatch(key) or (is_edited and ABSENT in values)
             for key, *values in self._changed_values(other, "parameters")
         )
 
@@ -126,11 +127,6 @@ def _read(path: Path) -> dict[str, Any]:
     with suppress(OSError, ValueError):
         return json.loads(path.read_bytes())
     return {}
-
-
-def may_reuse() -> bool:
-    """Whether a finished training is reused, and another one continued."""
-    return whole_number("LOSH_REUSE", least=0) != 0
 
 
 def recently_stopped(runs: list[Run]) -> list[Run]:

@@ -6,7 +6,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,7 @@ from torch.optim import Optimizer
 from torch.utils.data import Dataset
 from tqdm import tqdm
 
-from losh.bases.task import Task
+from losh.bases.task import Task, TrainingTask
 from losh.core.params import TrainParams
 from losh.core.runtime.distributed import Processes, read_later
 from losh.core.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
@@ -66,7 +66,7 @@ class StopRequest:
 
 
 @dataclass
-class Progress:
+class TrainingState:
     """How far a training is: plain values, which `load_tensors` reads."""
 
     epoch: int = 0
@@ -82,6 +82,18 @@ class Progress:
     best_score: float = -1.0
     points: list[dict[str, float]] = field(default_factory=list)
     """The rows that `Monitor` has logged."""
+    curve: list[dict[str, float]] = field(default_factory=list)
+    """Sums of the loss terms over `count` steps up to `step`; a resume does not change them."""
+
+    def add_to_curve(self, terms: dict[str, float], steps: int) -> None:
+        """Count the last step's losses into one of at most 100 points of an epoch of `steps`."""
+        width = math.ceil(steps / 100)
+        end = self.epoch * steps + min(math.ceil(self.step / width) * width, steps)
+        if not self.curve or self.curve[-1]["step"] != end:
+            self.curve.append({"step": end})
+        point = self.curve[-1]
+        for name, value in {"count": 1.0, **{f"loss/{n}": x for n, x in terms.items()}}.items():
+            point[name] = point.get(name, 0.0) + value
 
     def drop_final_validation(self, every: int, steps: int) -> None:
         """Forget a validation that was made only because a shorter training ended here.
@@ -103,12 +115,16 @@ class Progress:
                 self.best_epoch, self.best_score = epoch, row[key]
 
 
+Progress = TrainingState
+"""Its name in earlier releases."""
+
+
 class Trainer:
     """Runs epochs of optimiser steps; its caller validates and saves between them.
 
     Args:
         texts: the sentences of clips; None with a `task`.
-        state_path: where the state is saved; if the file exists, the training resumes from it.
+        state_path: the checkpoint file, from which the training resumes if the file exists.
         task: how the dataset's items become losses; None: they are clips.
         live: the folder of the curves by step, see `Monitor`; None: no files.
     """
@@ -146,7 +162,7 @@ class Trainer:
             record = state_path.with_name(MICRO_BATCH)
             self.micro_batching = MicroBatching(task, dataset, share, params, processes, record)
         state = load_state(state_path) if processes.main_sees(state_path) else None
-        self.progress = Progress(**state["progress"]) if state else Progress()
+        self.progress = TrainingState(**state["progress"]) if state else TrainingState()
         self._unreached: list[str] = []
         if self.progress.epoch < params.epochs:
             self._try_a_step()
@@ -168,21 +184,40 @@ class Trainer:
         self._saved = time.monotonic()
         self._unread: tuple[list[str], Callable[[], list[float]], str] | None = None
 
+    @classmethod
+    def for_task(
+        cls,
+        task: TrainingTask,
+        dataset: Dataset,
+        batches: GlobalBatches,
+        params: TrainParams,
+        processes: Processes,
+        *,
+        checkpoint: Path,
+        live: Path,
+    ) -> "Trainer":
+        """Make the trainer of a task's model and losses, ready for the next epoch."""
+        trainer = cls(task.model, None, dataset, batches, params, processes, checkpoint, task, live)
+        if trainer.progress.epoch < params.epochs:
+            trainer.progress.drop_final_validation(params.validation_every, batches.steps)
+        return trainer
+
     def _weights(self) -> dict[str, Tensor]:
         trained = {n: p for n, p in self.model.named_parameters() if p.requires_grad}
         return trained | dict(self.model.named_buffers())
 
     def _restore(self, state: dict[str, Any]) -> None:
-        """Load a saved state.
+        """Load a checkpoint's weights and moments. The optimiser's settings stay this run's.
 
         Raises:
-            UserError: it is of other weights, as after an edit of the network.
+            UserError: the checkpoint has other weights, as after an edit of the network.
         """
         # In order: the optimiser knows its weights by their positions.
         saved, ours = (
             [(name, x.shape) for name, x in weights.items() if x.requires_grad]
             for weights in (state["model"], self._weights())
         )
+        settings = [dict(group) for group in self.optimizer.param_groups]
         try:
             if saved != ours:
                 other = sorted(name for name, _ in {*saved} ^ {*ours}) or ["the layers' order"]
@@ -195,7 +230,12 @@ class Trainer:
                 f"{self.state_path}",
             ) from None
         self.model.load_state_dict(state["model"], strict=False)
-        self.scaler.load_state_dict(state["scaler"])
+        for group, own in zip(self.optimizer.param_groups, settings, strict=True):
+            group.update(own, lr=group["lr"])  # the last step's rate is logged; each step sets one
+        # Without fp16 the scale is 1; earlier releases' checkpoints say no more than that.
+        if self.scaled and state.get("scaled", state["scaler"]["scale"] != 1):
+            learnt = {key: state["scaler"][key] for key in ("scale", "_growth_tracker")}
+            self.scaler.load_state_dict(self.scaler.state_dict() | learnt)
 
     def _try_a_step(self) -> None:
         """Choose the micro-batch, and print which parameters no loss reaches.
@@ -233,7 +273,7 @@ class Trainer:
         """Run the rest of the current epoch; return the mean of each loss term over its steps.
 
         Raises:
-            SystemExit: 128 + the signal's number, where one asked for it; the state is saved.
+            SystemExit: 128 + the signal's number, after a signal; a checkpoint is saved.
             UserError: the loss is not finite and train.on_error is `stop`; or it is `skip`, and
                 all steps of this epoch or most of the training were skipped.
             Restart: memory ran out, and a smaller micro-batch is recorded.
@@ -286,14 +326,15 @@ class Trainer:
         return self.progress.epoch * self.batches.steps + self.progress.step
 
     def save(self) -> None:
-        """Save the state for a resume, whole or not at all; frozen weights are not in it."""
+        """Save a checkpoint atomically, without the frozen weights."""
         self._read_losses()
         if self.processes.is_main:
             state = {
-                "progress": asdict(self.progress),
+                "progress": vars(self.progress),
                 "model": self._weights(),
                 "optimizer": self.optimizer.state_dict(),
                 "scaler": self.scaler.state_dict(),
+                "scaled": self.scaled,
             }
             with atomic_write(self.state_path) as file:
                 torch.save(state, file)
@@ -321,7 +362,8 @@ class Trainer:
         """Do one optimiser step on this process's share.
 
         Returns:
-            Names of the loss terms; what reads their global values and the gradient's norm; where.
+            The loss terms' names, a function that reads their global values and the gradient's
+            norm, and a description of the step for errors.
         """
         # Seeded by the step, so that dropout is the same after a resume.
         torch.manual_seed(
@@ -374,11 +416,13 @@ class Trainer:
             terms = {"skipped_steps": 1.0}
         else:
             self.monitor.add_losses(terms)
+            self.progress.add_to_curve(terms, self.batches.steps)
         for name, value in terms.items():
             self.progress.sums[name] = self.progress.sums.get(name, 0.0) + value
         return f"loss={terms['total']:.3f}" if "total" in terms else "skipped"
 
     def _forward(self, batch: Any, counts: Counts) -> dict[str, Tensor]:
+        """Compute a batch's losses by `Task.step`; for clips, `criterion.TrainingStep`."""
         with torch.autocast(self.device.type, self.dtype, enabled=self.dtype != torch.float32):
             return self.wrapped(*self.task.arguments(batch), counts)
 
@@ -433,7 +477,7 @@ def rate_factor(step: int, epoch: int, steps: int, params: TrainParams) -> float
 
 
 def load_state(path: Path) -> dict[str, Any]:
-    """Read the state of a stopped training.
+    """Read the checkpoint of an interrupted training.
 
     Raises:
         UserError: the file cannot be read.

@@ -24,11 +24,11 @@ from losh.bases.objects.files import load_chooser
 from losh.bases.objects.inputs import Question
 from losh.bases.objects.mirror import mirror
 from losh.bases.objects.task import Training
+from losh.core.runtime import cache_key
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.evaluate.evaluation import evaluate
 from losh.networks.pretrained import computing
-from losh.train.features import compute
 
 pytestmark = pytest.mark.integration
 
@@ -173,8 +173,8 @@ def test_an_edit_of_what_the_search_runs_detects_again(
     prepared, tmp_path, monkeypatch, file, counts
 ):
     data = shutil.copytree(prepared[1].parent, tmp_path / "copy") / "data"
-    digest = compute.code_digest
-    monkeypatch.setattr(compute, "code_digest", lambda p: digest(p) * (1 + p.match(file)))
+    digest = cache_key.code_digest
+    monkeypatch.setattr(cache_key, "code_digest", lambda p: digest(p) * (1 + p.match(file)))
     assert searched_again(prepared, data, objects__pictures=0.0) == counts
 
 

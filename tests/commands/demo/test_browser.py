@@ -75,9 +75,10 @@ def _box(page: Any, name: str) -> Any:
 
 
 def _upload(page: Any, path: Path) -> None:
-    page.locator("#clip button[aria-label='Clear']").click()
-    page.locator("#clip input[type=file]").set_input_files(str(path))
-    page.wait_for_function("document.querySelector('#clip video') !== null")
+    with page.expect_file_chooser() as chooser:
+        page.click("#upload")
+    chooser.value.set_files(str(path))
+    page.wait_for_function(f"document.querySelector('#clip video')?.src.includes('{path.stem}')")
 
 
 def _plays(page: Any, name: str) -> bool:

@@ -16,7 +16,6 @@ from losh.core.runtime import stage
 @pytest.fixture
 def run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(stage, "ROOT", tmp_path)
     shutil.copy(ROOT / "dvc.yaml", "dvc.yaml")
     shutil.copy(WHOLE_PARAMS, "params.yaml")
     Path("stages").mkdir()

@@ -15,7 +15,7 @@ from fixtures.fake_estimator import FakeEstimator
 from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES
 
 from losh.core.params import PublishedParams
-from losh.core.runtime import stage
+from losh.core.runtime import cache_key
 from losh.core.runtime.stage import keep_newest, locked, stage_digest, stage_params
 from losh.data.download import download
 from losh.data.flow import compute
@@ -33,7 +33,7 @@ def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     deps = ["stages/one.py", "src/p/${model.base}ase", "data/raw"]
     one = {"params": ["model", "train.epochs"], "deps": deps}
     (tmp_path / "dvc.yaml").write_text(yaml.safe_dump({"stages": {"one": one}}))
-    monkeypatch.setattr(stage, "ROOT", tmp_path)
+    monkeypatch.chdir(tmp_path)
     return tmp_path
 
 
@@ -116,7 +116,7 @@ def test_an_edit_makes_frames_and_flow_again_and_nothing_else_does(
     items, calls = both()
     assert calls > 0
     assert both() == (items, calls)
-    digest = stage.code_digest
-    monkeypatch.setattr(stage, "code_digest", lambda path: digest(path) + "edited")
+    digest = cache_key.code_digest
+    monkeypatch.setattr(cache_key, "code_digest", lambda path: digest(path) + "edited")
     again, more = both()
     assert len(again) == len(items) and not again & items and more == 2 * calls

@@ -16,7 +16,7 @@ from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import FolderParams, PublishedParams, ZeroShotParams
-from losh.core.runtime import digests
+from losh.core.runtime import cache_key, digests
 from losh.core.runtime.files import write_json
 from losh.data import frames
 from losh.data.clips.samples import read_expressions
@@ -117,7 +117,7 @@ def test_a_late_search_serves_only_machines_that_would_search_alike(tiny_data, m
         return search.call_count
 
     assert [searches("cpu"), searches("cuda"), searches("cuda", "fast")] == [1, 2, 2]
-    monkeypatch.setattr(untrained, "library_versions", lambda *_: {"torch": "another"})
+    monkeypatch.setattr(cache_key, "library_versions", lambda *_: {"torch": "another"})
     assert searches("cpu") == 3
 
 

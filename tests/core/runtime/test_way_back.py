@@ -19,7 +19,6 @@ UNDO = "`git checkout params.yaml`"
 def refused(tmp_path, monkeypatch, capsys):
     """Give the message of a stage that fails after `-S` has written some values."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(stage, "stage_files", lambda *_, **__: {})
     Path("params.yaml").write_text(yaml.safe_dump(shipped()))
     subprocess.run("git init -q && git add params.yaml", shell=True, check=True)
     Path("dvc.lock").write_text("stages:\n  check:\n    cmd: a\n  evaluate@a:\n    cmd: b\n")

@@ -97,7 +97,7 @@ def test_a_tile_has_its_own_part_of_the_flow(tmp_path):
     options = tmp_path, [[replace(SAMPLE, window=(0, 1))]], USUAL, 0, AugmentationParams()
     dataset, field = TiledClips(*options, scales={"d": {"a": 0.6}}), np.zeros((2, 100, 100), "f")
     field[:, :, :50] = 2  # 8 px of the frame
-    dataset.flows = {"d": SimpleNamespace(has=lambda *_: True, flow=lambda *_: field)}
+    dataset.flows = {"d": SimpleNamespace(index={}, has=lambda *_: True, flow=lambda *_: field)}
     assert dataset[0].flow["forward"][0, 1] == pytest.approx(8 * 0.6 / 4)
 
 

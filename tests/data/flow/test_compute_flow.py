@@ -153,3 +153,19 @@ def test_only_new_pairs_are_computed_and_kept_ones_stay_with_their_frames(run, m
     assert estimator.pairs == 2 and index["videos"]["a"]["sha256"] == whole["a"]["sha256"]
     (store.root / "a.h5").write_bytes(b"damaged, and so is its link in scratch/")
     assert run({"a": video | {"annotated": [6]}})[0].pairs == 2
+
+
+def test_more_neighbours_compute_only_the_missing_pairs(run):
+    run()
+    estimator, _, store = run(neighbours=2)
+    assert estimator.pairs == 4  # (0, 2) and (5, 7) of the first video, (0, 2) and (1, 3) of dense
+    assert store.has("dense", 3, 1) and store.has("dense", 0, 1) and not store.has("dense", 0, 3)
+
+
+def test_a_reuse_names_the_variable_that_computes_again(run, capsys, monkeypatch):
+    run()
+    assert "reused" not in capsys.readouterr().out
+    run()
+    assert "`LOSH_REUSE=0 dvc repro -f -s compute_flow@toy`" in capsys.readouterr().out
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    assert run()[0].pairs == ALL

@@ -1,5 +1,6 @@
-"""What a run is compared with: the newest scores in git that differ from it."""
+"""What a run is compared with: the last committed run, if something was changed since."""
 
+import json
 import subprocess
 from pathlib import Path
 
@@ -43,7 +44,7 @@ def run(root: Path, mean_iou: float, epochs: int) -> str:
     return page_of(root, params)
 
 
-def test_the_commit_before_is_shown_before_and_after_committing(tmp_path):
+def test_the_committed_run_is_shown_only_beside_a_changed_one(tmp_path):
     root = repository(tmp_path)
     (root / ".gitignore").write_text("metrics/report\n")
     first = run(root, 0.4, 3)
@@ -59,7 +60,8 @@ def test_the_commit_before_is_shown_before_and_after_committing(tmp_path):
     commit(root, "the run")
     put(root / "README", "a later commit that changes no score")
     commit(root, "words")
-    assert run(root, 0.5, 4) == page
+    assert "earlier:mean_iou" not in Page(run(root, 0.5, 4)).cells
+    assert "+0.0000" in run(root, 0.5, 5)
     assert "+0.0300" in run(root, 0.53, 4)
     assert '<td class="number beyond">' not in run(root, 0.53, 4)
 
@@ -72,3 +74,16 @@ def test_beyond_the_interval(was, now):
     # Paired over the same clips, the difference has an interval of its own, and that decides.
     [row] = score_rows(run, {"mean_iou": was}, {}, {"mean_iou": (-0.01, 0.02)})
     assert not row.significant
+
+
+def test_scores_that_only_another_processor_changed_are_not_compared(tmp_path):
+    root = repository(tmp_path)
+
+    def compares(mean_iou, code):
+        deps = [{"path": "data/code/x.json", "md5": code}, {"path": "data/flow", "md5": mean_iou}]
+        put(root / "dvc.lock", json.dumps({"stages": {"x": {"deps": deps}}}))
+        return "earlier:mean_iou" in Page(run(root, mean_iou, 3)).cells
+
+    compares(0.4, "a")
+    commit(root, "ours")
+    assert not compares(0.401, "a") and compares(0.401, "b")

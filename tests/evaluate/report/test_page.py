@@ -49,7 +49,7 @@ def test_it_needs_no_other_file_and_no_network(whole):
         if name in LOADS:
             assert value.startswith(("data:", "#")), (tag, name, value[:80])
     assert "@import" not in text and set(re.findall(r"url\((.)", text)) <= {"#"}
-    assert "script" not in page.tags and page.tags.count("img") == 7
+    assert "script" not in page.tags and page.tags.count("img") == 2 + 7
 
 
 @pytest.mark.parametrize("name", list(SCORES))
@@ -75,7 +75,7 @@ def test_every_score_of_every_dataset_is_on_it(name, tmp_path):
 
 def test_pictures_are_the_very_files(whole):
     root, text = whole
-    found = re.findall(r'src="data:image/jpeg;base64,([^"]+)"', text)
+    found = re.findall(r'src="data:image/jpeg;base64,([^"]+)"', text.partition("</header>")[2])
     folder = root / "data/evaluate/moving_shapes/cases"
     cases = json.loads((folder / "cases.json").read_text())
     assert [base64.b64decode(one) for one in found] == [
@@ -87,7 +87,7 @@ def test_pictures_are_the_very_files(whole):
 def test_what_people_wrote_is_text_and_no_markup(whole):
     page = Page(whole[1])
     assert "b" not in page.tags and page.tags.count("table") == whole[1].count("</table>")
-    assert page.text.count(NASTY) == 3  # two cases, one short text
+    assert page.text.count(NASTY) == 4  # the first screen, two cases, one short text
     assert "v<1>, frame 4, place or relation" in "".join(page.text)
 
 
@@ -112,3 +112,14 @@ def test_a_dataset_without_a_sample(tmp_path):
     assert "0 samples, 3 skipped" in words and "No sample could be scored" in words
     assert page.tags.count("table") == 1 and "svg" not in page.tags
     assert "nothing was trained here" in words
+
+
+def test_the_first_screen_has_each_text_with_its_mask_and_the_oracle_stands_apart(tmp_path):
+    trivial = {"largest_object": {"mean_iou": 0.31}, "best_single_frame_guess": {"mean_iou": 0.93}}
+    params = make_root(tmp_path, {"moving_shapes": SCORES["moving_shapes"] | {"trivial": trivial}})
+    add_cases(tmp_path, "moving_shapes")
+    put(tmp_path / "metrics/train/plots/steps/loss/total.tsv", "step\ttotal\n1\t3\n2\t1\n")
+    header, _, rest = page_of(tmp_path, params).partition("</header>")
+    assert {NASTY, "a <b>man</b>"} <= {*Page(header).text} and "mean IoU of 0.31" in header
+    baselines, _, bounds = rest.partition("Upper bound for one frame")
+    assert "0.9300" in bounds and "0.9300" not in baselines and ">step</text>" in rest

@@ -160,7 +160,9 @@ class OneObject(Objective):
         positive = torch.zeros(pred.scores.shape[:3], dtype=torch.bool, device=rows.device)
         positive[rows, :, queries] = torch.stack([t.visible for t in targets])[rows]  # [P, K]
         matched = zip(cast(list[OneTarget], targets), indices, strict=True)
-        target_boxes = torch.cat([target.boxes[instance] for target, (_, instance) in matched])
+        target_boxes = torch.cat(
+            [t.boxes[i.to(rows.device, non_blocking=True)] for t, (_, i) in matched]
+        )
         boxes = cast(Tensor, pred.boxes)[rows, :, queries]
         labels = positive[..., None].to(pred.scores.dtype)
         truth = self.final.of(matched_masks(targets, indices))

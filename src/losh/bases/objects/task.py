@@ -29,12 +29,12 @@ from losh.bases.objects.scenes import (
     true_objects,
 )
 from losh.bases.objects.words import WordVectors
-from losh.bases.task import OwnTraining
+from losh.bases.task import TrainingTask
 from losh.core.media.masks import box_iou
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
-from losh.core.runtime.stage import draw
 from losh.data.clips.dataset import ClipRequest
+from losh.data.sampling import draw
 from losh.errors import UserError
 from losh.networks.losh.files import FROZEN
 from losh.networks.pretrained.weights import find_weights
@@ -47,8 +47,8 @@ NAMED = 0.04
 """Share of the generated sentences that ask a photo for a thing by its name."""
 
 
-class Training(OwnTraining):
-    """See OwnTraining. An item is a human sentence, or a generated one about its scene."""
+class Training(TrainingTask):
+    """See TrainingTask. An item is a human sentence, or a generated one about its scene."""
 
     model: ChooserNetwork
 
@@ -202,7 +202,7 @@ class Training(OwnTraining):
         return f"sentences: {', '.join(repr(one.question.long) for one in loaded[:8])}, ..."
 
     def validate(self, processes: Processes) -> dict[str, float]:
-        """See OwnTraining: the IoU of the best box, and the share of right ones."""
+        """See TrainingTask: the IoU of the best box, and the share of right ones."""
         share = self.held_out[processes.rank :: processes.world]
         questions = [self.stores[s.dataset].question(s, bool(s.scene.regions)) for s in share]
         answers = answer(self.model, self.vectors, questions)

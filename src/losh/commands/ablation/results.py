@@ -39,7 +39,12 @@ DATA = [SCORED, TRAINED]
 MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f", "val_true_boxes.box_accuracy")
 """The rows of a dataset are compared by the first of these that it has."""
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values()}
-_AS_BEFORE = {"train.augmentation.mirror": "after_resizing", "train.augmentation.boxes": "of_masks"}
+_AS_BEFORE = {
+    "train.augmentation.mirror": "after_resizing",
+    "train.augmentation.boxes": "of_masks",
+    "model.cross_attention_start": "zero",
+    "flow.neighbours": 1,
+}
 """Values of newer keys with which a training is the one that was recorded without the key."""
 OF_FROZEN_ENCODERS = {
     "model.backbone.aligned_side",

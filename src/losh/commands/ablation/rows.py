@@ -147,7 +147,7 @@ def plan(
     if Start(given.get("train.start_from", params.train.start.name)).is_embedded:
         print(
             "note: rows of the default's SgMg start from the embedded one, and others train "
-            "briefly without it. The recorded ablation is that of `losh recipe moving_shapes`",
+            "briefly without it. `losh recipe moving_shapes` trains every base in full",
             file=sys.stderr,
         )
     experiments = {}

@@ -96,6 +96,7 @@ def build_page(
             if not clip:
                 raise UserError("there is no clip", "Upload one")
             search = Search(clip, sentence, short)
+            progress(0, "reading the clip and the sentence")
             if not panel:
                 return show(track(search, (), progress))
             video = open_clip(clip)
@@ -133,7 +134,11 @@ def build_page(
     ) as page:
         gr.Markdown(f"# LoSh\n**The weights:** {html.escape(model.trained_on)}.")
         with gr.Row():
-            clip = gr.Video(example, sources=["upload"], label="Clip", height=300, elem_id="clip")
+            with gr.Column():
+                clip = gr.Video(
+                    example, sources=["upload"], label="Clip", height=300, elem_id="clip"
+                )
+                upload = gr.UploadButton("Upload your own clip", elem_id="upload")
             with gr.Column():
                 sentence = gr.Textbox(wording, label="Long text", elem_id="long", max_length=500)
                 short = gr.Textbox(
@@ -188,16 +193,22 @@ def build_page(
             trigger_mode="always_last",
             api_visibility="private",
         )
+        upload.upload(lambda path: path, upload, clip, api_visibility="private")
         outputs = [message, overlaid, streams, archive, scores, covered, exported]
         event: dict[str, Any] = {
             "outputs": [*outputs, state, *(panel.outputs if panel else ())],
             "concurrency_id": "model",  # one queue for the button and the clicks
             "concurrency_limit": 1,
             "trigger_mode": "once",
+            "show_progress_on": overlaid,
             "api_visibility": "private",
         }
         gr.on([start.click, sentence.submit], run, [clip, sentence, short], **event)
-        write.click(save, [state, form, invert], **event | {"outputs": [message, exported]})
+        write.click(
+            save,
+            [state, form, invert],
+            **event | {"outputs": [message, exported], "show_progress_on": exported},
+        )
         if panel:
             panel.connect(track, show, fail, **event)
     # Fonts of the reader's system: none is fetched.

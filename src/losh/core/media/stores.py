@@ -127,7 +127,14 @@ class FrameStore(_Store):
 
     def annotation(self, video: str, t: int) -> Annotation:
         """Return `masks` still encoded, which suits a large frame with many objects."""
-        entry = json.loads(self._read(video, f"masks/{t:06d}.json"))
+        return self._annotation(video, f"masks/{t:06d}.json")
+
+    def benchmark_annotation(self, video: str, t: int) -> Annotation:
+        """Return the masks of the benchmark's own scorer, where they differ from `annotation`."""
+        return self._annotation(video, f"masks/{t:06d}.benchmark.json", f"masks/{t:06d}.json")
+
+    def _annotation(self, video: str, *names: str) -> Annotation:
+        entry = json.loads(self._read(video, *names))
         size, runs = entry["size"], entry["instances"]
         codes = {name: {"size": size, "counts": counts} for name, counts in runs.items()}
         void = codes.pop(str(VOID), None)

@@ -7,7 +7,7 @@ resized to the input.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import product
 
@@ -19,6 +19,8 @@ OVERLAP = 64
 """Least pixels of the input that neighbouring tiles share, and at most a quarter of a tile."""
 TOLERANCE = 1.25
 """Factor within which two scales, or the sides of two tiles, count as the same."""
+_MOST_ENLARGED = 3
+"""No larger scale is tried for a frame that is smaller than those of the training."""
 GRID, SIDE_GRID = 4, 32
 """Tiles begin at multiples of the first, a cell of the masks. Their sides are multiples of the
 second, which the network pads to."""
@@ -94,3 +96,28 @@ def _along(length: int, largest: int) -> tuple[int, list[int]]:
     count = math.ceil((length - overlap) / (largest - overlap))
     side = math.ceil((length + (count - 1) * overlap) / count / SIDE_GRID) * SIDE_GRID
     return side, [GRID * round(i * (length - side) / (count - 1) / GRID) for i in range(count)]
+
+
+def likely_scales(
+    trained: Sequence[tuple[int, int, float | None]], usual: InputSize, frame: tuple[int, int]
+) -> list[float | None]:
+    """Return the scales at which things in a frame of this size may be as large as in training.
+
+    A frame of another size than the training's has two: for pixels of the same size, and for
+    the same field of view. The more likely one comes first. `trained` is `Predictor.scales`.
+    """
+    if not trained:
+        return [None]
+    area = math.prod(frame)
+    height, width, scale = min(trained, key=lambda x: abs(math.log(x[0] * x[1] / area)))
+    if scale is None:
+        wider = at_least(whole_scale((height, width), usual), frame, usual)
+        return [None, wider] if wider else [None]
+    same_view, whole = scale * math.sqrt(height * width / area), whole_scale(frame, usual)
+    has_both = not _are_alike(scale, same_view) and same_view <= _MOST_ENLARGED
+    scales = (scale, same_view) if has_both else (scale,)
+    return [*dict.fromkeys(None if _are_alike(one, whole) else one for one in scales)]
+
+
+def _are_alike(scale: float, other: float) -> bool:
+    return 1 / TOLERANCE <= scale / other <= TOLERANCE

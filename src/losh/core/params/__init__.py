@@ -149,6 +149,23 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
+    def _clips_hold_the_neighbours(self) -> Params:
+        count, clips = self.flow.neighbours, self.train.augmentation
+        if count == 1 or not self.flow_datasets:
+            return self
+        if self.frames.window < 2 * count:
+            raise ValueError(
+                f"flow.neighbours is {count}, but frames.window {self.frames.window} has no frame "
+                f"so far from its middle. Set frames.window to {2 * count + 1}"
+            )
+        if clips.clips == "sparse" and clips.reach < count:
+            raise ValueError(
+                f"flow.neighbours is {count}, but a sparse clip's neighbours are at most "
+                f"{clips.reach} frame(s) away. Set train.augmentation.reach to {count}"
+            )
+        return self
+
+    @model_validator(mode="after")
     def sizes_fit_the_base(self) -> Params:
         base, pipeline = self.model.base, self.pipeline
         if self.model.blocks_inside > pipeline.encoder_layers:

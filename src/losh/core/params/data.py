@@ -166,6 +166,9 @@ class FlowParams(Section):
     """Frame pairs per batch."""
     on_error: OnError
     """Stop at a flow field that holds NaN, or skip it."""
+    neighbours: int = Field(default=1, ge=1, le=16)
+    """Frames on each side of an annotated one that the consistency loss compares with it. At most
+    half of frames.window."""
 
     @model_validator(mode="after")
     def the_model_has_the_checkpoint(self) -> FlowParams:

@@ -93,6 +93,9 @@ class ModelParams(Section):
     )
     """Encoder levels that take part in cross-attention, 0 the finest (ours); null: all. Words
     always take part."""
+    cross_attention_start: Literal["zero", "aligned"] = "zero"
+    """Initial weights (ours): aligned (attend to similar tokens) or zero (no effect).
+    Blocks that train.start_from holds keep their weights."""
 
     @property
     def blocks_inside(self) -> int:

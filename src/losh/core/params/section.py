@@ -86,6 +86,14 @@ def explain(error: ValidationError, section: str = "") -> str:
         return f"{name} is missing. Add it (docs/reference/parameters.md says what it takes)"
     if fault["loc"][:1] == ("datasets",) and len(fault["loc"]) == 2:
         return _no_kind(name, fault["input"])
+    if fault["type"] == "model_type":
+        advice = (
+            "Write them below it" if keys else "`losh recipe moving_shapes_shortcut` writes ours"
+        )
+        return f"{name} has no parameters. {advice}"
+    if fault["type"] == "string_pattern_mismatch" and name.endswith("backbone.name"):
+        names = "video_swin, video_swin_t/s/b, resnet50/101, timm/NAME, dinov2 or siglip"
+        return f"{name} is {fault['input']!r}. Take {names}"
     message = fault["msg"].removeprefix("Value error, ")
     if fault["type"] == "value_error":
         return f"{name}: {message}" if keys else message

@@ -39,9 +39,11 @@ class Start:
 
     @property
     def masks(self) -> Path | None:
-        """The folder or zip of another method's masks, scored in place of a model; else None."""
+        """Another method's masks (folder, zip or JSON), scored in place of a model; else None."""
         path = self.source
-        return path if path and (path.is_dir() or path.suffix.lower() == ".zip") else None
+        return (
+            path if path and (path.is_dir() or path.suffix.lower() in (".zip", ".json")) else None
+        )
 
     @property
     def file(self) -> Path | None:

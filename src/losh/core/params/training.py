@@ -43,8 +43,9 @@ class ConsistencyParams(Section):
 
     levels: list[Annotated[int, Field(ge=0, le=3)]] = Field(min_length=1)
     """Backbone levels, 0 the finest."""
-    distance: Literal["cosine", "l1"]
-    """Distance between features: cosine or l1."""
+    distance: Literal["cosine", "l1", "l2"]
+    """Distance between features: cosine, l1 or l2. Over the channels, l1 is the mean absolute
+    difference and l2 the root mean square."""
     occlusion: bool
     """Count only pixels that the forward-backward check finds visible."""
     stop_gradient: Literal["none", "target", "neighbour"]

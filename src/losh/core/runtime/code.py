@@ -1,32 +1,30 @@
-"""The code that a module runs: the files that its imports reach, and the weights beside them.
+"""The code that a stage runs: the files that its imports reach, and the data that they name.
 
-The lists of dvc.yaml and the keys of scratch/ are made of this, so a new import counts at once.
-Files are named by their paths below src/losh.
+Cache keys are made of this, so a new import counts at once. `loaded_files` finds at run time what
+the source does not show.
 """
 
-import ast
+import os
 from collections.abc import Collection, Iterable, Iterator
 from functools import cache
+from os.path import dirname, isfile
 from pathlib import Path
 
-from losh import bases
 from losh.core.runtime.layout import EARLIER_READERS, PACKAGE
-from losh.core.runtime.program import program_text
+from losh.core.runtime.program import summary_of
 from losh.legacy.imports import current_name, successors
 
 HARMLESS = {
     *("__init__.py", "errors.py", "bases/__init__.py", "masking/zero_shot/__init__.py"),
     *("core/configuration.py", "core/params/__init__.py", "core/params/section.py"),
+    "data/datasets/published/__init__.py",
     *(f"core/runtime/{name}.py" for name in ("code", "files", "gpus", "hub", "layout", "limits")),
     *(f"core/runtime/{name}.py" for name in ("machine", "memory", "parallel", "progress")),
     *(f"core/runtime/{name}.py" for name in ("digests", "program", "stage", "tagger")),
     *(f"core/runtime/{name}.py" for name in ("git", "items", "startup", "stopping", "way_back")),
+    *(f"core/runtime/{name}.py" for name in ("cache_key", "dvc_files", "loaded_files")),
 }
 """They decide no result. A name that one of them only passes on counts where it is defined."""
-HARMLESS_TO = dict.fromkeys(("compute_flow", "parse_text"), ("core/params/data.py",))
-"""The sections of these stages have no default and no derived value."""
-ONLY_REPORTING = {"train": ("train/curves.py", "train/monitor.py", "train/stopped.py")}
-"""They log or draw. After an edit DVC runs the stage again, and its work in scratch/ is kept."""
 OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
 TOOL = "tool"
@@ -35,110 +33,130 @@ OF_THE_TOOL = (
     *(f"masking/{name}/" for name in ("candidates", "trained_head", "tracking", "zero_shot")),
     *(f"evaluate/{name}.py" for name in ("boxes", "outcomes", "subjects")),
     *("bases/objects/", "masking/segmenters/refined.py", "train/own_clips.py"),
+    "core/media/tiles.py",
 )
-"""What a network that reads frames does not import (tests/workflow/test_imports.py)."""
+"""Imports of these inside functions are not followed for a network that reads frames."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""
 
 
+class Imports:
+    """Follows imports through the package and through the project's own modules.
+
+    Args:
+        without: beginnings of paths in the package that are neither counted nor followed.
+
+    Attributes:
+        found: the absolute paths of the modules so far, and of their data files and folders.
+        tried: all paths that they name, also the missing ones.
+    """
+
+    def __init__(self, without: Iterable[str] = ()) -> None:
+        self.found, self.tried = set[str](), set[str]()
+        self._without, self._package = tuple(without), f"{PACKAGE}/"
+        self._summary, self._files = cache(summary_of), cache(self._files_of)
+        self._module = cache(self._module_at)
+
+    def follow_stage(self, script: Path, base_names: Collection[str]) -> "Imports":
+        """Add the code that a stage's script runs with these base pipelines."""
+        if script.stem not in OF_A_BASE:
+            return self.follow([script])
+        for name in filter(None, base_names):
+            self.follow((PACKAGE / "bases" / name).rglob("[!.]*.py"))
+        if script.stem == "train":  # these derive train.epochs and the kind of training
+            self.found |= {f"{PACKAGE}/core/{n}.py" for n in ("configuration", "params/__init__")}
+        return self.follow([script], () if TOOL in base_names else OF_THE_TOOL)
+
+    def follow(self, files: Iterable[Path], unless_lazy: tuple[str, ...] = ()) -> "Imports":
+        """Add these modules and all that their imports reach.
+
+        Args:
+            unless_lazy: beginnings of paths that do not count where a function imports them.
+        """
+        waiting = [(os.path.abspath(file), "") for file in files if file.is_file()]
+        seen = set[tuple[str, str]]()
+        while waiting:
+            file, wanted = waiting.pop()
+            name = file.removeprefix(self._package)
+            is_harmless = name in HARMLESS
+            if (step := (file, wanted if is_harmless else "")) in seen:
+                continue
+            seen.add(step)
+            if name.startswith(self._without):
+                continue
+            for module, member, alias, is_lazy in self._summary(file).imports:
+                if not is_harmless or alias == wanted:
+                    for other in self._imported_by(file, module, member):
+                        if not (is_lazy and other[len(self._package) :].startswith(unless_lazy)):
+                            waiting.append((other, member))
+            if name == READER:
+                readers = [*Path(file).parent.rglob("*.py"), *EARLIER_READERS.rglob("*.py")]
+                waiting += [(str(reader), "") for reader in readers if reader.is_file()]
+            if not is_harmless and has_code(Path(file)):
+                self.found.update([file], self._data_of(file))
+        return self
+
+    def in_package(self) -> set[str]:
+        """Return the package's share of `found`, by the paths below src/losh."""
+        return {f.removeprefix(self._package) for f in self.found if f.startswith(self._package)}
+
+    def _data_of(self, file: str) -> Iterator[str]:
+        """Yield the files and folders that a module names in quotes, from its own folder."""
+        if (folder := dirname(file)) == os.getcwd():  # "data" or "metrics" would count whole
+            return
+        beside = set(os.listdir(folder))
+        for text in self._summary(file).paths:
+            self.tried.add(path := f"{folder}/{text}")
+            is_there = text.partition("/")[0] in beside and os.path.exists(path)
+            if is_there and not isfile(f"{path}/__init__.py"):
+                yield path
+
+    def _imported_by(self, file: str, module: str, member: str) -> list[str]:
+        """Return the files that `from module import member` runs in `file`."""
+        if f"{module}.".startswith("losh."):
+            return self._files(module, member)
+        name, folders = module.lstrip("."), [os.path.abspath("src"), os.getcwd()]
+        if level := len(module) - len(name):
+            folders = [str(Path(file).parents[:level][-1])]
+        elif not file.startswith(self._package):
+            folders.append(dirname(file))
+        return [one for folder in folders for one in self._along(folder, f"{name}.{member}")]
+
+    def _files_of(self, module: str, member: str) -> list[str]:
+        """As `_imported_by`, for a module of the package by its name in any release."""
+        module = current_name(module[len("losh.") :])
+        inner = current_name(f"{module}.{member}".strip("."))
+        if member and (self._module(str(PACKAGE), inner) or inner in successors()):
+            module, member = inner, ""
+        files = self._along(str(PACKAGE), module) if module else [f"{PACKAGE}/__init__.py"]
+        if moved := successors().get(module):
+            file = self._module(str(PACKAGE), module)
+            if file is None or (member and member not in self._summary(file).names):
+                files += [one for new in moved for one in self._files(f"losh.{new}", "")]
+        return files
+
+    def _along(self, folder: str, module: str) -> list[str]:
+        """Return the files of a module and of the packages above it, as far as they exist."""
+        parts = module.strip(".").split(".")
+        files = (self._module(folder, ".".join(parts[: end + 1])) for end in range(len(parts)))
+        return list(filter(None, files))
+
+    def _module_at(self, folder: str, module: str) -> str | None:
+        path = os.path.join(folder, *module.split("."))
+        self.tried.update(files := (os.path.join(path, "__init__.py"), f"{path}.py"))
+        return next(filter(isfile, files), None)
+
+
 def stage_code(script: Path, base_names: Collection[str], without: Iterable[str] = ()) -> set[str]:
-    """Return the code that a stage's script runs with these base pipelines; see `imported_code`."""
-    stage = script.stem
-    if stage not in OF_A_BASE:
-        return imported_code([script], [*without, *HARMLESS_TO.get(stage, ())])
-    folders = [PACKAGE / "bases" / name for name in bases.names() if name in base_names]
-    own = [file for folder in folders for file in folder.rglob("*.py")]
-    found = imported_code([script], without if TOOL in base_names else [*without, *OF_THE_TOOL])
-    # Reading params.yaml settles train.epochs.
-    return found | imported_code(own) | ({"core/configuration.py"} if stage == "train" else set())
+    """Return the package's code that a stage's script runs with these base pipelines."""
+    return Imports(without).follow_stage(script, base_names).in_package()
 
 
 def imported_code(files: Iterable[Path], without: Iterable[str] = ()) -> set[str]:
-    """Return these files and those that their imports reach, also imports inside functions.
-
-    A file or folder that a module names in quotes and that lies beside it is its data.
-
-    Args:
-        without: beginnings of paths that are neither counted nor followed.
-    """
-    left_out, found = tuple(without), set[str]()
-    waiting, seen = [(file, "") for file in files], set[tuple[Path, str]]()
-    while waiting:
-        file, wanted = waiting.pop()
-        name = file.relative_to(PACKAGE).as_posix() if file.is_relative_to(PACKAGE) else ""
-        wanted = wanted if name in HARMLESS else ""
-        if (file, wanted) in seen or name.startswith(left_out) or not file.is_file():
-            continue
-        seen.add((file, wanted))
-        for module, member, alias in _read(file)[1]:
-            if name not in HARMLESS or alias == wanted:
-                waiting += [(other, member) for other in _files_of(module, member)]
-        if name == READER:
-            readers = [*file.parent.rglob("*.py"), *EARLIER_READERS.rglob("*.py")]
-            waiting += [(reader, "") for reader in readers]
-        if name and name not in HARMLESS and has_code(file):
-            found |= {name, *(path.relative_to(PACKAGE).as_posix() for path in _data_of(file))}
-    return found
-
-
-def _data_of(file: Path) -> Iterator[Path]:
-    text = _read(file)[0].replace("'", '"')  # searched first, since few modules have data
-    for path in file.parent.iterdir():
-        is_quoted = f'"{path.name}"' in text and not (path / "__init__.py").exists()
-        if is_quoted and ascii(path.name) in program_text(file.read_bytes()):
-            yield path
+    """Return the package's code that these files run, by the paths below src/losh."""
+    return Imports(without).follow(files).in_package()
 
 
 def has_code(file: Path) -> bool:
     """Whether a module holds more than a docstring."""
-    return file.name != "__init__.py" or bool(program_text(file.read_bytes()))
-
-
-def _files_of(module: str, member: str) -> Iterator[Path]:
-    """Yield the files that `from module import member` runs, by a path of any release."""
-    if not f"{module}.".startswith("losh."):
-        return
-    module = current_name(module[len("losh.") :])
-    inner = current_name(f"{module}.{member}".strip("."))
-    if member and (_file_of(inner) or inner in successors()):
-        module, member = inner, ""
-    parts = module.split(".")
-    yield from filter(None, (_file_of(".".join(parts[:end])) for end in range(1, len(parts) + 1)))
-    file = _file_of(module)
-    if file is None or member not in _read(file)[0]:
-        for successor in successors().get(module, ()):
-            yield from _files_of(f"losh.{successor}", "")
-
-
-def _file_of(module: str) -> Path | None:
-    path = PACKAGE.joinpath(*module.split("."))
-    return next((f for f in (path / "__init__.py", path.with_suffix(".py")) if f.is_file()), None)
-
-
-def _read(file: Path) -> tuple[str, list[tuple[str, str, str]]]:
-    """Return a module's text, and its imports: the module, the member or "", and its new name."""
-    status = file.stat()
-    return _parsed(file, status.st_mtime_ns, status.st_size)
-
-
-@cache
-def _parsed(file: Path, *version: int) -> tuple[str, list[tuple[str, str, str]]]:
-    package = file.parent.relative_to(PACKAGE).parts if file.is_relative_to(PACKAGE) else ()
-    text, imports = file.read_text(encoding="utf-8", errors="replace"), []
-    try:
-        nodes: list[ast.AST] = [ast.parse(file.read_bytes())]
-    except SyntaxError:  # importing it says so
-        nodes = []
-    while nodes:
-        node = nodes.pop()
-        if isinstance(node, ast.Import):
-            imports += [(one.name, "", one.asname or one.name) for one in node.names]
-        elif isinstance(node, ast.ImportFrom):
-            above = ("losh", *package)[: len(package) + 2 - node.level] if node.level else ()
-            module = ".".join([*above, *filter(None, [node.module])])
-            imports += [(module, one.name, one.asname or one.name) for one in node.names]
-        elif isinstance(node, ast.If) and ast.unparse(node.test).endswith("TYPE_CHECKING"):
-            nodes += node.orelse
-        else:
-            nodes += [one for one in ast.iter_child_nodes(node) if not isinstance(one, ast.expr)]
-    return text, imports
+    return file.name != "__init__.py" or summary_of(file).has_code

@@ -10,8 +10,14 @@ from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 
-from losh.core.runtime.files import atomic_write, project_folder, resolve_in_repo, sha256_of
-from losh.core.runtime.stage import SCRATCH, fingerprint
+from losh.core.runtime.files import (
+    atomic_write,
+    fingerprint,
+    project_folder,
+    resolve_in_repo,
+    sha256_of,
+)
+from losh.core.runtime.layout import SCRATCH
 
 SETTLED = 2 * 10**9
 """Nanoseconds after a change in which another one may leave a file's times as they are."""

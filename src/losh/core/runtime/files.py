@@ -79,12 +79,16 @@ def _error_of_appending(path: Path) -> OSError | None:
     return None
 
 
-def write_json(path: Path, value: Any) -> None:
-    """Write JSON with sorted keys and a final newline, atomically."""
-    with atomic_write(path) as part:
-        part.write_text(
-            json.dumps(value, indent=1, sort_keys=True, ensure_ascii=False) + "\n", encoding="utf-8"
-        )
+def write_json(path: Path, value: Any, if_changed: bool = False) -> None:
+    """Write JSON with sorted keys and a final newline, atomically.
+
+    Args:
+        if_changed: leave a file alone that has this text.
+    """
+    content = (json.dumps(value, indent=1, sort_keys=True, ensure_ascii=False) + "\n").encode()
+    if not (if_changed and path.is_file() and path.read_bytes() == content):
+        with atomic_write(path) as part:
+            part.write_bytes(content)
 
 
 def write_csv(path: Path, rows: Iterable[Iterable[Any]], header: Sequence[str] = ()) -> None:
@@ -117,6 +121,12 @@ def add_to_zip(archive: zipfile.ZipFile, name: str, data: bytes) -> None:
     info.external_attr = 0o644 << 16
     info.create_system = 3
     archive.writestr(info, data)
+
+
+def fingerprint(*parts: Any) -> str:
+    """Return 16 hex digits that change when any of the JSON-able parts changes."""
+    text = json.dumps(parts, sort_keys=True, default=str)
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
 def sha256_of(path: Path) -> str:

@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from losh.core.runtime.files import content_digest, resolve_in_repo
+from losh.core.runtime.progress import download_bar
 from losh.errors import UserError, first_line
 
 PREFIX = "hf:/"
@@ -177,10 +178,19 @@ def complete_model(name: str, with_network: bool = True) -> bool:
     with explained(name):
         patterns = FILES if with_network else SETTINGS
         snapshot_download(
-            repository, revision=commit, allow_patterns=patterns, ignore_patterns="*/*"
+            repository,
+            revision=commit,
+            allow_patterns=patterns,
+            ignore_patterns="*/*",
+            tqdm_class=download_bar(repository),
         )
         if rest := sorted({*(_listed(repository, commit, with_network) or ())} - _files_of(name)):
-            snapshot_download(repository, revision=commit, allow_patterns=rest)
+            snapshot_download(
+                repository,
+                revision=commit,
+                allow_patterns=rest,
+                tqdm_class=download_bar(repository),
+            )
     return _files_of(name) != before
 
 

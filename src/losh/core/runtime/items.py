@@ -8,6 +8,7 @@ from os.path import isdir
 from pathlib import Path
 
 from losh.core.params import Section
+from losh.core.runtime.cache_key import cache_key, must_recompute
 from losh.core.runtime.files import (
     copy_file,
     link,
@@ -16,7 +17,7 @@ from losh.core.runtime.files import (
     sha256_of,
     write_json,
 )
-from losh.core.runtime.stage import fingerprint, locked, prune, stage_digest
+from losh.core.runtime.stage import locked, prune
 
 
 @contextmanager
@@ -28,6 +29,9 @@ def shared_items(folder: Path) -> Iterator[Path]:
     folder = resolve_in_repo(folder)
     with locked(folder, wait=True):
         folder.mkdir(exist_ok=True)
+        if must_recompute():
+            prune(folder, keep=set())
+            _record_of(folder).unlink(missing_ok=True)
         yield folder
 
 
@@ -117,11 +121,11 @@ def gather_output(out: Path, items: Path) -> None:
                 _note_items(items, {moved.name})
 
 
-def settings_mark(stage: str, section: Section) -> str:
-    """Digest the code and the settings that all items of a stage share.
+def settings_mark(stage: str, section: Section, dataset: str = "") -> str:
+    """Digest the `cache_key` and the settings that all items of a stage share.
 
     It is part of their names, so that `check` can count the finished ones.
     """
     # Flow's weights count by their contents, in the rest of the name.
-    settings = section.model_dump(exclude={"on_error", "batch_size", "checkpoint"})
-    return fingerprint(stage_digest(stage), settings)
+    settings = section.model_dump(exclude={"on_error", "batch_size", "checkpoint", "neighbours"})
+    return cache_key(stage, dataset).digest(settings)

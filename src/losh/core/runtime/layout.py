@@ -9,6 +9,8 @@ ROOT = SHIPPED if SHIPPED.is_dir() else PACKAGE.parents[1]
 """The folder with the dvc.yaml that belongs to this code."""
 SOURCE = "src/losh"
 """What dvc.yaml calls the package."""
+SCRATCH = Path("scratch")
+PARAMS = Path("params.yaml")
 EARLIER_READERS = PACKAGE / "datasets" / "published"
 """Where the manual of 0.3.0 and before had users put their readers."""
 

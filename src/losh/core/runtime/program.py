@@ -2,12 +2,19 @@
 
 import ast
 import hashlib
+import json
+import os
+import re
+import sys
+import time
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from losh.core.runtime.files import content_digest, folder_files
+from losh.core.runtime.digests import SETTLED
+from losh.core.runtime.files import atomic_write, content_digest, folder_files
 
 _PRINTS = ("print", "tqdm.write", "bar.write", "warnings.warn")
 _STREAMS = ("sys.stdout", "sys.stderr")
@@ -17,17 +24,82 @@ _PURE = {"len", "str", "repr", "int", "float", "round", "item", "tolist"}
 """Functions and methods that a message may call without changing anything."""
 _ACTING = (ast.Call, ast.NamedExpr, ast.Await, ast.Yield, ast.YieldFrom, ast.Starred)
 _LOOPS = (ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
+_PATH = re.compile(r"'(\w[\w.-]*(?:/\w[\w.-]*)*)/?'")
+_VERSION = hashlib.sha256(Path(__file__).read_bytes() + sys.version.encode()).digest()
+
+
+class Summary(NamedTuple):
+    """What cache keys need to know of a module."""
+
+    digest: str
+    """Of its `program_text`."""
+    has_code: bool
+    imports: list[tuple[str, str, str, bool]]
+    """The module (relative ones with their dots), the member or "", its new name, and whether a
+    function imports it."""
+    paths: list[str]
+    """The strings that could be relative paths."""
+    names: list[str]
+    """The words of its program."""
 
 
 def code_digest(path: Path) -> str:
     """Digest a file or folder as `content_digest` does, but each module by its `program_text`."""
     if path.is_dir():
         text = str([(name, code_digest(file)) for name, file in folder_files(path)])
-    elif path.suffix == ".py":
-        text = program_text(path.read_bytes())
-    else:
+        return hashlib.sha256(text.encode()).hexdigest()
+    if not path.exists():
+        return ""
+    if path.suffix == ".py":
+        return summary_of(path).digest
+    status = path.stat()
+    if time.time_ns() - status.st_ctime_ns < SETTLED:
         return content_digest(path)
-    return hashlib.sha256(text.encode()).hexdigest()
+    return _weights_digest(path.absolute(), status.st_ino, status.st_ctime_ns)
+
+
+@cache
+def _weights_digest(path: Path, *version: int) -> str:
+    return content_digest(path)
+
+
+def summary_of(path: str | Path) -> Summary:
+    """Summarise a module. Parsing is slow, so the user's cache keeps summaries by their source."""
+    with open(path, "rb") as file:
+        return _summary(file.read())
+
+
+@cache
+def _summary(source: bytes) -> Summary:
+    home = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
+    kept = Path(home, "losh", "modules", hashlib.sha256(_VERSION + source).hexdigest())
+    with suppress(OSError, ValueError, TypeError):
+        return Summary(*json.loads(kept.read_bytes()))
+    text, imports = program_text(source), []
+    with suppress(SyntaxError, ValueError):  # importing it says so
+        imports = list(_imports(ast.parse(source), is_lazy=False))
+    paths, names = (sorted(set(re.findall(one, text))) for one in (_PATH, r"\$(\w+)"))
+    summary = Summary(hashlib.sha256(text.encode()).hexdigest(), bool(text), imports, paths, names)
+    with suppress(OSError), atomic_write(kept) as part:
+        part.write_text(json.dumps(summary), encoding="ascii")
+    return summary
+
+
+def _imports(node: ast.AST, is_lazy: bool) -> Iterator[tuple[str, str, str, bool]]:
+    children = list(ast.iter_child_nodes(node))
+    match node:
+        case ast.Import(names):
+            yield from ((one.name, "", one.asname or one.name, is_lazy) for one in names)
+        case ast.ImportFrom(module, names, level):
+            module = "." * level + (module or "")
+            yield from ((module, one.name, one.asname or one.name, is_lazy) for one in names)
+        case ast.Call(function, [ast.Constant(str(module)), *_]):
+            if ast.unparse(function).endswith(("import_module", "__import__")):
+                yield module, "", module, is_lazy
+        case ast.If(test) if ast.unparse(test).endswith("TYPE_CHECKING"):
+            children = [*node.orelse]
+    for child in children:
+        yield from _imports(child, is_lazy or isinstance(node, ast.FunctionDef))
 
 
 @cache

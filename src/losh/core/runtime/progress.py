@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from time import monotonic
 from typing import Any, TextIO
 
@@ -33,6 +33,9 @@ class Progress(tqdm):
     work writes nothing. `disable=None` never writes to a log.
     """
 
+    _first: tuple[float, float] | None = None
+    """The count and the time when work was first shown as done."""
+
     def __init__(self, *arguments: Any, **options: Any) -> None:
         stream = options.get("file") or sys.stderr
         # A notebook is no terminal, but redraws a line like one.
@@ -40,13 +43,48 @@ class Progress(tqdm):
             options |= {"file": _Log(stream), "ncols": 0, "dynamic_ncols": False, "position": 0}
         super().__init__(*arguments, **options)
 
+    @property
+    def format_dict(self) -> Any:
+        """As tqdm's, with the mean rate since the first item, which waits for models to load."""
+        values = super().format_dict
+        if values["n"] > values.get("initial", 0):
+            self._first = self._first or (values["n"], values["elapsed"])
+            done, seconds = values["n"] - self._first[0], values["elapsed"] - self._first[1]
+            if values["n"] != values["total"]:
+                values["rate"] = done / seconds if seconds > 0 else 0  # 0 shows no estimate
+        return values
+
     def display(self, msg: str | None = None, pos: int | None = None) -> Any:
         """Draw the bar, and tell the listener."""
         if (listener := _LISTENER.get()) is not None and self.total:
-            form = "{desc}, {remaining} left" if self.n else "{desc}"
+            form = "{desc}, {remaining} left" if self.format_dict.get("rate") else "{desc}"
             line = self.format_meter(**self.format_dict | {"bar_format": form, "ncols": None})
             listener(self.n / self.total, line)
         return super().display(msg, pos)
+
+
+def download_bar(name: str) -> Any:
+    """Return a `tqdm_class` for the hub's client that tells the listener; None without one."""
+    if (listener := _LISTENER.get()) is None:
+        return None
+    context, tell, most = copy_context(), listener, 0
+
+    class Bar(tqdm):
+        def display(self, msg: str | None = None, pos: int | None = None) -> Any:
+            nonlocal most
+            if self.unit == "B" and self.total:  # there are two such bars, moved by other threads
+                most = max(most, self.n)
+                line = f"downloading {name}: {most / 1e6:,.0f} of {self.total / 1e6:,.0f} MB"
+                context.copy().run(tell, min(1.0, most / self.total), line)
+            return super().display(msg, pos)
+
+    return Bar
+
+
+def say_waiting(what: str) -> None:
+    """Tell the listener, if there is one, of work that has no bar."""
+    if (listener := _LISTENER.get()) is not None:
+        listener(0.0, what)
 
 
 class _Log:

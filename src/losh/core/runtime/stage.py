@@ -1,57 +1,69 @@
 """What every stage shares: parameters, errors, a record of time, work that survives a kill.
 
 DVC deletes a stage's outputs before it runs the stage again, but not scratch/: finished items wait
-in scratch/<stage>/, named by a fingerprint of inputs, parameters and code. A stage that was killed
-resumes. The code of a stage is what its script imports (`stage_digest`). After an edit that changes
-no behaviour, DVC runs the stage again, and it finds its work done.
+in scratch/<stage>/, named by their `cache_key`. A stage that was killed resumes.
 """
 
 import contextlib
 import fcntl
-import functools
-import hashlib
 import json
 import os
 import platform
+import re
 import resource
 import shutil
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import asdict, dataclass
-from importlib import metadata
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
-import yaml
-
 from losh.core.configuration import check_params, read_yaml
 from losh.core.params import Params
-from losh.core.runtime.code import OF_A_BASE, ONLY_REPORTING, TOOL, has_code, stage_code
-from losh.core.runtime.files import content_digest, folder_files, write_json
-from losh.core.runtime.layout import ROOT, SOURCE, code_path
+from losh.core.runtime import loaded_files
+from losh.core.runtime.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key
+from losh.core.runtime.code import HARMLESS
+from losh.core.runtime.dvc_files import (
+    DATASET,
+    STAGES,
+    resolved_entry,
+    stage_definitions,
+    value_at,
+    written_entry,
+)
+from losh.core.runtime.files import fingerprint, project_folder, read_json, write_json
+from losh.core.runtime.git import require_tracked
+from losh.core.runtime.layout import PARAMS, SCRATCH, SOURCE
 from losh.core.runtime.machine import core_count, keep_freed_memory
-from losh.core.runtime.program import code_digest
 from losh.core.runtime.progress import listening
 from losh.core.runtime.stopping import Stopped, say_stopped
 from losh.core.runtime.way_back import ABSENT, as_edit, edits, way_back
 from losh.core.runtime.way_back import RESTORE as RESTORE
 from losh.errors import UserError, disk_advice, one_line_errors
 
-SCRATCH = Path("scratch")
-PARAMS = Path("params.yaml")
-CODE = ("stages/", "src/")
-"""Folders of code and embedded weights; other deps are a stage's inputs."""
 RECORDS = SCRATCH / "stages"
 TRIAL = SCRATCH / "trial"
 RESUME = "LOSH_RESUME"
 """Environment variable by which a user lets a training go on after an edit: `resume_value`."""
-STAGES = (
-    *("check", "download", "extract_frames", "compute_flow", "parse_text", "compute_features"),
-    *("find_candidates", "train_data", "train", "evaluate", "report"),
+NAMED_FILES = SCRATCH / "named_files.json"
+"""The files and folders that the stage check watches, because parameters name them."""
+OUTPUTS = (
+    "inputs",
+    "code",
+    "raw",
+    "frames",
+    "flow",
+    "features",
+    "short_text",
+    "candidates",
+    "model",
+    "evaluate",
 )
-"""Ours. dvc.yaml may hold others, in any form that DVC accepts."""
+"""Folders of data/ that our stages write."""
+_TOOLS_FOLDERS = re.compile(r"LOSH_\w+|(HF|TORCH|TRITON|CUDA|XDG)\w*_(HOME|CACHE|DIR)|MPLCONFIGDIR")
+"""Variables that may put a dataset or a library's cache into the project."""
 
 
 def run_stage(work: Callable[[Params], object]) -> None:
@@ -70,7 +82,7 @@ def running_stage() -> Iterator[Params]:
             params = check_params(values)
             if params.trial:
                 _begin_trial()
-            with recorded(), _unedited(values):
+            with recorded(), _watched(values):
                 yield params
     except KeyboardInterrupt:  # of a script without `stop_quietly`
         say_stopped()
@@ -103,34 +115,74 @@ def _stage_name() -> str:
 
 
 @contextlib.contextmanager
-def _unedited(values: dict[str, Any]) -> Iterator[None]:
-    """Fail after the block if this stage's parameters or code were edited during it.
-
-    DVC reads both again when a stage ends, and would record the new ones as if they had been used.
+def _watched(values: dict[str, Any]) -> Iterator[None]:
+    """Make DVC's record of the block true: it reads parameters and deps when a stage has ended.
 
     Args:
         values: of params.yaml, as the stage has read them.
+
+    Raises:
+        UserError: they or a file were edited meanwhile, or an experiment would lose a file.
     """
     stage, dataset = Path(sys.argv[0]).stem, "".join(sys.argv[1:2])
-    if stage not in _stages():  # a user's own script
+    if stage == "check" or stage not in stage_definitions():
         yield
         return
-    keys = [key.replace("${key}", dataset) for key in _of_stage(stage, "params", values)]
-    code, environment = stage_files(stage, **values), dict(os.environ)
-    paths = (code_path(ROOT, f"{SOURCE}/{name}") for name in ONLY_REPORTING.get(stage, ()))
-    reporting = {path: code_digest(path) for path in paths if path.exists()}
-    yield
-    now = read_yaml(PARAMS)
-    changed = (one for key in keys for one in edits(key, _value(values, key), _value(now, key)))
-    edited = [as_edit(key, old) for key, old, _ in changed]
-    new_code = stage_files(stage, **values)
+    code, environment = StageCode.as_checked(stage, values), dict(os.environ)
+    before, reporting = _inputs_of(code, dataset, values), code.reporting()
+    deps = [dep.replace(DATASET, dataset) for dep in resolved_entry(stage, code.base, dataset).deps]
+    projects = [Path.cwd(), project_folder()] if stage in STAGES and stage != "report" else []
+    data = [dep for dep in deps if dep not in code.code_deps()]
+    with loaded_files.recording(code.record, projects, [*code.for_dvc(), *data, *_no_inputs()]):
+        yield
+    _require_unedited(stage, before, _inputs_of(code, dataset, read_yaml(PARAMS)))
+    if code.reporting() != reporting:
+        _draw_again(stage, environment)
+    if os.environ.get("RANK", "0") != "0":
+        return
+    if unlisted := code.unlisted(deps):
+        lines = ", ".join(f"`- {name}`" for name in unlisted[:10])
+        print(
+            f"note: {stage} loaded {len(unlisted)} file(s) that DVC cannot see in other clones. "
+            f"Add to its deps in dvc.yaml: {lines}"
+        )
+        require_tracked(unlisted)
+    if f"{CODE_DIGESTS}/{stage}.json" in deps:  # `dvc repro -s` runs without the stage check
+        code.write_digest()
+
+
+def _no_inputs() -> list[str]:
+    """Return the files and folders that are watched in another way, or decide no result."""
+    # Before the stage check has run, nothing tells a dataset's folder from a user's table.
+    named = [name for name in os.listdir() if name not in ("src", "stages")]
+    if NAMED_FILES.is_file():
+        named = read_json(NAMED_FILES, "dvc repro check")
+    return [
+        *named,
+        *(f"data/{name}" for name in (*OUTPUTS, "train_data.json", "sources-unpacked")),
+        *(f"{SOURCE}/{name}" for name in HARMLESS),
+        *(str(SCRATCH), str(PARAMS), "dvc.yaml", "dvc.lock", ".dvcignore", ".gitignore", "metrics"),
+        *(sys.prefix, tempfile.gettempdir()),
+        *(value for name, value in os.environ.items() if _TOOLS_FOLDERS.fullmatch(name)),
+    ]
+
+
+def _inputs_of(code: StageCode, dataset: str, values: dict[str, Any]) -> CacheKey:
+    """Return a stage's key with all its parameters, also those that it adds item by item."""
+    key = cache_key(code.stage, dataset, values, code.other_bases)
+    names = (name.replace(DATASET, dataset) for name in code.entry.params)
+    return replace(key, params=key.params | {name: value_at(values, name) for name in names})
+
+
+def _require_unedited(stage: str, before: CacheKey, now: CacheKey) -> None:
+    edited = [as_edit(key, old) for key, old, _ in edits("", before.params, now.params)]
     advice = (
         "Undo that and run it again to take the finished work from scratch/, or run it again with "
         "the change"
     )
-    if files := changed_files(code, new_code):
+    if files := changed_files(before.files, now.files):
         if stage == "train" and not edited:
-            value = resume_value(fingerprint(code), fingerprint(new_code))
+            value = resume_value(fingerprint(before.files), fingerprint(now.files))
             advice = (
                 f"`{RESUME}={value} dvc repro` keeps the finished training and records the edit; "
                 "`dvc repro` trains again"
@@ -141,8 +193,6 @@ def _unedited(values: dict[str, Any]) -> Iterator[None]:
             f"{', '.join(edited)} changed while {stage} ran, so DVC must not record its result",
             advice,
         )
-    if any(path.exists() and code_digest(path) != old for path, old in reporting.items()):
-        _draw_again(stage, environment)
 
 
 def _draw_again(stage: str, environment: dict[str, str]) -> None:
@@ -156,12 +206,12 @@ def _draw_again(stage: str, environment: dict[str, str]) -> None:
 
 
 def changed_files(before: dict[str, str], now: dict[str, str]) -> list[str]:
-    """Return the names in which two `stage_files` differ."""
+    """Return the names in which two `CacheKey.files` differ."""
     return sorted({name for name, _ in before.items() ^ now.items()})
 
 
 def resume_value(before: str, now: str) -> str:
-    """Name one edit by the `stage_digest` before and after it.
+    """Name one edit by the fingerprints of `CacheKey.files` before and after it.
 
     A variable that stays set, as in a requeued job, then accepts no later edit.
     """
@@ -289,150 +339,11 @@ def read_records(folder: Path = RECORDS) -> dict[str, StageRecord]:
     return records
 
 
-def fingerprint(*parts: Any) -> str:
-    """Return 16 hex digits that change when any of the JSON-able parts changes."""
-    text = json.dumps(parts, sort_keys=True, default=str)
-    return hashlib.sha256(text.encode()).hexdigest()[:16]
-
-
-def draw(name: str) -> float:
-    """Return a number from 0 to 1 that depends on the name alone, to take a share of the data."""
-    return int.from_bytes(hashlib.sha256(name.encode()).digest()[:8], "big") / 2**64
-
-
-def library_versions(*names: str) -> dict[str, str]:
-    """Return the versions of those of the named distributions that are installed."""
-    versions = {}
-    for name in names:
-        with contextlib.suppress(metadata.PackageNotFoundError):
-            versions[name] = metadata.version(name)
-    return versions
-
-
-def stage_digest(stage: str, **sections: Any) -> str:
-    """Digest the `stage_files`: 16 hex digits that name a stage's work in scratch/."""
-    return fingerprint(stage_files(stage, **sections))
-
-
-def stage_files(stage: str, **sections: Any) -> dict[str, str]:
-    """Return the code and weight files that decide a stage's results, each with its `code_digest`.
-
-    Args:
-        stage: its name in dvc.yaml.
-        sections: of params.yaml; `model` has the base that `${model.base}` in dvc.yaml names.
-
-    Raises:
-        UserError: there is no dvc.yaml next to src/.
-    """
-    bases = _bases(stage, sections)
-    code, files = _code(stage, bases), {}
-    for name in _watched(stage, sections, code):
-        if (path := code_path(ROOT, name)).is_file():
-            files[name] = path
-        else:
-            files |= {f"{name}/{inner}": file for inner, file in folder_files(path)}
-    idle = code - _code(stage, bases, ONLY_REPORTING[stage]) if stage in ONLY_REPORTING else ()
-    # An empty __init__.py would count only while dvc.yaml names its whole folder.
-    return {n: code_digest(path) for n, path in files.items() if n not in idle and has_code(path)}
-
-
-def watched_digest(stage: str, **sections: Any) -> str:
-    """Digest the bytes of all of a stage's code, as DVC would; arguments as for `stage_files`."""
-    return _digest(_watched(stage, sections, _code(stage, _bases(stage, sections))))
-
-
-def _bases(stage: str, sections: dict[str, Any]) -> list[str]:
-    base = sections.get("model", {}).get("base")
-    bases = [base] if base else []
-    # What evaluate runs depends on the model file too, which is not known here.
-    if stage == "evaluate" or sections.get("train", {}).get("fallback"):
-        bases.append(TOOL)
-    return bases
-
-
-def _watched(stage: str, sections: dict[str, Any], code: set[str]) -> set[str]:
-    names = _named_code(stage, sections)
-    if stage in OF_A_BASE:  # dvc.yaml names what the default's base shares with others
-        idle = (name for name in names if not any(_holds(name, file) for file in code))
-        names -= {name for name in idle if _holds(f"{SOURCE}/bases", name)}
-    return names | _unnamed(code, names)
-
-
-def unnamed_code(stage: str, params: Params, other_bases: Iterable[str] = ()) -> str | None:
-    """Digest the code that a stage runs and dvc.yaml does not name; None if there is none.
-
-    That is what another base or a fallback imports, and a reader at its earlier place.
-
-    Args:
-        other_bases: those of further model files that the stage loads, and `TOOL` if it may run.
-    """
-    code = _code(stage, [params.model.base, *other_bases, *[TOOL] * bool(params.train.fallback)])
-    unnamed = _unnamed(code, _named_code(stage, params.by_section()))
-    return _digest(unnamed) if unnamed else None
-
-
-def _code(stage: str, bases: list[str], without: Iterable[str] = ()) -> set[str]:
-    script = ROOT / "stages" / f"{stage}.py"
-    return {f"{SOURCE}/{name}" for name in stage_code(script, bases, without)}
-
-
-def _named_code(stage: str, sections: dict[str, Any]) -> set[str]:
-    return {dep for dep in _of_stage(stage, "deps", sections) if dep.startswith(CODE)}
-
-
-def _unnamed(code: set[str], deps: set[str]) -> set[str]:
-    return {file for file in code if not any(_holds(dep, file) for dep in deps)}
-
-
-def _holds(folder: str, file: str) -> bool:
-    return f"{file}/".startswith(f"{folder}/")
-
-
-def _digest(names: set[str]) -> str:
-    existing = sorted(name for name in names if code_path(ROOT, name).exists())  # else DVC stops
-    return fingerprint([(name, content_digest(code_path(ROOT, name))) for name in existing])
-
-
-def stage_params(stage: str, **sections: Any) -> dict[str, Any]:
-    """Return the parameters that a stage depends on, by their dotted names in dvc.yaml."""
-    keys = _of_stage(stage, "params", sections)
-    values = {key: _value(sections, key) for key in keys}
-    return {key: value for key, value in values.items() if value is not ABSENT}  # else the user's
-
-
 def missing_params(values: dict[str, Any]) -> list[str]:
     """Return the keys that stages depend on and the values of a params.yaml lack."""
-    ours = (stage for stage in _stages() if stage in STAGES)
-    keys = {key for stage in ours for key in _of_stage(stage, "params", values)}
-    return sorted(key for key in keys if "${" not in key and _value(values, key) is ABSENT)
-
-
-def _value(values: Any, key: str) -> Any:
-    for part in key.split("."):
-        values = values.get(part, ABSENT) if isinstance(values, dict) else ABSENT
-    return values
-
-
-def _stages() -> dict[str, Any]:
-    path = ROOT / "dvc.yaml"
-    if not path.is_file():
-        raise UserError(
-            f"{path} is missing", "Run stages in a clone of the repository, with src/ and dvc.yaml"
-        )
-    return _parse(path.read_text(encoding="utf-8"))["stages"]
-
-
-_parse = functools.lru_cache(maxsize=1)(yaml.safe_load)
-
-
-def _of_stage(stage: str, part: str, sections: dict[str, Any]) -> list[str]:
-    entry = _stages()[stage]
-    base = sections.get("model", {}).get("base", "")
-    items = entry.get("do", entry).get(part, [])
-    # A mapping names the keys of further files of parameters.
-    named = (key for one in items if isinstance(one, dict) for key in one.get(PARAMS.name) or ())
-    texts = [*(one for one in items if isinstance(one, str)), *named]
-    return [text.replace("${model.base}", base) for text in texts]
+    base = values.get("model", {}).get("base", "")
+    keys = {key for stage in STAGES for key in written_entry(stage, base).params}
+    return sorted(key for key in keys if "${" not in key and value_at(values, key) is ABSENT)
 
 
 def prune(folder: Path, keep: set[str]) -> None:

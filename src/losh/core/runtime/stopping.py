@@ -5,6 +5,7 @@ import signal
 import sys
 from typing import Any
 
+from losh.core.runtime.loaded_files import listen
 from losh.core.runtime.startup import tune_process
 
 LINE = "stopped by Ctrl-C; finished work is kept, and the same command goes on"
@@ -20,6 +21,7 @@ class Stopped(SystemExit):
 def stop_quietly() -> None:
     """From now on let Ctrl-C print LINE and raise `Stopped`; a second one kills the process."""
     tune_process()  # here, since the scripts of earlier projects call only this early enough
+    listen()
     # A worker imports the stage's script too.
     main = None if "--multiprocessing-fork" in sys.orig_argv else os.getpid()
 

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,7 +12,7 @@ from ruamel.yaml import YAMLError
 
 from losh.core.configuration import parse_yaml
 from losh.core.runtime.files import project_folder
-from losh.core.runtime.git import text_at
+from losh.core.runtime.git import text_at, untracked_files
 from losh.errors import UserError
 
 RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one of metrics/"
@@ -32,12 +33,32 @@ def way_back(stage: str) -> Iterator[None]:
     """
     try:
         yield
+    except (ImportError, FileNotFoundError) as error:
+        if explained := _lacks_new_code(error):
+            raise explained from None
+        raise
     except UserError as error:
         if project_folder() != Path.cwd():
-            raise
+            raise _lacks_new_code(error) or error from None
         had_run = f"\n  {stage}:\n" in (text_at(None, "dvc.lock") or "")
         advice = [_kept_values(error.what), RESTORE if had_run and stage not in PERSISTENT else ""]
         raise UserError(str(error), ". ".join(filter(None, advice))) from None
+
+
+def _lacks_new_code(error: Exception) -> UserError | None:
+    """Explain an error in an experiment's copy that names an untracked file or its package."""
+    words = set(re.findall(r"\w+", str(error)))
+    new = [Path(name) for name in untracked_files() if not Path(name).exists()]
+    named = [
+        str(path)
+        for path in new
+        if path.stem in words or (path.parent.name in words and not path.parent.exists())
+    ]
+    if not named:
+        return None
+    return UserError(
+        str(error), f"An experiment has only tracked files: `git add {shlex.join(named)}`"
+    )
 
 
 def _kept_values(fault: str) -> str:

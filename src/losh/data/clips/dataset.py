@@ -36,9 +36,7 @@ class LoadedClip:
     visible: torch.Tensor
     """bool [E, K]: whether the referred instance has a mask."""
     flow: dict[str, np.ndarray] | None
-    """forward, backward [K, 2, 2, h, w] (previous and next neighbour; u, v), neighbour [K, 2],
-    valid [K, 2]; h, w = H, W divided by FLOW_STRIDE.
-    """
+    """The fields of `ClipFlow` without the axis B; h, w = H, W divided by FLOW_STRIDE."""
     long: list[str]
     short: list[str]
     rows: list[list[int]]
@@ -200,7 +198,7 @@ class ClipDataset(Dataset):
         )
 
     def _flow(self, sample: Sample, transform: Transform) -> dict[str, np.ndarray] | None:
-        """Read the flow between annotated frames and the frames next to them in the window.
+        """Read the flow between annotated frames and their neighbours in the window.
 
         In a clip that runs backwards the previous frame is t + 1.
         """
@@ -208,23 +206,38 @@ class ClipDataset(Dataset):
             return None
         store, window = self.flows[sample.dataset], sample.window
         count, grid = len(sample.annotated), [-(-side // FLOW_STRIDE) for side in transform.size]
+        reach = max(one.index.get("neighbours", 1) for one in self.flows.values())
+        offsets = [sign * gap for gap in range(1, reach + 1) for sign in (-1, 1)]
+        shape = (count, len(offsets))
         fields: dict[str, Any] = {
-            way: np.zeros((count, 2, 2, *grid), np.float32) for way in ("forward", "backward")
+            way: np.zeros((*shape, 2, *grid), np.float32) for way in ("forward", "backward")
         }
-        neighbour, valid = np.zeros((count, 2), np.int64), np.zeros((count, 2), bool)
+        neighbour, valid = np.zeros(shape, np.int64), np.zeros(shape, bool)
         for k, position in enumerate(sample.annotated):
-            for side, other in enumerate((position - 1, position + 1)):
-                if not 0 <= other < len(window):
+            for side, offset in enumerate(offsets):
+                other = _neighbour_position(window, position, offset)
+                if other is None:
                     continue
                 t, u = window[position], window[other]
-                # Clamped windows repeat frames and sparse ones leave frames out: no neighbour.
-                if abs(u - t) != 1 or not store.has(sample.video, t, u):
+                if not store.has(sample.video, t, u):
                     continue
                 for way, pair in (("forward", (t, u)), ("backward", (u, t))):
                     field = self._field(sample, *pair)
                     fields[way][k, side] = transform.flow(field, FLOW_STRIDE)
                 neighbour[k, side], valid[k, side] = other, True
         return {**fields, "neighbour": neighbour, "valid": valid}
+
+
+def _neighbour_position(window: Sequence[int], position: int, offset: int) -> int | None:
+    """Return the position of the frame `offset` frames from `position`; None if there is none.
+
+    Clamped windows repeat frames, and sparse clips leave frames out.
+    """
+    step = 1 if offset > 0 else -1
+    for other in range(position + step, position + offset + step, step):
+        if 0 <= other < len(window) and abs(window[other] - window[position]) == abs(offset):
+            return other
+    return None
 
 
 def _transform_masks(

@@ -224,6 +224,10 @@ class DatasetReader(ABC):
         """Return `masks` as run lengths. A reader of crowds does so without whole-frame masks."""
         return {name: encode_mask(mask) for name, mask in self.masks(video, frame).items()}
 
+    def benchmark_codes(self, video: Video, frame: int) -> dict[str, Rle] | None:
+        """Return a frame's masks for the benchmark's scorer, if the sentences refer to others."""
+        return None
+
     def notes(self, videos: Sequence[Video]) -> list[str]:
         """Return a line for each kind of oddity in these videos' files, with how it is read."""
         return []

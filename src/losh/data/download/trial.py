@@ -7,8 +7,8 @@ from pathlib import Path
 
 from losh.core.params import Params
 from losh.core.runtime.files import write_csv
-from losh.core.runtime.stage import draw
 from losh.data.datasets.reader import Expression, Video
+from losh.data.sampling import draw
 
 TABLE = "trial.csv"
 """In data/raw/<name>, after a trial: a row for every video of the dataset."""

@@ -22,6 +22,7 @@ import numpy as np
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import UNREADABLE, FrameStore
 from losh.core.params import FlowParams
+from losh.core.runtime.cache_key import say_reused
 from losh.core.runtime.files import (
     atomic_write,
     quoted,
@@ -105,7 +106,7 @@ def _compute(
     frames = FrameStore(frames_root)
     wanted = wanted and frames.index["protocol"] != "refcoco"  # pictures
     pairs_of = {
-        video: neighbour_pairs(row["annotated"], row["stored"])
+        video: neighbour_pairs(row["annotated"], row["stored"], params.neighbours)
         for video, row in frames.videos.items()
         if row["split"] == "train" and wanted
     }
@@ -114,7 +115,7 @@ def _compute(
         for video, pairs in pairs_of.items():
             pairs[:] = [pair for pair in pairs if pair[1] in frames.videos[video]["annotated"]]
     recipe = _recipe(params) if pairs_of else {}
-    settings, tasks = settings_mark("compute_flow", params), []
+    settings, tasks = settings_mark("compute_flow", params, frames_root.name), []
     shared = fingerprint(settings, recipe)
     for video, pairs in pairs_of.items():
         sums = frames.frame_checksums(video)
@@ -125,8 +126,12 @@ def _compute(
     missing = _with_kept(items, [task for task in tasks if task.video not in rows])
     work = partial(_compute_videos, frames_root.absolute(), params, recipe.get("weights", ""))
     name, count = f"flow {frames_root.name}", sum(len(task.lacking) for task in missing)
+    if not tasks:
+        print(f"compute_flow: nothing to do, as no loss reads the flow of {frames_root.name}")
+    if reused := sum(len(task.pairs) for task in tasks) - count:
+        say_reused(f"compute_flow@{frames_root.name}", f"{reused} of {reused + count} frame pairs")
     with (
-        Progress(desc=name, total=count, unit="pair") as bar,
+        Progress(desc=name, total=count, unit="pair", disable=not count) as bar,
         map_parts(work, missing, REQUIREMENTS) as computed,
     ):
         for task, row in zip(missing, computed, strict=True):
@@ -154,15 +159,17 @@ def _compute(
         "videos": rows,
         "skipped": skipped,
     }
+    if params.neighbours > 1:  # else the index stays that of earlier releases, and its trainings
+        index["neighbours"] = params.neighbours
     write_json(out / "index.json", index)
     gather_output(out, items)
     return index
 
 
-def neighbour_pairs(annotated: list[int], stored: list[int]) -> list[Pair]:
-    """Return the pairs (t, t + 1) of stored frames with at least one annotated, in order."""
-    frames = set(stored)
-    pairs = {(t, t + 1) for a in annotated for t in (a - 1, a)}
+def neighbour_pairs(annotated: list[int], stored: list[int], neighbours: int = 1) -> list[Pair]:
+    """Return the pairs of stored frames at most `neighbours` apart with one annotated, in order."""
+    frames, gaps = set(stored), range(1, neighbours + 1)
+    pairs = {(t, t + gap) for a in annotated for gap in gaps for t in (a - gap, a)}
     return sorted(pair for pair in pairs if frames.issuperset(pair))
 
 
@@ -171,7 +178,7 @@ def _recipe(params: FlowParams) -> dict[str, Any]:
     from losh.data.flow.raft import weights_digest
 
     return {
-        **params.model_dump(exclude={"batch_size", "on_error", "checkpoint"}),
+        **params.model_dump(exclude={"batch_size", "on_error", "checkpoint", "neighbours"}),
         "weights": weights_digest(params.model, params.checkpoint),
         "ptlflow": importlib.metadata.version("ptlflow"),
     }

@@ -54,7 +54,8 @@ def line_chart(
         figure, axis = _axis(SMALL, title, x_label)
         for name, points in lines.items():
             style = {"color": GREY, "linestyle": "--"} if name == grey else {}
-            axis.plot(*zip(*points, strict=True), marker=".", label=name, **style)
+            marker = "." if len(points) <= 30 else ""
+            axis.plot(*zip(*points, strict=True), marker=marker, label=name, **style)
         if all(float(x).is_integer() for points in lines.values() for x, _ in points):
             axis.xaxis.set_major_locator(MaxNLocator(integer=True, min_n_ticks=1))
         if limits:

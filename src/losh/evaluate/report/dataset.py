@@ -10,13 +10,14 @@ import pandas as pd
 from markupsafe import Markup
 
 from losh.core.runtime.files import read_json
-from losh.evaluate.main_scores import GIVEN, SUBSET, marks_of
+from losh.evaluate.main_scores import GIVEN, SUBSET, main_keys, marks_of
 from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
 from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
 from losh.evaluate.report.provenance import Provenance, changed_code
 from losh.evaluate.report.scores import (
     KINDS,
+    ORACLE,
     UNTRAINED,
     Intervals,
     ScoreRow,
@@ -126,7 +127,35 @@ class DatasetSection:
     given: str = ""
     """The folder or zip of the masks that were scored in place of a model's."""
     changed_code: list[str] = field(default_factory=list)
-    """Source files that differ from those of a run that the user chose."""
+    """Source files that differ from those of `earlier`."""
+    upper_bounds: dict[str, float] = field(default_factory=dict)
+    """Heading of a kind of sample -> the oracle's mean IoU."""
+
+    @property
+    def main_rows(self) -> list[ScoreRow]:
+        """The `headlines`, and beside a single one the other main scores of its section."""
+        if len(self.headlines) != 1:
+            return self.headlines
+        section = self.headlines[0].key.rpartition(".")[0]
+        beside = {
+            r.key.rpartition(".")[2]: r for r in self.rows if r.key.rpartition(".")[0] == section
+        }
+        others = (beside[key] for key in main_keys([beside]))
+        return [*self.headlines, *(row for row in others if row is not self.headline)][:3]
+
+    @property
+    def best_baseline(self) -> tuple[float, str] | None:
+        """The highest headline score of a trivial predictor, and its key."""
+        values = zip(self.headline.trivial, self.predictors, strict=True) if self.headline else ()
+        return max(((x, name) for x, name in values if x is not None), default=None)
+
+    @property
+    def examples(self) -> list[Case]:
+        """A median and a worst case for the first screen, with two different texts if possible."""
+        groups = filter(None, map(self.cases.get, ("median", "worst")))
+        return [
+            min(x, key=lambda one: one.about["text"] == one.about["short_text"]) for x in groups
+        ]
 
     @property
     def headline(self) -> ScoreRow | None:
@@ -175,6 +204,7 @@ def dataset_section(
         earlier = chosen_scores(path, chosen, places.root)
     else:
         earlier = earlier_scores(path, scores, places.root)
+    upper_bounds = _take_oracle(scores)
     before, label = (earlier.scores, earlier.label) if earlier else ({}, "")
     evaluated = places.root / places.data / "evaluate" / name
     intervals = intervals_of(scores)
@@ -218,8 +248,20 @@ def dataset_section(
         confounders=confounders,
         marks=marks_of(scores),
         given=scores.get(GIVEN, ""),
-        changed_code=changed_code(chosen.commit, root=places.root) if chosen else [],
+        changed_code=changed_code(earlier.commit, root=places.root) if earlier else [],
+        upper_bounds=upper_bounds,
     )
+
+
+def _take_oracle(scores: dict[str, Any]) -> dict[str, float]:
+    """Remove the oracle from the trivial predictors; return `DatasetSection.upper_bounds`."""
+    found, kinds = {}, scores.get("kinds", {})
+    if ORACLE in scores.get("trivial", {}):
+        found["all samples"] = scores["trivial"].pop(ORACLE)["mean_iou"]
+    for kind in KINDS:
+        if ORACLE in kinds.get(kind, {}).get("trivial", {}):
+            found[KINDS[kind]] = kinds[kind]["trivial"].pop(ORACLE)
+    return found
 
 
 def _outdated(name: str, root: Path, chosen: ComparedRun | None) -> str:

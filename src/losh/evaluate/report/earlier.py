@@ -1,10 +1,7 @@
-"""The earlier scores that a run is compared with: the newest ones in git that differ from it.
+"""The earlier scores that a run is compared with: the last committed run's, if the user changed it.
 
 `losh report --against` compares with a commit or experiment of the user's choice instead.
-
-Before a run is committed these are the scores of HEAD, which `dvc metrics diff` compares with too.
-Once it is committed they are still the same, so committing does not change the page. Experiments,
-also those in DVC's temporary folders, have the commit from which they were started as HEAD.
+Experiments, also those in DVC's temporary folders, have the commit that they started from as HEAD.
 """
 
 from dataclasses import dataclass, field
@@ -13,11 +10,12 @@ from typing import Any
 
 import yaml
 
-from losh.core.runtime.git import git
+from losh.core.runtime.git import git, text_at
 from losh.evaluate.report.provenance import Provenance
+from losh.evaluate.report.scores import changed_params
 
 LOOKED_AT = 50
-"""Commits that changed the scores: how far back to look for different ones."""
+"""Commits of scores or dvc.lock: how far back to look for a whole run."""
 
 
 @dataclass(frozen=True)
@@ -57,21 +55,26 @@ class Earlier:
 
 
 def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earlier | None:
-    """Find the newest commit, from HEAD backwards, whose file `path` holds other scores than `now`.
+    """Find the last committed run with scores in `path`, if this run has other inputs than that.
 
-    A commit does not count if its scores are those of an earlier run. None where there is none:
-    outside git, without git, or before the first commit of scores.
+    Scores that only another processor has changed are not compared. None also outside git, and
+    before the first commit of scores.
 
     Args:
         path: relative to `root`.
         now: the scores of this run.
         root: the folder in which the workflow runs.
     """
-    commits = git(root, "rev-list", f"--max-count={LOOKED_AT}", "HEAD", "--", path.as_posix())
+    files = path.as_posix(), "dvc.lock"
+    commits = git(root, "rev-list", f"--max-count={LOOKED_AT}", "HEAD", "--", *files)
     for commit in (commits or "").split():
-        scores = _scores_at(commit, path, root)
-        if scores and scores != now and not Provenance(commit, root).outdated(path.stem):
-            return _earlier(commit, scores, path, root)
+        scores, then = _scores_at(commit, path, root), Provenance(commit, root)
+        if scores and not then.outdated(path.stem):
+            earlier = _earlier(commit, scores, path, root)
+            if changed_params(earlier.params, _parsed(text_at(None, "params.yaml", root))):
+                return earlier
+            is_repeated = then.stages and then.inputs() == Provenance(None, root).inputs()
+            return None if scores == now or is_repeated else earlier
     return None
 
 

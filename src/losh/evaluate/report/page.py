@@ -11,13 +11,15 @@ from markupsafe import Markup
 
 from losh.core.configuration import without_trial
 from losh.core.params import Params
+from losh.core.runtime.dvc_files import STAGES
 from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.stage import read_records
 from losh.errors import UserError
-from losh.evaluate.report.charts import line_chart
+from losh.evaluate.report.charts import Points, line_chart
 from losh.evaluate.report.dataset import Case, Workspace, dataset_section, read_points
 from losh.evaluate.report.earlier import ComparedRun
 from losh.evaluate.report.estimate import print_estimate
+from losh.evaluate.report.flow import flow_pictures
 from losh.evaluate.report.scores import (
     Intervals,
     code_changes,
@@ -26,7 +28,7 @@ from losh.evaluate.report.scores import (
     parameter_count,
     skipped_steps,
 )
-from losh.train.curves import curve_panels
+from losh.train.curves import BY_STEP, curve_panels
 
 LISTS = (
     "`git log --oneline -- metrics/eval` lists the commits that changed scores, "
@@ -107,11 +109,25 @@ def write_report(
         waiting=[name for name in params.datasets if name not in done],
         training=training_section(places.root / places.metrics),
         base=params.model.base,
+        subject=_subject(params),
+        flow=[
+            x
+            for name in params.flow_datasets[:1]
+            for x in flow_pictures(places.root / places.data, name)
+        ],
         rule=params.evaluate.rule,
         checkpoint=None if params.train.epochs else params.train.start.name,
     )
     with atomic_write(out) as part:
         part.write_text(page, encoding="utf-8")
+
+
+def _subject(params: Params) -> str:
+    """Name the model for the page's title."""
+    if not params.train.epochs:
+        return str(params.train.start.name)
+    has_losh = params.model.short_stream or params.flow_datasets
+    return f"LoSh on {params.model.base}" if has_losh else f"{params.model.base} without LoSh"
 
 
 def write_stage_page(params: Params) -> None:
@@ -124,7 +140,12 @@ def write_stage_page(params: Params) -> None:
     if params.trial:
         print_estimate(without_trial(), read_records())
         return
-    for name, record in read_records().items():
+    print(f"report: wrote {PAGE}. Time and peak memory of each stage's last run:")
+    order = {stage: place for place, stage in enumerate(STAGES)}
+    records = read_records().items()
+    for name, record in sorted(
+        records, key=lambda x: order.get(x[0].partition("@")[0], len(order))
+    ):
         gpu = f", {record.gpu_memory_mb} MB of GPU memory" if record.gpu_memory_mb else ""
         print(
             f"{name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB   "
@@ -148,16 +169,13 @@ def training_section(metrics: Path) -> TrainingSection:
     """Read the folder metrics/: a model may have been taken as it is, without curves."""
     path = metrics / "train.json"
     summary = read_json(path, "dvc repro train") if path.is_file() else {}
-    folder = metrics / "train" / "plots" / "metrics"
-    curves = {
-        str(file.relative_to(folder).with_suffix("")): read_points(file, "\t")
-        for file in sorted(folder.rglob("*.tsv"))
-    }
-    panels = curve_panels([{name: 0.0 for name, points in curves.items() if points}])
-    charts = [
-        line_chart({name.split("/", 1)[1]: curves[name] for name in names}, title, "epoch")
-        for title, names in panels.items()
-    ]
+    by_epoch, by_step = (_curves(metrics / "train" / name) for name in ("plots/metrics", BY_STEP))
+    # A single epoch gives no curve; its values are in the summary.
+    curves = {n: x for n, x in by_epoch.items() if len(x) > 1 or not by_step} | by_step
+    charts = []
+    for title, names in curve_panels([dict.fromkeys(curves, 0.0)]).items():
+        lines = {name.split("/", 1)[1]: curves[name] for name in names}
+        charts.append(line_chart(lines, title, "step" if names[0] in by_step else "epoch"))
     return TrainingSection(
         numbers(summary),
         charts,
@@ -167,6 +185,12 @@ def training_section(metrics: Path) -> TrainingSection:
         code_changes(summary),
         parameter_count(summary),
     )
+
+
+def _curves(folder: Path) -> dict[str, Points]:
+    """Read the curves below a folder that have points, by their paths without suffix."""
+    files = {str(file.relative_to(folder).with_suffix("")): file for file in folder.rglob("*.tsv")}
+    return {name: points for name, file in files.items() if (points := read_points(file, "\t"))}
 
 
 def render(**content: Any) -> str:

@@ -15,6 +15,7 @@ from ruamel.yaml import YAMLError
 
 from losh.core.configuration import add_defaults, parse_yaml
 from losh.core.runtime.git import git, text_at
+from losh.core.runtime.stage import OUTPUTS
 from losh.core.runtime.way_back import edits
 
 MODEL = "data/model"
@@ -58,6 +59,21 @@ class Provenance:
         """Return the digests of the model and of a dataset's scores; None if one is unknown."""
         model, scores = self._digest(MODEL), self._digest(_scores_of(dataset))
         return (model, scores) if model and scores else None
+
+    def inputs(self) -> dict[str, Any]:
+        """Return each stage's command, parameters and the hashes of what no processor changes."""
+        computed = [f"data/{name}" for name in OUTPUTS if name not in ("inputs", "code")]
+        # Machines have different versions of spaCy's model.
+        others = (*computed, "data/train_data.json", "data/inputs/parse_text.json", "metrics/")
+        return {
+            name: (
+                stage.get("cmd"),
+                stage.get("params"),
+                [dep for dep in stage.get("deps", []) if not dep["path"].startswith(others)],
+            )
+            for name, stage in self.stages.items()
+            if name != "report"
+        }
 
     def _faults(self, stage: str, dataset: str, seen: set[str]) -> Iterator[str]:
         """Yield what has changed since this stage, or one before it, last ran."""

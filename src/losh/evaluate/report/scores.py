@@ -1,9 +1,11 @@
 """Scores and parameters by dotted key: their headings, rows of tables, what differs."""
 
 import json
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import Any
 
+from losh.core.configuration import add_defaults
 from losh.evaluate.report.likeness import OTHER_SAMPLES, SCORED
 
 SCORES = {
@@ -29,12 +31,12 @@ SCORES = {
 }
 """Score -> its heading, in the order in which they are shown."""
 KINDS = {
-    "looks": "looks decide",
+    "looks": "identified by appearance",
     "plain": "  plain",
     "misleading": "  misleading",
-    "ambiguous": "motion, place or relation decides",
-    "place_or_relation": "  one frame shows which",
-    "motion": "  only motion shows which",
+    "ambiguous": "among look-alikes",
+    "place_or_relation": "  by position or relation",
+    "motion": "  by motion only",
     "good": "good",
     "no_candidate": "no candidate fits",
     "wrong_choice": "another object or none is chosen",
@@ -42,6 +44,8 @@ KINDS = {
     "lost": "lost or merged while followed",
 }
 """Samples of GROUPS and OUTCOMES (losh.evaluate.oracles) -> heading; indented within another."""
+ORACLE = "best_single_frame_guess"
+"""Stored among the trivial predictors, but an upper bound: it knows every object in the frame."""
 INTERVAL = "_interval"
 """Suffix of the key next to a score that holds its 95 % interval."""
 UNTRAINED = "untrained"
@@ -211,6 +215,11 @@ def heading(key: str) -> str:
     return SCORES.get(name, name.replace("_", " ")) + where
 
 
+def predictor_name(key: str) -> str:
+    """Return the heading of a trivial predictor, or of the oracle."""
+    return "upper bound for one frame (oracle)" if key == ORACLE else key.replace("_", " ")
+
+
 def dropped_start(training: dict[str, Any]) -> str:
     """Say that the embedded start did not fit, if metrics/train.json records that; else ""."""
     misfit = training.get("dropped_start")
@@ -245,7 +254,13 @@ def skipped_steps(training: dict[str, Any]) -> str:
 
 
 def changed_params(before: dict[str, Any], now: dict[str, Any]) -> list[tuple[str, str, str]]:
-    """Return key, value before and value now of every parameter that differs."""
+    """Return key, value before and value now of every parameter that differs.
+
+    A key that an upgrade has added with its default is no difference.
+    """
+    before, now = deepcopy(before), deepcopy(now)
+    for params in (before, now):
+        add_defaults(params)
     old, new = (
         {key: as_text(value) for key, value in flat(params).items()} for params in (before, now)
     )

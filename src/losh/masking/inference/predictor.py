@@ -78,8 +78,8 @@ class Predictor:
     Empty where the model file does not say."""
 
     def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
-        """See `losh.masking.trained_head.scaling.likely_scales`."""
-        from losh.masking.trained_head.scaling import likely_scales  # only own clips are tiled
+        """See `losh.core.media.tiles.likely_scales`."""
+        from losh.core.media.tiles import likely_scales  # only own clips are tiled
 
         return likely_scales(self.scales, self.input_size, frame)
 
@@ -153,6 +153,7 @@ class Predictor:
         best_only: bool,
         skipped: list[str] | None = None,
         share: slice = slice(None),
+        halved: list[int] | None = None,
     ) -> Iterator[tuple[Batch, list[Prediction]]]:
         """Predict samples in batches, which follow the samples' order unless `by_window`.
 
@@ -164,6 +165,7 @@ class Predictor:
             skipped: collects one line for each sample that cannot be read. None: the first such
                 sample is an error.
             share: the batches of this process: all batches are the same for any number of them.
+            halved: collects each smaller batch size that memory has forced.
         """
         device, texts = self.texts.device, self.texts
         cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
@@ -191,6 +193,8 @@ class Predictor:
             if plan:
                 torch.cuda.empty_cache()
                 plan = self._halved(plan)
+                if halved is not None:
+                    halved.append(max(sum(map(len, clips)) for clips in plan))
 
     def _predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
         batch = make_batch(loaded, self.texts.device, self.model.base.window_format())

@@ -50,7 +50,7 @@ class NetworkSegmenter(Segmenter):
         """Predict the masks of all queries, as published; see `Predictor.windows`."""
         predictor = self.predictor
         batches = predictor.windows(
-            wanted.samples, wanted.root, False, wanted.skipped, wanted.share
+            wanted.samples, wanted.root, False, wanted.skipped, wanted.share, wanted.halved
         )
         for batch, predictions in batches:
             padded = size_of(batch.clips.frames.shape[-2:])

@@ -86,7 +86,7 @@ class RefinedSegmenter(Segmenter):
         """
         found: dict[int, dict[tuple[str, str], FoundObject]] = {}
         for sample, one in self.inner.annotated_frames(
-            SampleSet(samples, wanted.store, wanted.root)
+            SampleSet(samples, wanted.store, wanted.root, halved=wanted.halved)
         ):
             best = FoundObject.of(float(one.scores[one.best]), encode(one.masks[one.best]))
             found.setdefault(frame_of(sample), {})[sample.long, sample.short] = best

@@ -51,6 +51,8 @@ class SampleSet:
     """This process's part of the batches or videos."""
     skipped: list[str] | None = None
     """Collects a line for each sample that cannot be read. None: the first one is an error."""
+    halved: list[int] = field(default_factory=list)
+    """Collects each smaller batch size that memory has forced."""
     _last: tuple[tuple[str, int], dict[str, np.ndarray]] | None = field(default=None, init=False)
 
     def truths(self, sample: Sample) -> dict[str, np.ndarray]:

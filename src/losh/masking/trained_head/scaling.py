@@ -7,14 +7,13 @@ looks more like the training frames.
 
 import math
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
 
-from losh.core.media.resizing import InputSize
-from losh.core.media.tiles import TOLERANCE, Tiling, at_least, whole_scale
+from losh.core.media.tiles import Tiling, whole_scale
 from losh.core.media.videos import Size, StoredVideo, Video, frames_from, measures_of
 from losh.masking.inference.tracker import WholeVideoTracker
 from losh.masking.trained_head.footage import Footage, likeness, scene_of
@@ -23,8 +22,6 @@ FAR = 0.5
 """A model that does not know its training's scale has a note for frames that shrink below this."""
 CLEARLY = 0.85
 """A scale that training did not have is taken below this share of the other's unlikeness."""
-_MOST_ENLARGED = 3
-"""No larger scale is tried for a frame that is smaller than those of the training."""
 
 
 @dataclass(frozen=True)
@@ -107,28 +104,3 @@ def _scenes(network: WholeVideoTracker, video: Video) -> Iterator[np.ndarray]:
 
 def _px(size: Size) -> str:
     return f"{size[1]} x {size[0]} px"
-
-
-def likely_scales(
-    trained: Sequence[tuple[int, int, float | None]], usual: InputSize, frame: tuple[int, int]
-) -> list[float | None]:
-    """Return the scales at which things in a frame of this size may be as large as in training.
-
-    A frame of another size than the training's has two: for pixels of the same size, and for
-    the same field of view. The more likely one comes first. `trained` is `Predictor.scales`.
-    """
-    if not trained:
-        return [None]
-    area = math.prod(frame)
-    height, width, scale = min(trained, key=lambda x: abs(math.log(x[0] * x[1] / area)))
-    if scale is None:
-        wider = at_least(whole_scale((height, width), usual), frame, usual)
-        return [None, wider] if wider else [None]
-    same_view, whole = scale * math.sqrt(height * width / area), whole_scale(frame, usual)
-    has_both = not _are_alike(scale, same_view) and same_view <= _MOST_ENLARGED
-    scales = (scale, same_view) if has_both else (scale,)
-    return [*dict.fromkeys(None if _are_alike(one, whole) else one for one in scales)]
-
-
-def _are_alike(scale: float, other: float) -> bool:
-    return 1 / TOLERANCE <= scale / other <= TOLERANCE

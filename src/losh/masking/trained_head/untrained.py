@@ -20,10 +20,12 @@ from losh.core.media.j_and_f import j_and_f
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
+from losh.core.runtime.cache_key import cache_key, must_recompute
 from losh.core.runtime.files import quoted, read_json, resolve_in_repo, write_json
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.stage import SCRATCH, draw, fingerprint, library_versions, stage_digest
+from losh.core.runtime.stage import SCRATCH
 from losh.data.clips.samples import read_expressions
+from losh.data.sampling import draw
 from losh.data.validation import VALID, held_out_videos
 from losh.masking.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
 from losh.masking.trained_head.subjects import UNTRAINED, Baseline
@@ -97,13 +99,12 @@ def stored_answers(
     from losh.networks.pretrained.computing import settled
 
     if not (path := answers_file(folder, video.name)).is_file():
-        index, code = read_json(folder / "index.json", "dvc repro"), stage_digest("find_candidates")
+        index = read_json(folder / "index.json", "dvc repro")
         asked = sorted(map(tuple, sentences)), video.store.frames_digest(video.name)
         params = settled(params, pick_device())  # searches of two machines must not mix
-        libraries = library_versions("torch", "transformers")
-        mark = fingerprint(index, code, libraries, params.model_dump(), asked)
+        mark = cache_key("find_candidates", folder.name).digest(index, params.model_dump(), asked)
         path = resolve_in_repo(folder.parents[2] / SCRATCH / "fallback") / f"{mark}.json.gz"
-        if not path.is_file():
+        if must_recompute() or not path.is_file():
             task = Task(video.name, sentences, path)
             find_in_stored_video(video.store.root, index["fallback"], params, True, task)
     return read_candidates(path)

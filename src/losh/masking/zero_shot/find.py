@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING, Any
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
+from losh.core.runtime.cache_key import cache_key, say_reused
 from losh.core.runtime.files import link, quoted, read_json, write_json
 from losh.core.runtime.items import prune_items, shared_items
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements, map_items
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, library_versions, stage_digest
+from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
@@ -83,6 +84,7 @@ def find_candidates(
     out = root / "candidates" / name
     if model is None:
         write_json(out / "index.json", {"model": None})
+        print("find_candidates: nothing to do, as this run has no zero-shot model")
         return
     store = FrameStore(root / "frames" / name)
     table = read_expressions(root / "short_text" / f"{name}.csv")
@@ -93,11 +95,10 @@ def find_candidates(
         params = settled(params, pick_device())
     finder = make_model(model, params)
     weights = {key: find_weights(one).version for key, one in finder.weights.items()}
-    libraries = library_versions("torch", "transformers")
     # At a window of 1, the frames beside the annotated ones are stored for flow alone.
     is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
-    code, skips = stage_digest("find_candidates"), is_sparse and not finder.needs_neighbours
-    recipe = fingerprint(code, libraries, model, weights, params.model_dump(), skips, finder.index)
+    key, skips = cache_key("find_candidates", name), is_sparse and not finder.needs_neighbours
+    recipe = key.digest(model, weights, params.model_dump(), skips, finder.index)
     is_fallback, tasks = fallback is not None, []
     searches = {video: Search(rows) for video, rows in table.groupby("video")}
     with shared_items(scratch / "find_candidates" / name) as items:
@@ -109,6 +110,8 @@ def find_candidates(
             target = items / f"{quoted(video)}.{recipe}.{mark}.json.gz"
             tasks.append(Task(video, expressions, target, frames))
         missing = [task for task in tasks if not task.target.exists()]
+        if reused := len(tasks) - len(missing):
+            say_reused(f"find_candidates@{name}", f"{reused} of {len(tasks)} videos")
         work = partial(find_in_stored_video, store.root.absolute(), model, params, is_fallback)
         with map_items(work, missing, REQUIREMENTS) as done:
             for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):

@@ -41,7 +41,7 @@ class LoshSam2(CandidateModel):
         if len(frames) < video.count:
             print(
                 f"note: searching {len(frames)} of {video.count} frames. For more, raise "
-                "--key-frames (zero_shot.key_frames)",
+                "zero_shot.key_frames in params.yaml, or --key-frames of `losh predict`",
                 file=sys.stderr,
             )
         proposer = Proposer(frames, self.params, self.device)

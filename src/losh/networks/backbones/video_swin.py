@@ -27,6 +27,7 @@ from torchvision.ops import stochastic_depth
 from losh.core.params import BackboneParams
 from losh.networks.backbones.backbone import Backbone, MotionBranch
 from losh.networks.losh.layers import recompute
+from losh.networks.losh.structures import copy_to
 
 MASKED = -1000.0
 """Logit of two tokens of different regions. The published -100 gives denormals, slow on a CPU."""
@@ -69,7 +70,7 @@ def relative_position_index(window: Size3) -> Tensor:
     return (offsets[..., 0] * rows + offsets[..., 1]) * columns + offsets[..., 2]
 
 
-@functools.lru_cache(maxsize=64)
+@functools.lru_cache(maxsize=512)  # random input sizes give hundreds of kinds of windows
 @torch.inference_mode(False)  # training cannot use a tensor made in inference mode
 def bias_index(
     kind: tuple[AxisCells, ...], window: Size3, device: torch.device
@@ -88,7 +89,7 @@ def bias_index(
     # coordinates of other cells. The published weights were trained so.
     index = relative_position_index(window)[: len(real), : len(real)]
     index = index.masked_fill(apart, displacements(window))[real]
-    return index[:, real].to(device), index[:, ~real].to(device)
+    return copy_to(index[:, real], device), copy_to(index[:, ~real], device)
 
 
 class WindowAttention(nn.Module):

@@ -15,6 +15,11 @@ from losh.core.params import PipelineParams
 from losh.networks.losh.layers import Attention, xavier_matrices
 from losh.networks.losh.structures import Tokens
 
+_ALIGNED_SCALE = 2.0
+"""Of queries and keys. Sharper attention blurs a pretrained base's tokens less."""
+_ALIGNED_GAIN = 0.5
+"""Of the LayerNorm: the short stream's initial weight beside the residual's 1."""
+
 
 class ShortAttention(nn.Module):
     """F <- F + LN(softmax(Q K^T) V), Q from one stream F, K and V from the short stream.
@@ -26,17 +31,32 @@ class ShortAttention(nn.Module):
         params: sizes of the base pipeline.
         levels: the encoder's levels whose tokens take part, 0 = finest, and with them the words
             where words are tokens; None: all.
+        aligned: start with identity projections, so that a token attends to the similar tokens of
+            the short stream and adds their values. False: start with no effect.
     """
 
-    def __init__(self, params: PipelineParams, levels: Sequence[int] | None = None) -> None:
+    def __init__(
+        self, params: PipelineParams, levels: Sequence[int] | None = None, aligned: bool = False
+    ) -> None:
         super().__init__()
         self.levels = levels
         self.attention = Attention(params.d_model, params.num_heads, params.dropout)
         self.norm = nn.LayerNorm(params.d_model)
         xavier_matrices(self)
-        # A gain of zero makes the block an identity at first: both streams of a fine-tuning start
-        # from the results of the base pipeline's checkpoint.
         nn.init.zeros_(self.norm.weight)
+        if aligned:
+            self._align()
+
+    @torch.no_grad()
+    def _align(self) -> None:
+        # Both are needed: a gain of zero passes no gradient to the projections, and random
+        # projections give the gain nothing useful to let through.
+        query, key, value = self.attention.in_proj_weight.chunk(3)
+        for matrix in (query, key, value, self.attention.out_proj.weight):
+            nn.init.eye_(matrix)
+        query *= _ALIGNED_SCALE
+        key *= _ALIGNED_SCALE
+        nn.init.constant_(self.norm.weight, _ALIGNED_GAIN)
 
     def forward(self, x: Tensor, short: Tensor, for_x: Tokens, for_short: Tokens) -> Tensor:
         """Update a stream [M, S, C] from the short one [M, S, C] -> [M, S, C].
@@ -65,12 +85,16 @@ def tokens_of_levels(tokens: Tokens, levels: Sequence[int] | None) -> slice | Te
 class CrossBlock(nn.Module):
     """An even block of the figure: both streams attend to the short one, each by its own weights.
 
-    For the short stream this is self-attention.
+    For the short stream this is self-attention, which always starts with no effect: that stream
+    then begins as the pretrained base. Arguments as for `ShortAttention`.
     """
 
-    def __init__(self, params: PipelineParams, levels: Sequence[int] | None = None) -> None:
+    def __init__(
+        self, params: PipelineParams, levels: Sequence[int] | None = None, aligned: bool = False
+    ) -> None:
         super().__init__()
-        self.long, self.short = (ShortAttention(params, levels) for _ in range(2))
+        self.long = ShortAttention(params, levels, aligned)
+        self.short = ShortAttention(params, levels)
 
     def forward(self, x: Tensor, tokens: Tokens) -> Tensor:
         """Run the block on both streams, [2M, S, C] with long rows first -> the same shape.

@@ -26,12 +26,12 @@ class TwoStreams(nn.Module):
         self.short_stream = params.short_stream
         crossing = params.short_stream and params.cross_attention
         self.one_batch = crossing
-        levels = params.cross_attention_levels
+        levels, aligned = params.cross_attention_levels, params.cross_attention_start == "aligned"
         self.cross_blocks = nn.ModuleList(
-            CrossBlock(sizes, levels) for _ in range(params.blocks_inside)
+            CrossBlock(sizes, levels, aligned) for _ in range(params.blocks_inside)
         )
         after = crossing and params.cross_attention_place == "after"
-        self.cross_after = ShortAttention(sizes, levels) if after else None
+        self.cross_after = ShortAttention(sizes, levels, aligned) if after else None
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return all parameters by group; each group has its learning rate."""

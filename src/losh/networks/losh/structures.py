@@ -266,19 +266,19 @@ class Targets(Tensors):
 class ClipFlow(Tensors):
     """Flow between annotated frames and their neighbours, at stride 4 of the padded network input.
 
-    It is in pixels of that grid. Axis 2, of size 2, is (previous, next) neighbour; the flow's
-    channels are u (to the right) and v (down).
+    It is in pixels of that grid. Axis 2 has the 2n neighbours at offsets -1, 1, ..., -n, n, for
+    n = `flow.neighbours`. The flow's channels are u (to the right) and v (down).
     """
 
     forward: Tensor
-    """[B, K, 2, 2, h, w] from the annotated frame to the neighbour."""
+    """[B, K, 2n, 2, h, w] from the annotated frame to the neighbour."""
     backward: Tensor
-    """[B, K, 2, 2, h, w] from the neighbour to the annotated frame."""
+    """[B, K, 2n, 2, h, w] from the neighbour to the annotated frame."""
     neighbour: Tensor
-    """[B, K, 2] long: the neighbour's index in the window (any number where not valid)."""
+    """[B, K, 2n] long: the neighbour's index in the window (any number where not valid)."""
     valid: Tensor
-    """[B, K, 2] bool: whether there is such a neighbour and a flow for it. On the CPU, where it is
-    counted."""
+    """[B, K, 2n] bool: whether there is such a neighbour and a flow for it. On the CPU, where it
+    is counted."""
 
 
 def stack_padded(maps: Sequence[Tensor]) -> Tensor:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from losh.core.runtime.files import UNREADABLE, content_digest, reason_of, resolve_in_repo
 from losh.core.runtime.hub import cached_model, complete_model, fetch_model, snapshot
+from losh.core.runtime.progress import say_waiting
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -73,6 +74,7 @@ class Weights:
         """
         # Without use_kernels=False, transformers 5.27 downloads compiled code while it runs.
         options |= {"dtype": "float32", "output_loading_info": True, "use_kernels": False}
+        say_waiting(f"loading {Path(self.name).name}")
         model, report = self.load(kind, **options)
         absent = sorted(report["missing_keys"])
         if missing := [key for key in absent if key.partition(".")[0] != optional]:

@@ -21,6 +21,7 @@ from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.media.tiles import Tiling
 from losh.core.params import BackboneParams, Params, ZeroShotParams
+from losh.core.runtime.cache_key import cache_key, say_reused
 from losh.core.runtime.code import imported_code
 from losh.core.runtime.files import (
     atomic_write,
@@ -33,9 +34,8 @@ from losh.core.runtime.items import gather_output, link_item, shared_items
 from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.machine import pick_device, pick_precision
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
-from losh.core.runtime.program import code_digest
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest, library_versions
+from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest
 from losh.data.clips.samples import fold_text, read_expressions
 from losh.data.clips.scale import video_scales
 from losh.errors import UserError, full_disk_error
@@ -54,11 +54,6 @@ KEPT = 3
 """Encoders and sizes whose items stay in scratch: those used last."""
 SCENE_ITEMS = {"detections": "detections.py", "looks": "looks.py", "captions": "looks.py"}
 """The kinds of items of a scene -> the module beside this one that computes them."""
-LIBRARIES = (
-    *("torch", "torchvision", "transformers", "tokenizers", "numpy"),
-    *("pillow", "opencv-python", "opencv-python-headless"),
-)
-"""Distributions whose versions can change an item."""
 BATCH = 16
 """Frames that are sent to the device, and fetched from it, at once."""
 MOST_BYTES = 3e9
@@ -83,20 +78,22 @@ def compute_features(
     items = resolve_in_repo(scratch / "compute_features").absolute()
     shutil.rmtree(out, ignore_errors=True)
     index: dict[str, Any] = {"recipes": wanted, "videos": {}, "sentences": []}
+    if not wanted:
+        print("compute_features: nothing to do, as this run caches no frozen encoder")
     if asked == "auto":
         index["cache_precision"] = params.train.cache_precision
         print(f"features {name}: train.cache_precision auto is {index['cache_precision']} here")
     if "frames" in wanted:
         recipe = wanted["frames"], params.train.cache_precision
         frames = FrameStore(root / "frames" / name)
-        with _items_folder(items / "frames", recipe, _frozen_code("vision.py")) as videos:
+        with _items_folder(name, items / "frames", recipe, _frozen_code("vision.py")) as videos:
             index["videos"] = _videos(frames, params, videos, out)
         if scales := _scales(frames, params):
             index["scales"] = scales
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
         index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
-        with _items_folder(items / "text", wanted["text"], _frozen_code("text.py")) as folder:
+        with _items_folder(name, items / "text", wanted["text"], _frozen_code("text.py")) as folder:
             index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
     if "scenes" in wanted:
         from losh.train.features.scenes import compute_scenes  # imports the detectors
@@ -104,7 +101,7 @@ def compute_features(
         with ExitStack() as held:
             folders = {
                 kind: held.enter_context(
-                    _items_folder(items / kind, wanted["scenes"][kind], _scene_code(module))
+                    _items_folder(name, items / kind, wanted["scenes"][kind], _scene_code(module))
                 )
                 for kind, module in SCENE_ITEMS.items()
             }
@@ -140,10 +137,9 @@ def _scene_code(module: str) -> set[str]:
 
 
 @contextmanager
-def _items_folder(parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
+def _items_folder(dataset: str, parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
     """Make and lock the folder of a recipe's items; these files of the package compute them."""
-    digests = {name: code_digest(PACKAGE / name) for name in code}
-    mark = fingerprint(recipe, digests, library_versions(*LIBRARIES))
+    mark = cache_key("compute_features", dataset, only=code).digest(recipe)
     with shared_items(parent / mark) as folder:
         os.utime(folder)
         others = [path for path in parent.iterdir() if path.is_dir() and path != folder]
@@ -178,6 +174,8 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
         if not (targets[video] in finished and _is_whole(targets[video])):
             missing.append((video, wanted, targets[video]))
             needed += cached
+    if reused := len(targets) - len(missing):
+        say_reused(f"compute_features@{out.name}", f"{reused} of {len(targets)} videos")
     if needed > (free := shutil.disk_usage(items).free):
         raise UserError(
             f"the features of {out.name} need {needed / 1e9:.1f} GB more, and the disk has "

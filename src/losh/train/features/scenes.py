@@ -21,8 +21,9 @@ from losh.core.params import Params
 from losh.core.runtime.files import atomic_write, read_json, sha256_of
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import draw, fingerprint
+from losh.core.runtime.stage import fingerprint
 from losh.data.clips.samples import read_expressions
+from losh.data.sampling import draw
 from losh.errors import UserError
 from losh.networks.pretrained.siglip import VIEWS
 from losh.networks.pretrained.weights import find_weights

@@ -2,18 +2,23 @@
 
 Layout: https://davischallenge.org/davis2017/code.html (unsupervised, 480p) and the expressions of
 Khoreva et al., ACCV 2018; see docs/reference/datasets.md.
+
+The sentences number the objects of 2017, in DAVIS/Annotations. The published score uses the later
+unsupervised annotation (arXiv 1905.00737), whose objects may differ.
 """
 
 import re
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import cached_property
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 from typing import ClassVar
 
 import numpy as np
 
 from losh.core.media.decoding import VOID, damaged, read_indices, split_objects
+from losh.core.media.masks import Rle, encode_mask
 from losh.data.datasets.formats import complete_names, names_in, read_text
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
 from losh.errors import UserError
@@ -43,6 +48,7 @@ class Reader(DatasetReader):
         parts={
             "frames": ("DAVIS/JPEGImages/480p",),
             "masks": ("DAVIS/Annotations_unsupervised/480p",),
+            "objects": ("DAVIS/Annotations/480p",),
             "train": ("DAVIS/ImageSets/2017/train.txt",),
             "valid": ("DAVIS/ImageSets/2017/val.txt",),
             **{name: (f"davis_text_annotations/Davis17_{name}.txt",) for name in ENCODINGS},
@@ -91,7 +97,17 @@ class Reader(DatasetReader):
 
     def masks(self, video: Video, frame: int) -> dict[str, np.ndarray]:
         """Return object id -> mask of a frame; void pixels, if any, are the mask of id VOID."""
-        indices = read_indices(video.mask_files[frame])
+        return self._read_masks(video, video.mask_files[frame])
+
+    def benchmark_codes(self, video: Video, frame: int) -> dict[str, Rle] | None:
+        """Return the unsupervised annotation, where `masks` are those of 2017."""
+        if not video.other_files:
+            return None
+        masks = self._read_masks(video, video.other_files[frame])
+        return {name: encode_mask(mask) for name, mask in masks.items()}
+
+    def _read_masks(self, video: Video, file: Path) -> dict[str, np.ndarray]:
+        indices = read_indices(file)
         void = indices == VOID
         objects = split_objects(indices, self._objects.get(video.video, ()))
         return objects | {str(VOID): void} if void.any() else objects
@@ -142,4 +158,8 @@ class Reader(DatasetReader):
         )
         names = complete_names(stems, first=0)
         files = tuple(masks / f"{name}.png" for name in names)
-        return Video(video, split, media, names, tuple(range(len(names))), ".jpg", files)
+        found = Video(video, split, media, names, tuple(range(len(names))), ".jpg", files)
+        if "objects" in self.parts and (folder := self.parts["objects"] / video).is_dir():
+            of_2017 = tuple(folder / file.name for file in files)
+            return replace(found, mask_files=of_2017, other_files=files)
+        return found

@@ -1,0 +1,104 @@
+"""The part of the stage check that spares DVC a run after an edit of comments or messages.
+
+DVC hashes the bytes of the modules that dvc.yaml lists. If a recorded run had the same digest in
+data/code/, its program was the same, so it is entered into DVC's run cache under today's hashes
+too. DVC still compares the command, the parameters and the data, then checks the outputs out. An
+entry that it cannot use only means that the stage runs.
+"""
+
+import hashlib
+import json
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode, watched_files
+from losh.core.runtime.dvc_files import (
+    cached_file,
+    dvc_cache,
+    locked_stages,
+    project_params,
+    quick_yaml,
+    value_at,
+)
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.git import text_at
+
+Run = dict[str, Any]
+"""A stage as dvc.lock has it: cmd, deps, params and outs."""
+
+
+def enter_equal_runs(stages: Iterable[StageCode]) -> None:
+    """Enter the recorded runs that differ from today's code only in comments and messages."""
+    if not Path("dvc.lock").is_file() or not (dvc_cache() / "files").is_dir():
+        return
+    locks = [locked_stages(text_at(commit, "dvc.lock")) for commit in (None, "HEAD")]
+    cached = [path.read_text("utf-8", "replace") for path in cached_runs()]
+    for code in stages:
+        digest = f"{CODE_DIGESTS}/{code.stage}.json"
+        program, today = _md5_of(digest), {dep: _md5_of(dep) for dep in code.code_deps()}
+        runs = [run for lock in locks for run in lock.values()]
+        for run in [*runs, *(quick_yaml(text) for text in cached if program in text)]:
+            then = {dep["path"]: dep.get("md5") for dep in run.get("deps", ())}
+            is_edited = today.keys() <= then.keys() and not today.items() <= then.items()
+            if then.get(digest) == program and is_edited and _has_our_params(run):
+                deps = [
+                    dep | {"md5": today[dep["path"]]} if dep["path"] in today else dep
+                    for dep in run["deps"]
+                ]
+                with suppress(OSError):  # a cache that we may only read
+                    _enter(run | {"deps": deps})
+
+
+def cached_runs() -> list[Path]:
+    """Return the files of DVC's run cache, the newest first."""
+    files = dvc_cache().glob(f"runs/*/*/{'[0-9a-f]' * 64}")
+    return sorted(files, key=lambda path: path.stat().st_mtime_ns, reverse=True)
+
+
+def _has_our_params(run: Run) -> bool:
+    values, recorded = project_params(), run.get("params", {}).get("params.yaml", {})
+    return all(value_at(values, key) == value for key, value in recorded.items())
+
+
+def _md5_of(dep: str) -> str:
+    """Hash a file or folder as DVC does."""
+    if Path(dep).is_file():
+        return _md5(Path(dep).read_bytes())
+    files = sorted((n[1:], path) for n, path in watched_files("", Path(dep)) if "/." not in n)
+    listing = [{"md5": _md5(path.read_bytes()), "relpath": name} for name, path in files]
+    return f"{_md5(json.dumps(listing).encode())}.dir"
+
+
+def _md5(content: bytes) -> str:
+    return hashlib.md5(content, usedforsecurity=False).hexdigest()
+
+
+def _enter(run: Run) -> None:
+    """Write a run into the run cache, unless that has one of the same inputs."""
+    from dvc.utils import dict_sha256
+
+    inputs = run | {"outs": [out["path"] for out in run["outs"]]}
+    key, value = (dict_sha256(one, exclude=["size", "nfiles"]) for one in (inputs, run))
+    for out in run["outs"]:
+        # Git holds the metrics, so `dvc pull` does not bring them into the cache.
+        if out["path"].endswith(".json") and not cached_file(out["md5"]).exists():
+            for commit in (None, "HEAD"):
+                if _md5(content := (text_at(commit, out["path"]) or "").encode()) == out["md5"]:
+                    _write(cached_file(out["md5"]), content)
+    folder = dvc_cache() / "runs" / key[:2] / key
+    if not folder.exists() and all(cached_file(out["md5"]).exists() for out in run["outs"]):
+        _write(folder / value, json.dumps(run).encode())
+
+
+def _write(path: Path, content: bytes) -> None:
+    """Write a file of the cache, whose folders a group may share."""
+    # Beside the others: DVC fails at a run's folder that is empty, or holds a temporary file.
+    with atomic_write(whole := dvc_cache() / f".{path.name}") as part:
+        part.write_bytes(content)
+    for folder in (path.parents[2], path.parents[1], path.parent):
+        if not folder.exists():
+            folder.mkdir()
+            folder.chmod(folder.parent.stat().st_mode)
+    whole.replace(path)

@@ -1,0 +1,161 @@
+"""Read dvc.yaml and dvc.lock without the second that importing DVC takes."""
+
+import re
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cache, lru_cache
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from losh.core.configuration import read_text, read_yaml
+from losh.core.runtime import layout
+from losh.core.runtime.layout import PARAMS
+from losh.core.runtime.way_back import ABSENT
+from losh.errors import UserError, first_line
+
+STAGES = (
+    *("check", "download", "extract_frames", "compute_flow", "parse_text", "compute_features"),
+    *("find_candidates", "train_data", "train", "evaluate", "report"),
+)
+"""Ours. dvc.yaml may hold others, in any form that DVC accepts."""
+DATASET = "${key}"
+
+
+@dataclass(frozen=True)
+class StageEntry:
+    """What DVC watches of a stage. The texts may still hold `DATASET`."""
+
+    cmd: Any
+    deps: list[str]
+    params: list[str]
+    """Dotted keys of params.yaml."""
+    others: dict[str, Any] = field(default_factory=dict)
+    """Values of other parameter files, and DVC's hashes of remote deps, by their paths."""
+
+
+def workflow_folder() -> Path:
+    """Return the folder of the dvc.yaml that counts: the project's, else the package's own."""
+    return Path.cwd() if Path("dvc.yaml").is_file() else layout.ROOT
+
+
+def stage_definitions() -> dict[str, Any]:
+    """Return the stages of dvc.yaml by name; of a `foreach`, what it repeats.
+
+    Raises:
+        UserError: there is no dvc.yaml.
+    """
+    stages = _parsed(read_text(workflow_folder() / "dvc.yaml")).get("stages") or {}
+    return {name: stage.get("do", stage) for name, stage in stages.items()}
+
+
+def written_entry(stage: str, base: str) -> StageEntry:
+    """Return a stage as dvc.yaml has it, with only `${model.base}` filled in."""
+    written = stage_definitions().get(stage, {})
+    keys: list[str] = []
+    for item in written.get("params", []):
+        keys += [item] if isinstance(item, str) else item.get(PARAMS.name) or []
+    deps = [dep for dep in written.get("deps", []) if isinstance(dep, str)]
+    deps, keys = ([text.replace("${model.base}", base) for text in x] for x in (deps, keys))
+    return StageEntry(written.get("cmd"), deps, keys)
+
+
+def resolved_entry(stage: str, base: str, dataset: str) -> StageEntry:
+    """Return a stage with all that it watches. DVC resolves what our own stages do not use.
+
+    Raises:
+        UserError: DVC cannot read it.
+    """
+    written, entry = stage_definitions().get(stage, {}), written_entry(stage, base)
+    items = [*written.get("params", []), *written.get("deps", [])]
+    is_plain = "wdir" not in written and all(isinstance(item, str) for item in items)
+    if is_plain and not re.search(r"\$\{(?!key\})|://", str(entry)):
+        return entry
+    from dvc.dependency import ParamsDependency
+    from dvc.exceptions import DvcException
+    from dvc.repo import Repo
+
+    folder = workflow_folder()
+    try:
+        with Repo(str(folder)) as repo:
+            stages = repo.stage.load_all(str(folder / "dvc.yaml"), stage)
+            found = next((one for one in stages if one.name == f"{stage}@{dataset}"), stages[0])
+            entry = StageEntry(found.cmd, [], [])
+            for dep in found.deps:
+                if dep.protocol != "local":
+                    entry.others[dep.def_path] = str(dep.get_hash())
+                elif not isinstance(dep, ParamsDependency):
+                    entry.deps.append(dep.fs_path.removeprefix(f"{folder}/"))
+                elif dep.params and Path(dep.fs_path) == folder / PARAMS:
+                    entry.params.extend(dep.params)
+                else:
+                    entry.others[dep.def_path] = dep.read_params()
+    except DvcException as error:
+        what = f"DVC cannot read the stage {stage}: {first_line(error)}"
+        raise UserError(what, "Correct it in dvc.yaml") from None
+    return entry
+
+
+def project_params() -> dict[str, Any]:
+    """Return the unchecked values of params.yaml; {} without it."""
+    return read_yaml(PARAMS) if PARAMS.is_file() else {}
+
+
+def value_at(values: Any, key: str) -> Any:
+    """Return the value of a dotted key, whose parts may index lists; ABSENT if there is none."""
+    for part in key.split("."):
+        if isinstance(values, list | dict):
+            items = enumerate(values) if isinstance(values, list) else values.items()
+            values = {str(name): value for name, value in items}.get(part, ABSENT)
+        else:
+            return ABSENT
+    return values
+
+
+def locked_stages(text: str | None) -> dict[str, Any]:
+    """Return the stages of a dvc.lock's text, which callers must not change."""
+    return quick_yaml(text or "").get("stages") or {}
+
+
+@lru_cache(maxsize=4)
+def quick_yaml(text: str) -> dict[str, Any]:
+    """Parse a mapping that DVC wrote; {} if the text is none."""
+    with suppress(yaml.YAMLError, TypeError, ValueError):
+        return _parsed(text)
+    return {}
+
+
+class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
+    """PyYAML's fast loader, which here reads 1e-05 as a number, as DVC's does."""
+
+
+_Loader.add_implicit_resolver(
+    "tag:yaml.org,2002:float", re.compile(r"[\d.]+[eE][-+]?\d+$"), list("0123456789")
+)
+
+
+@lru_cache(maxsize=2)
+def _parsed(text: str) -> dict[str, Any]:
+    return dict(yaml.load(text, _Loader) or {})
+
+
+def dvc_cache() -> Path:
+    """Return the folder of DVC's cache."""
+    return _cache_of(Path.cwd())
+
+
+def cached_file(md5: str) -> Path:
+    """Return where DVC's cache has a file, or the listing of a folder."""
+    return dvc_cache() / "files" / "md5" / md5[:2] / md5[2:]
+
+
+@cache
+def _cache_of(folder: Path) -> Path:
+    from dvc.config import Config, ConfigError
+
+    for root in (folder, *folder.parents):
+        if (root / ".dvc").is_dir():
+            with suppress(ConfigError):
+                return Path(Config(str(root / ".dvc"))["cache"].get("dir", root / ".dvc/cache"))
+    return folder
