@@ -2,7 +2,10 @@
 
 import os
 import signal
+from contextlib import closing
 from dataclasses import replace
+from multiprocessing import resource_sharer
+from multiprocessing.connection import Client
 from pathlib import Path
 
 import numpy as np
@@ -154,3 +157,20 @@ def test_each_expression_of_a_clip_gets_its_own_targets():
     assert wide.masks[0, 0].any(-1).nonzero()[:, 0].tolist() == [0, 4], "with the one alike"
     assert torch.equal(wide.masks[1:], one.masks[1:])
     assert both.masks[:, 0].any(-1).int().argmax(-1).tolist() == [1, 4] and both.referred == 0
+
+
+class HandleServer:
+    """A dataset whose items are the address at which their worker hands out shared memory."""
+
+    def __getitem__(self, _):
+        return resource_sharer.DupFd(0)._id[0]
+
+
+def test_a_worker_is_silent_when_its_parent_hangs_up_as_a_killed_one_does(monkeypatch, capfd):
+    monkeypatch.setenv("LOSH_WORKERS", "1")
+    with closing(load_batches(HandleServer(), [[], [0]], torch.device("cpu"))) as batches:
+        _, (address,) = next(batches), next(batches)
+        Client(address).close()
+        with Client(address) as second:
+            second.recv_bytes()  # so the worker has dealt with the first
+    assert "Traceback" not in capfd.readouterr().err

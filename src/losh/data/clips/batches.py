@@ -13,6 +13,7 @@ from collections.abc import Generator, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import zip_longest
+from types import TracebackType
 
 import numpy as np
 import torch
@@ -188,6 +189,13 @@ def _end_with_parent(parent: int, _: int) -> None:
                 break
         os._exit(0)  # PyTorch raises an error for any other code
 
+    def report(kind: type[BaseException], error: BaseException, at: TracebackType | None) -> None:
+        if not isinstance(error, ConnectionError | EOFError):
+            usual_report(kind, error, at)
+
+    # The thread that hands out shared memory calls this hook if the parent dies while it takes a
+    # batch. That traceback would hide the launcher's line with the cause.
+    usual_report, sys.excepthook = sys.excepthook, report
     threading.Thread(target=wait, daemon=True).start()
 
 
