@@ -8,6 +8,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
+from dvc.utils.hydra import apply_overrides
 from fixtures.repository import tracked
 from fixtures.tiny_training import changed
 
@@ -79,6 +80,15 @@ def resolved(name: str) -> Params:
         assert text.count(" # ") > 100, "the comments are lost"
         assert as_dvc_writes(text) == text, "`dvc exp run -S` would change more than a line"
         return load_params(path)
+
+
+@pytest.mark.parametrize("name", ["moving_shapes_shortcut", "losh_sgmg_refer_youtube_vos"])
+def test_an_experiment_changes_only_the_line_of_its_parameter(name, tmp_path):
+    use_recipe(name, RECIPES, path := tmp_path / "params.yaml")
+    before = path.read_text().splitlines()
+    apply_overrides(path, ["train.seed=7"])
+    changed = {*before} ^ {*path.read_text().splitlines()}
+    assert [line.split()[0] for line in changed] == ["seed:", "seed:"]
 
 
 def as_written(params: Params) -> dict[str, Any]:

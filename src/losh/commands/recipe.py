@@ -76,13 +76,15 @@ def use_recipe(
     """
     from dvc.utils.serialize import dumps_yaml
 
+    from losh.core.params.write import as_dvc_writes
+
     document = read_recipe(DEFAULT, folder)
     values, changes = _with_defaults(read_recipe(name, folder), name)
     if changes:
         print(f"note: recipe {name} has an earlier format ({'; '.join(changes)})", file=sys.stderr)
     if name != DEFAULT:
         merge(document, values)
-    text = dumps_yaml(document)
+    text = as_dvc_writes(dumps_yaml(document))
     check_params(parse_yaml(text), f"recipe {name}")
     saved = ""
     if params.exists() and not _is_a_recipe(params, folder):

@@ -155,9 +155,9 @@ class TrainParams(Section):
     """The training."""
 
     start_from: str | None = None
-    """Model file or checkpoint to start from. embedded: our small SgMg, if the model has its sizes;
-    null: none. A zero-shot name (losh_sam2, grounded_sam2, sam3, clipseg) skips training, and so
-    does a folder or zip of another method's masks, which are then scored. Published: a pretraining
+    """Initial weights, or a model or masks to score. A model file or checkpoint; embedded: our
+    small SgMg, if the model has its sizes; null: none. A zero-shot name (losh_sam2, grounded_sam2,
+    sam3, clipseg) skips training, and so do another method's masks. Published: a pretraining
     (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
     """Layers that take no weights from start_from. Give prefixes of their names. Published:

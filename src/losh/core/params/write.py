@@ -46,7 +46,7 @@ def generated(params_yaml: str) -> dict[Path, str]:
     copy, quick = parse_yaml_for_update(text, "params.yaml"), read_yaml(ROOT / QUICK)
     del quick["base"]
     _restore(copy, parse_yaml_for_update(read_text(ROOT / COPY), str(COPY)), quick)
-    return {PARAMS: text, COPY: dumps_yaml(copy), TABLE: _table(sections)}
+    return {PARAMS: text, COPY: as_dvc_writes(dumps_yaml(copy)), TABLE: _table(sections)}
 
 
 def _restore(document: Any, earlier: Any, changes: dict[str, Any]) -> None:
@@ -60,7 +60,18 @@ def _restore(document: Any, earlier: Any, changes: dict[str, Any]) -> None:
 
 def as_dvc_writes(text: str) -> str:
     """Return YAML as `dvc exp run -S` writes it, so that a changed value changes one line."""
-    return dumps_yaml(parse_yaml_for_update(text, "params.yaml"))
+    document = parse_yaml_for_update(text, "params.yaml")
+    _plain_lists(document)
+    return dumps_yaml(document)
+
+
+def _plain_lists(section: Any) -> None:
+    """Drop the style of all lists, as DVC does: it writes one item per line."""
+    for key, value in section.items():
+        if isinstance(value, dict):
+            _plain_lists(value)
+        elif isinstance(value, list):
+            section[key] = json.loads(json.dumps(value))
 
 
 def _sections(params: Params) -> Iterator[Described]:
@@ -97,6 +108,7 @@ def _with_comments(document: Any, sections: list[Described]) -> str:
             parts = [meaning.partition(". ")[0], published and f"Published: {published}"]
             comments[f"{key}.{name}"] = ". ".join(part for part in parts if part)
     _drop_comments(document)
+    _plain_lists(document)
     lines, path = [HEADER], [""]
     for line in dumps_yaml(document).splitlines():
         found = KEY.match(line)
