@@ -7,10 +7,16 @@
 plots:
   - loss.total:
       x: step
-      y:
-        metrics/train/plots/steps/loss/total.tsv: total
-      y_label: loss.total
-      title: Training loss (loss.total)
+      y: {metrics/train/plots/steps/loss/total.tsv: total}
+  - loss.dice:
+      x: step
+      y: {metrics/train/plots/steps/loss/dice.tsv: dice}
+  - loss.intersection:
+      x: step
+      y: {metrics/train/plots/steps/loss/intersection.tsv: intersection}
+  - loss.consistency:
+      x: step
+      y: {metrics/train/plots/steps/loss/consistency.tsv: consistency}
   - validation.mean_iou:
       x: step
       y:

@@ -12,6 +12,7 @@ from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import ROOT, tiny_params
 
 from losh.train import monitor, training
+from losh.train.curves import write_curves, write_step_curves
 from losh.train.monitor import Monitor
 
 
@@ -58,6 +59,14 @@ def test_a_resumed_training_has_whole_curves_and_a_line_per_epoch(
     assert sum(x for _, x in whole[3:]) / 3 == pytest.approx(summary["loss"]["total"], abs=1e-3)
     lines = re.findall(r"^epoch (\d): loss.total .* left$", capsys.readouterr().out, re.M)
     assert lines == ["1", "2"]
+
+
+def test_every_curve_of_dvc_yaml_is_written_also_without_its_loss(tmp_path):
+    plots = str(yaml.safe_load((ROOT / "dvc.yaml").read_text())["plots"])
+    write_curves([{"loss/total": 1.0}], tmp_path)
+    write_step_curves([{"step": 1, "count": 1, "loss/total": 1.0}], tmp_path)
+    named = re.findall(r"metrics/train/(\S+\.tsv)", plots)
+    assert len(named) > 2 and [name for name in named if not (tmp_path / name).is_file()] == []
 
 
 @pytest.mark.integration

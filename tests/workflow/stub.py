@@ -89,6 +89,7 @@ if name == "train":
         path = Path(f"metrics/train/plots/metrics/{curve}.tsv")
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(f"step\t{path.stem}\n1\t{value}\n2\t{value}\n")
-    (path := Path("metrics/train/plots/steps/loss/total.tsv")).parent.mkdir(parents=True)
-    path.write_text(f"step\ttotal\n1\t{value}\n2\t{value}\n")
+    (steps := Path("metrics/train/plots/steps/loss")).mkdir(parents=True)
+    for loss in ("total", "dice", "intersection", "consistency"):
+        (steps / f"{loss}.tsv").write_text(f"step\t{loss}\n1\t{value}\n2\t{value}\n")
     Path("metrics/train/curves.png").write_bytes(b"\x89PNG")

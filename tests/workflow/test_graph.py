@@ -43,6 +43,11 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Project:
 MS = "moving_shapes"
 
 
+def test_the_table_of_experiments_begins_with_the_main_scores(project):
+    columns = project.dvc("exp", "show", "--csv").split(",")
+    assert columns[columns.index("parent") + 1].startswith("metrics/main/")
+
+
 @pytest.mark.parametrize(
     ("key", "value", "expected"),
     [

@@ -12,7 +12,8 @@ if TYPE_CHECKING:
     from dvclive import Live
 
 PLOTTED = ("loss/total", "validation/mean_iou")
-"""The curves that dvc.yaml names."""
+"""The curves by epoch that a dvc.yaml may name."""
+_PLOTTED_BY_STEP = ("loss/total", "loss/dice", "loss/intersection", "loss/consistency")
 BY_STEP = "plots/steps"
 """The folder, in metrics/train, of the losses by step."""
 Curves = dict[str, list[tuple[float, float]]]
@@ -56,7 +57,7 @@ def write_step_curves(sums: list[dict[str, float]], out: Path) -> Curves:
         for name in filter(is_of_last_layer, sorted(point.keys() - {"step", "count"})):
             curves.setdefault(name, []).append((point["step"], point[name] / point["count"]))
     shutil.rmtree(out / BY_STEP, ignore_errors=True)  # a Slurm job runs without DVC's removal
-    for name in {"loss/total", *curves}:  # `dvc plots` needs the total
+    for name in {*_PLOTTED_BY_STEP, *curves}:  # `dvc plots` fails at a missing one
         rows = "".join(f"{step}\t{value:.6g}\n" for step, value in curves.get(name, []))
         with atomic_write(path := out / BY_STEP / f"{name}.tsv") as part:
             part.write_text(f"step\t{path.stem}\n{rows}", encoding="utf-8")
