@@ -18,6 +18,8 @@ def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
     monkeypatch.setenv("HF_HUB_OFFLINE", "1")
     said = call(root, sys.executable, "-m", "dvc", "repro")
     assert "moving_shapes_pretrain" in said
+    for stage in yaml.safe_load((root / "dvc.yaml").read_text())["stages"]:
+        assert f"\n{stage}: " in said, "each stage says what it did"
     loss = json.loads((root / "metrics/train.json").read_text())["loss"]
     assert loss["intersection"] > 0 and loss["consistency"] > 0
     assert json.loads((root / "metrics/eval/moving_shapes.json").read_text())["mean_iou"] > 0.1

@@ -124,6 +124,7 @@ def _extract(
             index[table] = read_json(path, f"dvc repro download@{reader.name}")
     write_json(out / "index.json", index)
     gather_output(out, items)
+    print(f"extract_frames: wrote the frames and masks of {len(rows)} videos to {out}")
     return index
 
 

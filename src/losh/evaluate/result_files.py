@@ -54,6 +54,7 @@ def write_result(
     summary = rounded(scores)
     write_json(metrics / "eval" / f"{name}.json", summary)
     write_json(metrics / "main" / f"{name}.json", main_scores(name, summary))
+    print(f"evaluate: wrote the scores of {len(overlaps)} samples to {metrics}/eval/{name}.json")
     for mark in marks_of(summary):
         print(f"note: the scores of {name} {mark}")
     return summary

@@ -134,6 +134,7 @@ def _run_training(
     if folder.code_changes:
         summary["code_changes"] = folder.code_changes
     write_json(metrics / "train.json", summary)
+    print(f"train: wrote the model of epoch {state.best_epoch} to {out}/model.safetensors")
     return summary
 
 

@@ -223,6 +223,7 @@ def _generate(
     report = validate(reader, "names")
     report.expected = {"train videos": params.train_videos, "test videos": params.test_videos}
     dataset = {"media": "embedded"} | report.as_json()
+    print(f"download: generated {params.train_videos} training and {params.test_videos} test clips")
     return _write(out, reader, [video for video, _ in report.videos], dataset, report.text(), trial)
 
 

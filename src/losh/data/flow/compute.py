@@ -163,6 +163,8 @@ def _compute(
         index["neighbours"] = params.neighbours
     write_json(out / "index.json", index)
     gather_output(out, items)
+    if tasks:
+        print(f"compute_flow: wrote the optical flow of {len(tasks)} training videos to {out}")
     return index
 
 
