@@ -4,6 +4,7 @@ import os
 import shlex
 import subprocess
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from losh.core.runtime.files import project_folder
@@ -38,6 +39,18 @@ def untracked_files(*paths: str, ignored: bool = False) -> list[str]:
     options = ["--others", "--exclude-standard", "-z", *(["--ignored"] if ignored else [])]
     listed = git(project_folder(), "--literal-pathspecs", "ls-files", *options, "--", *paths)
     return (listed or "").split("\0")[:-1]
+
+
+def show_edit_to_git(file: Path) -> None:
+    """In an experiment, make sure that git notices what `-S` has changed in this file.
+
+    DVC resets and edits the file within a second, and git compares only seconds and sizes. After a
+    failed `-S train.seed=1`, `git status` would be clean and `git checkout` would keep the value.
+    """
+    if "DVC_EXP_BASELINE_REV" in os.environ:
+        with suppress(OSError):
+            status = file.stat()
+            os.utime(file, (status.st_atime, status.st_mtime + 1))
 
 
 def require_tracked(names: Iterable[str]) -> None:

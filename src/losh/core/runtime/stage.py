@@ -34,7 +34,7 @@ from losh.core.runtime.dvc_files import (
     written_entry,
 )
 from losh.core.runtime.files import fingerprint, project_folder, read_json, write_json
-from losh.core.runtime.git import require_tracked
+from losh.core.runtime.git import require_tracked, show_edit_to_git
 from losh.core.runtime.layout import PARAMS, SCRATCH, SOURCE
 from losh.core.runtime.machine import core_count, keep_freed_memory
 from losh.core.runtime.progress import listening
@@ -76,6 +76,7 @@ def run_stage(work: Callable[[Params], object]) -> None:
 def running_stage() -> Iterator[Params]:
     """Run the block as a stage, with its errors and records; yield params.yaml's parameters."""
     keep_freed_memory()
+    show_edit_to_git(PARAMS)
     try:
         with one_line_errors(), way_back(_stage_name()):
             values = read_yaml(PARAMS)
