@@ -22,6 +22,7 @@ from losh.train.inputs import load_train_samples
 from losh.train.trainer import Trainer
 
 BRIEF = {"train__epochs": 1, "train__steps_per_epoch": 2, "train__validation_fraction": 0.0}
+BRIEF["train__precision"] = "fp32"  # with AMX, bf16 rounds by the size of the micro-batch
 
 
 @pytest.fixture(autouse=True)
@@ -60,7 +61,7 @@ def test_the_fastest_setting_that_fits_is_taken(wanted, needs, tiny_data, tmp_pa
     with pretend_gpu("cuda", 1.02 * peak):
         summary = run(tmp_path, tiny_data)
     assert summary == forced == json.loads((tmp_path / "metrics/train.json").read_text())
-    assert summary["loss"] == pytest.approx(needs[1, False][1]["loss"], rel=1e-2)
+    assert summary["loss"] == pytest.approx(needs[1, False][1]["loss"], rel=1e-3)
     said = capsys.readouterr().out
     assert f"4 clip(s) per process and step, in micro-batches of {wanted[0]} clip(s)" in said
     assert "memory ran out" not in said, "the trial must find it, not a step"
