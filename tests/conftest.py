@@ -16,6 +16,13 @@ import pytest
 os.environ.setdefault("OMP_NUM_THREADS", "1")
 os.environ.setdefault("LOSH_PROCESSES", "1")
 
+from losh.core.runtime.machine import keep_freed_memory
+from losh.core.runtime.startup import tune_process
+
+# As in a stage: fewer garbage collections and page faults.
+tune_process()
+keep_freed_memory()
+
 from fixtures.repository import WHOLE_PARAMS
 from fixtures.small_models import save_untrained
 from fixtures.tiny_training import prepare
@@ -41,6 +48,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
     gc.freeze()  # else each full collection walks through all the libraries and tests
+
+
+def pytest_unconfigure() -> None:
+    gc.unfreeze()  # else Triton reports its frozen objects as leaks
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -40,7 +40,7 @@ def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hub:
 
 
 def test_a_model_travels_by_its_name(hub, untrained, tmp_path, monkeypatch):
-    params = Path("params.yaml").read_text().replace("[moving_shapes]", "[shapes]")
+    params = Path("params.yaml").read_text().replace("- moving_shapes", "- shapes")
     monkeypatch.chdir(tmp_path)
     DEFAULT_MODEL.parent.mkdir(parents=True)
     shutil.copy(untrained, DEFAULT_MODEL)

@@ -101,7 +101,7 @@ def test_the_main_scores_have_a_file_of_their_own(scored: Path) -> None:
 
 def test_summary_shows_interval_and_kinds(scored: Path, capsys, monkeypatch) -> None:
     metrics = json.loads((scored / "metrics" / "eval" / "shapes.json").read_text())
-    params = Path("params.yaml").read_text().replace("[moving_shapes]", "[shapes]")
+    params = Path("params.yaml").read_text().replace("- moving_shapes", "- shapes")
     monkeypatch.chdir(scored)
     Path("params.yaml").write_text(params.replace("  moving_shapes:", "  shapes:", 1))
     Path("metrics/eval/other.json").write_text("{}")  # of an earlier params.yaml

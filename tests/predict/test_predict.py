@@ -140,7 +140,7 @@ def test_a_mistake_is_one_line_and_leaves_nothing(here, changes, named):
 
 @pytest.mark.integration
 def test_ctrl_c_leaves_nothing(here, tmp_path):
-    clip = write_clip(tmp_path / "in.mp4", [picture(64, 96, t) for t in range(200)], sound="aac")
+    clip = write_clip(tmp_path / "in.mp4", [picture(64, 96, t) for t in range(400)], sound="aac")
     out = tmp_path / "out"
     out.mkdir()
     command = ["predict", str(clip), *RED, "-o", str(out / "o.mp4"), "--model", str(MODEL)]

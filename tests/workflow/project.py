@@ -31,7 +31,7 @@ class Project:
     """A small git and DVC repository with the real dvc.yaml and params.yaml."""
 
     def __init__(self, root: Path) -> None:
-        self.root, self.environment = root, environment()
+        self.root, self.environment = root, environment(forked=True)
         for name in ("dvc.yaml", ".dvcignore", ".gitignore"):
             shutil.copy(ROOT / name, root / name)
         shutil.copy(WHOLE_PARAMS, root / "params.yaml")

@@ -21,7 +21,7 @@ name = Path(__file__).stem
 dataset = sys.argv[1] if len(sys.argv) > 1 else ""
 
 
-params = yaml.safe_load(Path("params.yaml").read_text())
+params = yaml.load(Path("params.yaml").read_text(), yaml.CSafeLoader)
 
 
 def fill(text: str) -> str:
@@ -30,7 +30,7 @@ def fill(text: str) -> str:
 
 if name == "train" and params["train"]["seed"] == 13:
     sys.exit("error: a training that fails")
-stage = yaml.safe_load(Path("dvc.yaml").read_text())["stages"][name]
+stage = yaml.load(Path("dvc.yaml").read_text(), yaml.CSafeLoader)["stages"][name]
 stage = stage.get("do", stage)
 digest = hashlib.sha256()
 # The further parameters of train_data are for dvc.lock alone.

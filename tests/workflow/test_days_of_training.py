@@ -116,6 +116,7 @@ def test_no_flow_pair_and_no_saved_step_is_computed_twice(tmp_path, monkeypatch)
             (root / n).read_bytes() for n in ("data/model/model.safetensors", "metrics/train.json")
         ]
 
+    call(root, *REPRO, "train_data")
     saved, computed = train_and_kill_a_rank(root), flow()
     pull_harmless_edits(root)
     said = call(root, *REPRO, "train")

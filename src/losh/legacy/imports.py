@@ -21,6 +21,7 @@ def _table(name: str) -> dict[str, Any]:
     return tomllib.loads(Path(__file__).with_name(name).read_text(encoding="utf-8"))
 
 
+@cache
 def current_name(module: str) -> str:
     """Return today's name of a module whose package may have moved; both without `losh.`."""
     for old, new in _table("packages.toml").items():
