@@ -14,10 +14,10 @@ from losh.train.criterion import Counts, Criterion, TrainingStep
 
 
 class ClipTask(Task):
-    """See Task."""
+    """Pads loaded clips into micro-batches; `step` runs the model and the criterion on one."""
 
     micro_batch: int | None = None
-    """The most clips of a part; None: see `micro_batches`."""
+    """The most clips of a micro-batch; None: see `micro_batches`."""
 
     def __init__(self, model: LoSh, texts: TextCache, params: TrainParams) -> None:
         self.model, self.texts = model, texts

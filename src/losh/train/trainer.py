@@ -1,4 +1,8 @@
-"""The training loop: rates, accumulation, mixed precision, exact resume."""
+"""The steps of one epoch: learning rates, accumulation, mixed precision, exact resume.
+
+`Trainer.run_epoch` loads each batch, and `Trainer._step` runs forward, backward and the optimiser.
+For clips, the forward pass with its losses is `TrainingStep.forward` in criterion.py.
+"""
 
 import contextlib
 import math
@@ -280,9 +284,9 @@ class Trainer:
         """
         self.model.train()
         progress = self.progress
-        orders = list(self.batches.epoch(progress.epoch, progress.step))
+        requests = list(self.batches.epoch(progress.epoch, progress.step))
         steps = self.params.epochs * self.batches.steps
-        with contextlib.closing(load_batches(self.dataset, orders, self.device)) as batches:
+        with contextlib.closing(load_batches(self.dataset, requests, self.device)) as batches:
             for batch in batches:
                 factor = rate_factor(self._global_step, progress.epoch, steps, self.params)
                 for group in self.optimizer.param_groups:
