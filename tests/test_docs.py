@@ -7,12 +7,14 @@ import json
 import re
 import runpy
 from collections import Counter
+from functools import partial
 from importlib import import_module
 from pathlib import Path
+from statistics import mean
 
 import pytest
 import yaml
-from fixtures.repository import WHOLE_PARAMS, tracked
+from fixtures.repository import WHOLE_PARAMS, git, tracked
 
 from losh.data.datasets import published
 
@@ -144,6 +146,24 @@ def test_the_readme_quotes_the_recorded_scores():
     rows = {run["row"]: run for run in runs if run["seed"] == "0" and not run["changes"]}
     for key in ("map_all_queries", "mean_iou", "overall_iou"):
         assert f".{key} {rows['all'][key]} {rows['base'][key]} " in text
+    scores = json.loads(git("show", ":./metrics/eval/moving_shapes.json"))
+    row = "{mean_iou:.3f} {overall_iou:.3f}".format_map
+    for name, part in {"after training": scores, "before training": scores["untrained"]}.items():
+        assert f"{name} {row(part)} {part['map_all_queries']:.3f}" in text
+    assert f"named colour {row(scores['trivial']['random_object_of_named_colour'])}" in text
+    column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
+    losh, base = (column("ablation.csv", "mean_iou", row=r, changes="") for r in ("all", "base"))
+    assert f"gains {mean(losh) - mean(base):.2f} mean IoU" in text
+    best_base = max(column("ablation.csv", "mean_iou", row="base", seed="0"))
+    assert f"only {losh[0] - best_base:.2f} behind" in text
+    masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
+    absent, there = (
+        masked(nouns="COCO's classes", there="no"),
+        masked(nouns="other nouns", there="yes"),
+    )
+    assert (
+        f"in {100 * mean(absent):.0f} % of cases. It misses {100 - 100 * mean(there):.0f} %" in text
+    )
     names = "nuclei", "larynx"
     nuclei, larynx = (json.loads(recorded(f"own_clips/{name}.json")) for name in names)
     same_pictures = nuclei["untrained"]["test"]

@@ -59,19 +59,24 @@ def column(name: str, key: str, **where: str) -> list[float]:
 
 def commands() -> str:
     """List each command of `losh`, with its arguments and options."""
-    return "\n\n".join(_help("losh", typer.main.get_command(app)))
+    return "\n\n".join(_help("losh", typer.main.get_command(app), {}))
 
 
-def _help(name: str, command: Any) -> Iterator[str]:
+def _help(name: str, command: Any, listed: dict[str, list[tuple[str, str]]]) -> Iterator[str]:
     if hasattr(command, "commands"):
         for word, inner in command.commands.items():
             if not inner.hidden:
-                yield from _help(f"{name} {word}", inner)
+                yield from _help(f"{name} {word}", inner, listed)
         return
     yield f"## {name}\n\n" + " ".join(command.help.partition("\n\n")[0].split())
     records = (option.get_help_record(typer.Context(command)) for option in command.params)
-    if rows := [[f"`{typed}`", meaning] for typed, meaning in filter(None, records)]:
-        yield table("argument | meaning", rows)
+    rows = [(f"`{typed}`", meaning) for typed, meaning in filter(None, records)]
+    listed[name] = rows
+    shared = [row for row in rows if name == "losh demo" and row in listed["losh predict"]]
+    if rows:
+        yield table("argument | meaning", (row for row in rows if row not in shared))
+    if shared:
+        yield f"As in `losh predict`: {', '.join(typed for typed, _ in shared)}."
 
 
 def recipes() -> str:

@@ -30,7 +30,13 @@ MEASURES = [
     *("own_before", "own_after", "other_before", "other_after"),
     *("changed", "changed_reworded", "follows"),
 ]
-"""docs/reference/upgrading.md defines them."""
+"""The keys of metrics/probe.json.
+
+own_*, other_*: IoU with the sentence's object, and with the one whose action was swapped in.
+changed, changed_reworded: 1 - IoU between the first mask and that after the swap, or after
+    rewording the same action.
+follows: share of masks that fit the other object better after the swap.
+"""
 Swaps = list[tuple[Sample, str, Swap]]
 """Samples, each with its kind and its swap."""
 

@@ -165,7 +165,7 @@ def _table(sections: list[Described]) -> str:
         ("`datasets.NAME`, pairs of JHMDB's clips", PairsParams, None),
         ("`datasets.NAME`, a folder of your own", FolderParams, None),
     ]
-    pages = [ABOUT]
+    pages, listed = [ABOUT], dict[str, set[str]]()
     for title, model, values in [named[0], *others, *named[1:]]:
         rows = []
         for name, field in model.model_fields.items():
@@ -173,8 +173,14 @@ def _table(sections: list[Described]) -> str:
                 meaning, allowed, published = (_cell(text) for text in _described(model, name))
                 default = _default(field, values, name)
                 rows.append(f"|`{name}`|{default}|{allowed}|{meaning}|{published}|")
+        summary, listed[title] = _summary(model), set(rows)
+        # SgMg shares most rows with ReferFormer.
+        if "sgmg" in title and (parent := title.replace("sgmg", "referformer")) in listed:
+            same = [row.split("|")[1] for row in rows if row in listed[parent]]
+            rows = [row for row in rows if row not in listed[parent]]
+            summary += f" As in {parent}: {', '.join(same)}."
         head = ["|key|default|values|meaning|published|", "|-|-|-|-|-|"]
-        pages.append("\n".join([f"## {title}\n\n{_summary(model)}\n", *head, *rows, ""]))
+        pages.append("\n".join([f"## {title}\n\n{summary}\n", *head, *rows, ""]))
     meaning, allowed, _ = _described(Params, "trial")
     pages.append(f"## `trial`\n\n{meaning}. {allowed}.\n")
     return "\n".join(pages)
