@@ -38,12 +38,15 @@ def _graph(theirs: str, ours: str) -> str:
         _keep_additions(graph["stages"].get(name, {}), stage)
         _update(graph["stages"], name, stage)
     plots = graph.setdefault("plots", [])
+    place = len(plots)  # a new plot follows the one that it follows in our file
     for plot in new.get("plots", []):
         same = [i for i, one in enumerate(plots) if isinstance(one, dict) and {*one} == {*plot}]
         if same:
-            plots[same[0]] = plot
+            place = same[0]
+            plots[place] = plot
         else:
-            plots.append(plot)
+            plots.insert(place, plot)
+        place += 1
     text = io.StringIO()
     yaml.dump(graph, text)
     return text.getvalue()
