@@ -113,7 +113,7 @@ def test_an_experiment_holds_a_new_file_or_names_it(root, options):
     (root / "src/losh/train/draft.py").write_text("UNUSED = 1\n")
     swap(root / CRITERION, "import mylab\n", "import mylab\nimport losh.train.my_loss\n")
     command = "exp", "run", *options, "-n", f"new{len(options)}", "check"
-    assert "`git add src/losh/train/my_loss.py`" in dvc(root, *command, fails=True)
+    assert dvc(root, *command, fails=True).count("`git add src/losh/train/my_loss.py`") == 1
     call(root, "git", "add", "src/losh/train/my_loss.py")
     dvc(root, *command)
     saved = call(root, "git", "for-each-ref", f"refs/exps/*/*/new{len(options)}").split()[0]

@@ -67,7 +67,8 @@ def check_gpus() -> Iterator[Row]:
         differences = []
         params = _prepare(batch_size=max(BATCH_SIZE, count))
         start = time.monotonic()
-        compute_flow(DATA / "frames" / NAME, DATA / "flow" / NAME, params.flow)
+        with contextlib.redirect_stdout(io.StringIO()):
+            compute_flow(DATA / "frames" / NAME, DATA / "flow" / NAME, params.flow)
         yield f"flow {gpus[0].type}", f"{time.monotonic() - start:.1f} s"
         with contextlib.redirect_stdout(io.StringIO()):
             describe_train_data([NAME], DATA / "train_data.json", DATA)

@@ -54,7 +54,7 @@ def _lacks_new_code(error: Exception) -> UserError | None:
         for path in new
         if path.stem in words or (path.parent.name in words and not path.parent.exists())
     ]
-    if not named:
+    if not named or "`git add" in str(error):
         return None
     return UserError(
         str(error), f"An experiment has only tracked files: `git add {shlex.join(named)}`"
