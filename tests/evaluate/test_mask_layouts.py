@@ -115,6 +115,9 @@ def test_run_lengths_score_as_their_pictures():
         Path("results.json").write_text(json.dumps(results))
         with one_line_error("results.json", words):
             scores("results.json")
+    Path("results.json").write_text(json.dumps(results)[:-9])
+    with one_line_error("results.json", "not valid JSON"):
+        scores("results.json")
 
 
 def test_a_missing_frame_scores_as_an_empty_one():

@@ -31,6 +31,8 @@ def read_run_lengths(path: Path) -> dict[str, Any]:
                 for stem, code in zip(dict.fromkeys(stems), masks, strict=True):
                     if code is not None:
                         codes[f"{video}/{expression}/{stem}.png"] = code
+    except json.JSONDecodeError as error:
+        raise UserError(f"{path} is not valid JSON ({error})", "Write it with json.dump") from None
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
         codes = {}
     if not codes:
@@ -50,7 +52,8 @@ def decode_run_lengths(code: Any, size: tuple[int, int], name: str) -> np.ndarra
         (height, width), counts = code["size"], code["counts"]
         if (height, width) != tuple(size):
             raise UserError(
-                f"{name} is {width} x {height} px, but its annotation is {size[1]} x {size[0]}",
+                f"{name} is {width!r} x {height!r} px, "
+                f"but its annotation is {size[1]} x {size[0]}",
                 "Save the masks at the annotation's size",
             )
         if isinstance(counts, list):
