@@ -87,3 +87,20 @@ def test_scores_that_only_another_processor_changed_are_not_compared(tmp_path):
     compares(0.4, "a")
     commit(root, "ours")
     assert not compares(0.401, "a") and compares(0.401, "b")
+
+
+def test_later_commits_of_code_that_no_stage_runs_are_no_change(tmp_path):
+    root = repository(tmp_path)
+
+    def page(epochs, code):
+        deps = [{"path": "data/code/x.json", "md5": code}]
+        put(root / "dvc.lock", json.dumps({"stages": {"x": {"deps": deps}}}))
+        return run(root, 0.4, epochs)
+
+    page(3, "a")
+    commit(root, "the run")
+    put(root / "src/later.py", "X = 1")
+    commit(root, "code")
+    put(root / "src/mine.py", "X = 1")
+    assert "later.py" not in page(4, "a") and "mine.py" in page(4, "a")
+    assert "later.py" in page(4, "b")

@@ -14,7 +14,7 @@ from losh.evaluate.main_scores import GIVEN, SUBSET, main_keys, marks_of
 from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
 from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
-from losh.evaluate.report.provenance import Provenance, changed_code
+from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import (
     KINDS,
     ORACLE,
@@ -248,7 +248,7 @@ def dataset_section(
         confounders=confounders,
         marks=marks_of(scores),
         given=scores.get(GIVEN, ""),
-        changed_code=changed_code(earlier.commit, root=places.root) if earlier else [],
+        changed_code=earlier.changed_code(places.root) if earlier else [],
         upper_bounds=upper_bounds,
     )
 

@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from losh.core.runtime.git import git, text_at
-from losh.evaluate.report.provenance import Provenance
+from losh.evaluate.report.provenance import Provenance, changed_code
 from losh.evaluate.report.scores import changed_params
 
 LOOKED_AT = 50
@@ -52,6 +52,12 @@ class Earlier:
     def label(self) -> str:
         """Heading of these scores: a chosen run may be a later one."""
         return "other" if self.chosen else "earlier"
+
+    def changed_code(self, root: Path) -> list[str]:
+        """Return the source files that differ now; only uncommitted ones if the same code ran."""
+        then = Provenance(self.commit, root).code()
+        is_same = then and not self.chosen and then == Provenance(None, root).code()
+        return changed_code("HEAD" if is_same else self.commit, root=root)
 
 
 def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earlier | None:

@@ -75,6 +75,11 @@ class Provenance:
             if name != "report"
         }
 
+    def code(self) -> list[dict[str, Any]]:
+        """Return the records of all code that the stages before the report ran."""
+        deps = (dep for _, _, of_stage in self.inputs().values() for dep in of_stage)
+        return [dep for dep in deps if dep["path"].startswith((CODE, "src", "stages"))]
+
     def _faults(self, stage: str, dataset: str, seen: set[str]) -> Iterator[str]:
         """Yield what has changed since this stage, or one before it, last ran."""
         seen.add(stage)
