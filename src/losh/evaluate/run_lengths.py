@@ -52,8 +52,7 @@ def decode_run_lengths(code: Any, size: tuple[int, int], name: str) -> np.ndarra
         (height, width), counts = code["size"], code["counts"]
         if (height, width) != tuple(size):
             raise UserError(
-                f"{name} is {width!r} x {height!r} px, "
-                f"but its annotation is {size[1]} x {size[0]}",
+                f"{name} is {width!r} x {height!r} px, but its annotation is {size[1]} x {size[0]}",
                 "Save the masks at the annotation's size",
             )
         if isinstance(counts, list):
