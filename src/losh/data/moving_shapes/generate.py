@@ -1,7 +1,7 @@
 """Write the MovingShapes dataset, in A2D-Sentences' layout."""
 
 import io
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -43,10 +43,11 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
     In test clips objects may always share an action, and as many expressions are misleading as
     plain.
     """
+    mix = Mix(params.ambiguous, params.misleading, False, params.colour_words, params.recoloured)
     if split == "test":
-        return Mix(params.ambiguous, (1 - params.ambiguous) / 2)
+        return replace(mix, misleading=(1 - params.ambiguous) / 2)
     draw = np.random.default_rng((clip_seed(params.seed, split, index), 4)).random()
-    return Mix(params.ambiguous, params.misleading, bool(draw < params.training_actions))
+    return replace(mix, distinct_motions=bool(draw < params.training_actions))
 
 
 def generate(params: MovingShapesParams, out: Path) -> None:

@@ -39,6 +39,10 @@ class Mix:
     distinct_motions: bool = False
     """Whether no two objects move alike, and every expression names its object's motion: a
     shortcut, since the motion alone then finds the object."""
+    colour_words: bool = True
+    """Whether expressions name colours."""
+    recoloured: float = 0.0
+    """Probability that an object looks like an earlier one but for its colour."""
 
 
 USUAL = Mix()
@@ -86,9 +90,9 @@ def describe_scene(
     kinds[: 2 * twins] = ["ambiguous"] * 2 * twins
     while True:
         scene = sample_scene(
-            rng, seed, num_frames, height, width, twins, mix.distinct_motions, count
+            rng, seed, num_frames, height, width, twins, mix.distinct_motions, count, mix.recoloured
         )
-        described = _describe(rng, scene, kinds, mix.distinct_motions)
+        described = _describe(rng, scene, kinds, mix)
         # A scene whose twins nothing distinguishes is drawn again.
         distinct = sum(d.kind == "ambiguous" for d in described) == 2 * twins
         if len(described) >= 2 and distinct:
@@ -105,7 +109,7 @@ def sample_expressions(seed: int, count: int) -> list[str]:
 
 
 def _describe(
-    rng: np.random.Generator, scene: Scene, kinds: list[str], names_motion: bool
+    rng: np.random.Generator, scene: Scene, kinds: list[str], mix: Mix
 ) -> list[Described]:
     """Draw an expression of each kind, each for another object; ambiguous ones for the twins."""
     twins = [s for s in scene.shapes if sum(s.look == other.look for other in scene.shapes) > 1]
@@ -115,12 +119,12 @@ def _describe(
     for kind in kinds:
         left = twins if kind == "ambiguous" else others
         if left:
-            described.append(_express(rng, scene, left.pop(), kind, names_motion))
+            described.append(_express(rng, scene, left.pop(), kind, mix))
     return [expression for expression in described if expression is not None]
 
 
 def _express(
-    rng: np.random.Generator, scene: Scene, shape: Shape, wish: str, names_motion: bool
+    rng: np.random.Generator, scene: Scene, shape: Shape, wish: str, mix: Mix
 ) -> Described | None:
     """Return an expression for one object; None if no meaning names it alone."""
     true = [
@@ -131,7 +135,7 @@ def _express(
     ]
     for kind in (wish, "plain"):
         for _ in range(TRIES):
-            meaning = _sample_meaning(rng, scene, shape, kind, true, names_motion)
+            meaning = _sample_meaning(rng, scene, shape, kind, true, mix)
             if (
                 meaning is not None
                 and kind_of(scene, meaning) == kind
@@ -160,15 +164,15 @@ def _sample_meaning(
     shape: Shape,
     kind: str,
     true: list[tuple[str, Shape]],
-    names_motion: bool,
+    mix: Mix,
 ) -> Meaning | None:
     """Draw something to say of an object; it may be true of others too."""
     says_motion, says_place, says_relation = rng.random(3) < CHANCES[kind]
-    says_motion |= names_motion
+    says_motion |= mix.distinct_motions
     if kind == "ambiguous" and not (says_motion or says_place or says_relation):
         return None
-    noun = _sample_noun(rng, shape, colour=1.0, size=0.55, texture=0.55)
-    relation = _sample_relation(rng, scene, shape, true) if says_relation else None
+    noun = _sample_noun(rng, shape, 1.0 if mix.colour_words else 0.0, size=0.55, texture=0.55)
+    relation = _sample_relation(rng, scene, shape, true, mix) if says_relation else None
     motion = None
     if relation is not None and relation.anchor_motion:
         pass  # one action a sentence: a second one would leave open whose it is
@@ -185,7 +189,7 @@ def _sample_meaning(
 
 
 def _sample_relation(
-    rng: np.random.Generator, scene: Scene, shape: Shape, true: list[tuple[str, Shape]]
+    rng: np.random.Generator, scene: Scene, shape: Shape, true: list[tuple[str, Shape]], mix: Mix
 ) -> Relation | None:
     """Draw a true relation of the object to an anchor that the words identify, or None."""
     kinds = sorted({kind for kind, _ in true})
@@ -196,7 +200,7 @@ def _sample_relation(
     anchors = [s for k, s in true if k == kind]
     anchor = anchors[int(rng.integers(len(anchors)))]
     says_motion = kind != "past" and anchor.look != shape.look and rng.random() < 0.35
-    noun = _sample_noun(rng, anchor, colour=0.8, size=0.35, texture=0.25)
+    noun = _sample_noun(rng, anchor, 0.8 if mix.colour_words else 0.0, size=0.35, texture=0.25)
     relation = Relation(kind, noun, anchor.motion.kind if says_motion else None)
     return relation if anchors_of(scene, relation) == [anchor] else None
 
