@@ -14,8 +14,8 @@ from losh.core.runtime.stopping import stop_quietly
 stop_quietly()  # before the imports that take seconds
 
 from losh.core.runtime.stage import dataset_stage, scratch_of
-from losh.masking.trained_head.untrained import find_for
+from losh.data.candidates import write_candidates
 
 if __name__ == "__main__":
     with dataset_stage() as (params, name):
-        find_for(name, params, scratch=scratch_of(params))
+        write_candidates(name, params, scratch_of(params))

@@ -82,7 +82,7 @@ def test_a_model_files_cost_grows_with_its_input(base, cost, tmp_path):
 
 def test_a_file_without_a_network_has_no_cost(cost, capsys):
     with pytest.raises(SystemExit, match="1"):
-        cost(ROOT / "src/losh/masking/candidates/embedded_chooser.safetensors")
+        cost(ROOT / "src/losh/video_tool/candidates/embedded_chooser.safetensors")
     assert "holds no network" in capsys.readouterr().err
 
 

@@ -11,17 +11,34 @@ import pytest
 
 PACKAGE = Path(__file__).parents[1] / "src" / "losh"
 LAYERS = [
-    *("errors", "core", "short_text", "networks", "data", "bases", "masking"),
-    *("train", "evaluate", "predict", "commands", "cli"),
+    *("errors", "core", "short_text", "networks", "data", "bases", "inference"),
+    *("train", "evaluate", "video_tool", "commands", "cli"),
 ]
 """From the ground up, as in docs/design.md. `legacy` adapts all of them, and is in none."""
 LEVELS = {name: level for level, name in enumerate(LAYERS)}
-NAMES_ONLY = {
-    "masking/zero_shot/__init__.py",
-    "bases/__init__.py",
-    "data/datasets/published/__init__.py",
-}
+NAMES_ONLY = {"bases/__init__.py", "data/datasets/published/__init__.py"}
 """They list what parameters may name and import no network, so any layer may read them."""
+CROSSINGS = {
+    "commands/check.py": {"zero_shot/find.py"},  # a trained chooser
+    "commands/models.py": {"candidates/trained.py"},  # zero_shot.chooser
+    "data/candidates.py": {"trained_head/untrained.py"},  # a zero-shot model, train.fallback
+    "evaluate/evaluation.py": {
+        "evaluate/boxes.py",  # model.base: objects
+        "evaluate/subjects.py",  # train.fallback
+    },
+    "evaluate/video_scorer.py": {"evaluate/outcomes.py"},  # a zero-shot model
+    "inference/factory.py": {
+        "refined.py",  # evaluate.refine
+        "zero_shot/find.py",  # a zero-shot model
+        *("trained_head/model.py", "trained_head/subjects.py"),  # train.fallback
+    },
+    "train/features/compute.py": {"features/scenes.py"},  # model.base: objects
+    "train/inputs.py": {"trained_head/subjects.py"},  # train.fallback
+    "train/training.py": {"trained_head/training.py"},  # train.fallback
+}
+"""A file of the workflow -> what its functions import of video_tool/, if parameters ask for it."""
+IN_STAGES = ("video_tool/evaluate/", "video_tool/features/", "video_tool/trained_head/training.py")
+"""The tool's parts of the stages. Its other files need neither `train` nor `evaluate`."""
 FILES = {path.relative_to(PACKAGE).as_posix(): path for path in PACKAGE.rglob("*.py")}
 
 
@@ -34,12 +51,14 @@ def file_of(module):
     return next((file for file in (f"{stem}.py", f"{stem}/__init__.py") if file in FILES), None)
 
 
-def imports(file, for_types=False):
-    """Yield what a file imports of the package, also in functions: (module, its file or None)."""
-    for node in ast.walk(ast.parse(FILES[file].read_text())):
-        if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
-            node.body = node.body if for_types else []
-        elif isinstance(node, ast.Import):
+def imports(file, at_once=False):
+    """Yield what a file imports of the package: (module, its file or None).
+
+    With `at_once`, imports in functions and for types are left out.
+    """
+    tree = ast.parse(FILES[file].read_text())
+    for node in tree.body if at_once else ast.walk(tree):
+        if isinstance(node, ast.Import):
             yield from ((a.name, file_of(a.name)) for a in node.names if a.name.startswith("losh."))
         elif isinstance(node, ast.ImportFrom) and (node.module or "").split(".")[0] == "losh":
             for alias in node.names:
@@ -58,17 +77,43 @@ def test_no_import_runs_upwards():
         for file in FILES
         for _, other in imports(file)
         if other and other not in NAMES_ONLY
+        if other.removeprefix("video_tool/") not in CROSSINGS.get(file, ())
         if LEVELS.get(room(other), 0) > LEVELS.get(room(file), len(LAYERS))
-        or (room(file) == "predict" and room(other) in ("train", "evaluate"))
     }
     assert not upward
 
 
-@pytest.mark.parametrize("start", ["masking/segmenters/segmenter.py", "predict/inverse.py"])
+def imports_of_the_tool(**options):
+    """Return file of the workflow -> what it imports of video_tool/. Entry points serve both."""
+    found = {}
+    for file in FILES:
+        if room(file) not in ("video_tool", "cli", "__init__", "legacy"):
+            for _, other in imports(file, **options):
+                if other and room(other) == "video_tool":
+                    found.setdefault(file, set()).add(other.removeprefix("video_tool/"))
+    return found
+
+
+def test_the_workflow_imports_the_tool_only_in_the_named_functions():
+    assert imports_of_the_tool() == CROSSINGS
+    assert not imports_of_the_tool(at_once=True)
+
+
+def test_the_tool_masks_a_video_without_train_and_evaluate():
+    assert not {
+        (file, other)
+        for file in FILES
+        if room(file) == "video_tool" and not file.startswith(IN_STAGES)
+        for _, other in imports(file)
+        if other and (room(other) in ("train", "evaluate") or other.startswith(IN_STAGES))
+    }
+
+
+@pytest.mark.parametrize("start", ["inference/segmenter.py", "video_tool/predict/inverse.py"])
 def test_no_import_leads_back_even_for_a_type(start):
     reached, waiting = set(), [start]
     while waiting:
-        found = {other for _, other in imports(waiting.pop(), for_types=True) if other}
+        found = {other for _, other in imports(waiting.pop()) if other}
         waiting += found - reached
         reached |= found
     assert start not in reached
@@ -93,11 +138,28 @@ def test_an_earlier_path_gives_the_same_module_and_runs():
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0
 
 
+@pytest.mark.parametrize(
+    ("package", "name", "new"),
+    [
+        ("masking", "inference", "inference"),
+        ("masking", "tracking", "video_tool.tracking"),
+        ("masking.segmenters", "refined", "video_tool.refined"),
+        ("pretrained", "prompts", "video_tool.pretrained.prompts"),
+        ("commands", "import_masks", "video_tool.commands.import_masks"),
+    ],
+)
+def test_a_package_that_was_split_still_gives_its_modules(package, name, new):
+    found = getattr(__import__(f"losh.{package}", fromlist=[name]), name)
+    assert found is import_module(f"losh.{new}")
+
+
 def test_no_code_imports_a_module_that_has_moved():
     assert not {(file, name) for file in FILES for name, other in imports(file) if not other}
 
 
-@pytest.mark.parametrize("module", ["losh.predict.predict", "losh.masking.zero_shot.find"])
+@pytest.mark.parametrize(
+    "module", ["losh.video_tool.predict.predict", "losh.video_tool.zero_shot.find"]
+)
 def test_what_may_end_early_imports_no_network_library(module):
     code = f"import sys, {module}; sys.exit('torch' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0

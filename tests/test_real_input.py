@@ -18,8 +18,8 @@ from losh.core.params import PublishedParams, ZeroShotParams
 from losh.data.flow.raft import FlowEstimator
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.masking.zero_shot.find import find_candidates
-from losh.predict.clips import open_clip
+from losh.video_tool.predict.clips import open_clip
+from losh.video_tool.zero_shot.find import find_candidates
 
 CLIP = SHARED / "real_clip_judo"
 CASES, DAVIS = SHARED / "field_cases", SHARED / "refer_davis17_mini"

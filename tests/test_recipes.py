@@ -18,7 +18,7 @@ from losh.core.params import Params, check_params, load_params, parse_yaml
 from losh.core.params.write import as_dvc_writes
 from losh.errors import UserError
 from losh.evaluate.report.scores import flat
-from losh.predict.settings import READY_MODEL, Settings
+from losh.video_tool.predict.settings import READY_MODEL, Settings
 
 ROOT = Path(__file__).parents[1]
 RECIPES = ROOT / "recipes"

@@ -113,9 +113,10 @@ def is_on(mask: np.ndarray, box: list[float]) -> bool:
 
 def measure(model: Any, case: Case) -> dict[str, Any]:
     """Run one case; scoring its masks does not count as time."""
+    from losh.predict.clips import open_clip
+
     from losh import Prompt
     from losh.evaluate.davis import j_and_f
-    from losh.predict.clips import open_clip
 
     path, boxes = Path(case["clip"]), {}
     if "track" in case:
@@ -155,8 +156,9 @@ def measure(model: Any, case: Case) -> dict[str, Any]:
 
 def work(section: dict[str, str]) -> None:
     """Answer each case on stdin with a line of JSON."""
-    import losh
     from losh.predict.clips import open_clip
+
+    import losh
 
     # As `losh predict` does; by the path that earlier releases have too.
     import_module("losh.runtime.machine").keep_freed_memory()

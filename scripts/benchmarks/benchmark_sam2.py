@@ -20,12 +20,12 @@ from losh.core.media.decoding import encode_mask
 from losh.core.media.masks import box_of
 from losh.core.params import ZeroShotParams
 from losh.evaluate.davis import j_and_f
-from losh.masking.candidates.candidate import FoundObject
-from losh.masking.tracking.track import track
-from losh.networks.pretrained.prompts import Prompt
-from losh.networks.pretrained.sam2 import load_sam2
 from losh.networks.pretrained.weights import find_weights
-from losh.predict.clips import ArrayClip
+from losh.video_tool.candidates.candidate import FoundObject
+from losh.video_tool.predict.clips import ArrayClip
+from losh.video_tool.pretrained.prompts import Prompt
+from losh.video_tool.pretrained.sam2 import load_sam2
+from losh.video_tool.tracking.track import track
 
 
 def main(frames: Path, masks: Path, count: int = 16, step: int = 1) -> None:

@@ -22,8 +22,8 @@ from torch.utils.flop_counter import FlopCounterMode
 from losh.core.media.resizing import InputSize
 from losh.core.runtime.machine import pick_device
 from losh.errors import UserError, friendly
-from losh.masking.inference.predictor import Predictor
-from losh.masking.inference.text_cache import TextCache
+from losh.inference.predictor import Predictor
+from losh.inference.text_cache import TextCache
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.losh.checkpoint import load_model, read_model_file
 from losh.networks.losh.frozen_text import FrozenText

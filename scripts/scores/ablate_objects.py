@@ -31,9 +31,9 @@ from losh.core.runtime.code import TOOL
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
-from losh.evaluate.boxes import BoxScorer
 from losh.networks.pretrained.weights import find_weights
 from losh.train.training import train
+from losh.video_tool.evaluate.boxes import BoxScorer
 
 ROWS = {
     "base": ((), None),

@@ -27,7 +27,7 @@ from losh.core.runtime.stage import SCRATCH
 from losh.data.datasets.published.jhmdb_sentences import PERSON, Reader, part_of, source_of
 from losh.data.flow.compute import write_fields
 from losh.errors import UserError, friendly
-from losh.masking.inference.predictor import Predictor
+from losh.inference.predictor import Predictor
 from losh.networks.losh.structures import FrameSizes
 
 HELD_OUT = "held_out"

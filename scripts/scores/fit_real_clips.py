@@ -36,7 +36,7 @@ from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import build_samples, group_samples, read_expressions
 from losh.data.datasets.published.refer_davis17 import Reader
 from losh.errors import UserError, friendly
-from losh.masking.inference.predictor import Predictor
+from losh.inference.predictor import Predictor
 from losh.networks.losh.cross_attention import ShortAttention
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import FrameSizes

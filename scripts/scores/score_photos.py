@@ -32,8 +32,8 @@ from losh.data.sampling import draw
 from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded
-from losh.masking.candidates.trained import chooser_file
-from losh.predict.settings import WORD
+from losh.video_tool.candidates.trained import chooser_file
+from losh.video_tool.predict.settings import WORD
 
 Sentences = list[tuple[str, Box]]
 """Each with its object's box, in shares of the photo's width and height."""

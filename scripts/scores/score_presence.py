@@ -21,7 +21,7 @@ from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import Progress
 from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.errors import UserError, friendly
-from losh.predict.clips import open_clip
+from losh.video_tool.predict.clips import open_clip
 
 CASES = Path(__file__).parents[2] / "metrics/real_video/losh_sam2_presence.csv"
 

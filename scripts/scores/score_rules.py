@@ -19,11 +19,11 @@ from losh.core.runtime.files import quoted, read_json
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.evaluate.annotated_frames import Queries, average_precision
-from losh.masking.candidates.candidate import FoundObject
-from losh.masking.candidates.rules import CUES, choose
-from losh.masking.candidates.stored import read_candidates
-from losh.masking.inference.overlap import a2d_scores, areas_of, iou
-from losh.masking.segmenters.segmenter import frame_of
+from losh.inference.overlap import a2d_scores, areas_of, iou
+from losh.inference.segmenter import frame_of
+from losh.video_tool.candidates.candidate import FoundObject
+from losh.video_tool.candidates.rules import CUES, choose
+from losh.video_tool.candidates.stored import read_candidates
 
 
 def main(dataset: str, data: Path = Path("data")) -> None:

@@ -26,10 +26,10 @@ from losh.bases.objects.network import ChooserNetwork
 from losh.bases.objects.scenes import area
 from losh.bases.objects.words import WordVectors
 from losh.core.runtime.files import write_json
-from losh.masking.candidates.trained import EMBEDDED
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.shorten import shorten
 from losh.short_text.wording import heading_of, is_still
+from losh.video_tool.candidates.trained import EMBEDDED
 
 SPEED = 15.0
 """There is no optical flow, so a box that crosses the frame stands for this speed."""

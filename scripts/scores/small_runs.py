@@ -15,7 +15,7 @@ from losh.data.download.prepare import download
 from losh.data.flow.compute import compute_flow
 from losh.data.frames import extract_frames
 from losh.data.train_data import describe_train_data
-from losh.masking.inference.predictor import Predictor, TextCache
+from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import build_model, load_model
 from losh.networks.losh.losh import LoSh
 from losh.short_text.parse import parse_text

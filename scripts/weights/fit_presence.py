@@ -24,7 +24,7 @@ from losh.bases.objects.presence import Evidence
 from losh.core.media.decoding import read_image
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, friendly
-from losh.predict.clips import open_clip
+from losh.video_tool.predict.clips import open_clip
 
 CASES = Path(__file__).with_name("presence_cases.csv")
 CASE, EVIDENCE = ["picture", "sentence", "present"], list(Evidence._fields)

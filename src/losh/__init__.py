@@ -10,21 +10,21 @@ from typing import TYPE_CHECKING, Any
 from losh.legacy.imports import keep_old_paths
 
 if TYPE_CHECKING:
-    from losh.networks.pretrained.prompts import Prompt
-    from losh.predict.masked import Instance, MaskedFrame
-    from losh.predict.model import Model, load
-    from losh.predict.settings import Settings
+    from losh.video_tool.predict.masked import Instance, MaskedFrame
+    from losh.video_tool.predict.model import Model, load
+    from losh.video_tool.predict.settings import Settings
+    from losh.video_tool.pretrained.prompts import Prompt
 
 __version__ = "0.8.0"
 __all__ = ["Instance", "MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 
 _PLACES = {
-    "Instance": "losh.predict.masked",
-    "MaskedFrame": "losh.predict.masked",
-    "Model": "losh.predict.model",
-    "Prompt": "losh.networks.pretrained.prompts",
-    "Settings": "losh.predict.settings",
-    "load": "losh.predict.model",
+    "Instance": "losh.video_tool.predict.masked",
+    "MaskedFrame": "losh.video_tool.predict.masked",
+    "Model": "losh.video_tool.predict.model",
+    "Prompt": "losh.video_tool.pretrained.prompts",
+    "Settings": "losh.video_tool.predict.settings",
+    "load": "losh.video_tool.predict.model",
 }
 
 keep_old_paths()

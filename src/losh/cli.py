@@ -17,11 +17,12 @@ import typer
 from losh.commands import repeat_options, require_repository
 from losh.commands.ablation.app import app as ablation
 from losh.commands.grouped_help import GroupedHelp, show_all
+from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.startup import tune_process
 from losh.errors import UserError, friendly, reason
 from losh.legacy.commands import app as earlier_commands
-from losh.predict import settings
-from losh.predict.settings import DEFAULT_MODEL, Settings, check_model_file
+from losh.video_tool.predict import settings
+from losh.video_tool.predict.settings import Settings, check_model_file
 
 app = typer.Typer(
     help="Referring video object segmentation; the workflow itself runs with `dvc repro`.",
@@ -281,10 +282,10 @@ def predict(
         option = "--chooser" if chooser else "--key-frames"
         raise UserError(f"{option} is for losh_sam2, not for {model}", "Leave one of them out")
     model = settings.READY_MODEL if zero_shot else model
-    from losh.commands.predict import run_predict
-    from losh.predict.corrections import parse_corrections
-    from losh.predict.outputs import OutputPaths
-    from losh.predict.predict import Request
+    from losh.video_tool.commands.predict import run_predict
+    from losh.video_tool.predict.corrections import parse_corrections
+    from losh.video_tool.predict.outputs import OutputPaths
+    from losh.video_tool.predict.predict import Request
 
     texts, shorts = _as_typed(sentences), _as_typed(short) or None
     corrections = parse_corrections(len(texts), pick or (), box or (), point or (), exclude or ())
@@ -340,7 +341,7 @@ def demo(
     chosen = Settings(rule, threshold, chunk, mode, refine, quality=quality)
     model = model or settings.default_model()
     check_model_file(model)
-    from losh.commands.demo.server import serve
+    from losh.video_tool.demo.server import serve
 
     serve(model, chosen, host, port, not no_browser, max_megabytes, max_seconds, max_side)
 
@@ -395,7 +396,7 @@ def import_masks(
     ] = "",
 ) -> None:
     """Turn an annotation tool's masks, or label images, into a folder of your own data."""
-    from losh.commands.import_masks import import_masks as run
+    from losh.video_tool.commands.import_masks import import_masks as run
 
     (name,) = _as_typed([class_name.strip()])
     for note in run(
@@ -416,8 +417,8 @@ def flow(
     out: Annotated[Path, Out],
 ) -> None:
     """Show a clip's optical flow (RAFT) as a video."""
-    from losh.commands.flow import show_flow
     from losh.core.params import load_params
+    from losh.video_tool.commands.flow import show_flow
 
     show_flow(clip, out, load_params().flow)
 
@@ -441,7 +442,7 @@ def short_text(
 @app.command()
 def parse(sentences: list[str]) -> None:
     """Show how a model of your own clips reads sentences."""
-    from losh.masking.sentences.unread import understood
+    from losh.video_tool.sentences.unread import understood
 
     for sentence in _as_typed(sentences):
         print(sentence, *str(understood(sentence)).splitlines(), sep="\n  ")

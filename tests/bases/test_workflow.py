@@ -23,12 +23,12 @@ from losh.core.params import Params, check_params
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.masking.inference.predictor import Predictor, TextCache
-from losh.masking.inference.tracker import WholeVideoTracker
+from losh.inference.predictor import Predictor, TextCache
+from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.checkpoint import load_model
-from losh.predict.clips import ArrayClip
 from losh.train.trainer import make_optimizer
 from losh.train.training import train
+from losh.video_tool.predict.clips import ArrayClip
 
 TOY = {
     "d_model": 16,
@@ -144,13 +144,13 @@ def test_a_base_without_its_section_is_refused() -> None:
 
 
 USERS_OF_THE_CHOOSER = {
-    "evaluate/boxes.py",
-    "masking/candidates/scene.py",
-    "masking/candidates/trained.py",
+    "video_tool/evaluate/boxes.py",
+    "video_tool/candidates/scene.py",
+    "video_tool/candidates/trained.py",
     "legacy/plain_words.py",
     "legacy/choosing.py",
-    "masking/zero_shot/model.py",
-    "train/features/scenes.py",
+    "video_tool/zero_shot/model.py",
+    "video_tool/features/scenes.py",
 }
 """The base `objects` is also the chooser of losh_sam2, and has its own cache and scores."""
 

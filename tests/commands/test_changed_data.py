@@ -21,8 +21,8 @@ from losh.core.runtime import digests
 from losh.data.download import download, prepare
 from losh.data.flow import compute as flow
 from losh.data.frames import extract_frames
-from losh.masking.zero_shot import find
 from losh.networks.pretrained.weights import Weights
+from losh.video_tool.zero_shot import find
 
 OWN, DAVIS = {"kind": "folder"}, {"kind": "refer_davis17"}
 SOURCE, RAW = Path("data/sources/mine"), Path("data/raw/mine")

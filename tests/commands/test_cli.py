@@ -5,8 +5,8 @@ import subprocess
 import sys
 
 import pytest
-from predict.made_clips import picture, write_clip
 from typer.main import get_command
+from video_tool.predict.made_clips import picture, write_clip
 
 from losh.cli import app, main
 

@@ -10,7 +10,7 @@ from huggingface_hub import ModelCard
 import losh
 from losh.cli import main
 from losh.errors import UserError
-from losh.predict.settings import DEFAULT_MODEL
+from losh.video_tool.predict.settings import DEFAULT_MODEL
 
 
 class Hub:

@@ -5,7 +5,7 @@ import numpy as np
 from losh.core.media.masks import encode_mask
 from losh.core.media.stores import Annotation
 from losh.evaluate.instances import InstanceCounts
-from losh.masking.candidates.candidate import Candidate, FoundObject
+from losh.video_tool.candidates.candidate import Candidate, FoundObject
 
 
 def span(start, end, zoom=1):

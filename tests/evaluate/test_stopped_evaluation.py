@@ -10,7 +10,7 @@ from fixtures.scored_datasets import OUT, outputs, score, take_dataset
 from losh.core.runtime import cache_key
 from losh.evaluate import evaluation
 from losh.evaluate.finished import FinishedParts
-from losh.masking.inference.predictor import Predictor
+from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import load_model, save_model
 
 pytestmark = pytest.mark.integration

@@ -13,11 +13,11 @@ import yaml
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.releases.record_stages import DATA, candidate_scores, light_outputs
 from fixtures.tiny_training import ROOT
+from losh.masking.candidates.stored import read_candidates, write_candidates
 from safetensors.torch import load_file
 
 from losh.cli import main
 from losh.commands import project
-from losh.masking.candidates.stored import read_candidates, write_candidates
 from losh.networks.pretrained.frozen.store import FeatureStore
 from losh.networks.pretrained.frozen.text import TextTower
 from losh.networks.pretrained.frozen.vision import FrameEncoders

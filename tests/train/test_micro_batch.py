@@ -16,7 +16,7 @@ from losh.core.media.resizing import InputSize
 from losh.core.runtime.distributed import launch
 from losh.data.clips.augmentation import AugmentedClips, draw_transform
 from losh.data.clips.samples import group_samples
-from losh.masking.inference.predictor import Predictor
+from losh.inference.predictor import Predictor
 from losh.train import micro_batch, training
 from losh.train.inputs import load_train_samples
 from losh.train.trainer import Trainer

@@ -10,7 +10,7 @@ import pytest
 from dvc.repo import Repo
 from project import Project
 
-from losh.masking.zero_shot import MODELS
+from losh.core.params.zero_shot_models import MODELS
 
 pytestmark = pytest.mark.integration
 

@@ -19,12 +19,9 @@ from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED
 
 BASES = ("mttr", "referformer", "sgmg")
-TOOL = (
-    *("bases/objects/", "masking/candidates/", "masking/trained_head/", "masking/tracking/"),
-    *("masking/zero_shot/", "networks/pretrained/sam2.py", "predict/", "short_text/things.py"),
-)
-SCHEMA = {"bases/objects/parameters.py", "masking/zero_shot/__init__.py"}
-"""Every stage checks the whole of params.yaml, with the section objects and the models' names."""
+TOOL = ("video_tool/", "bases/objects/", "short_text/things.py")
+SCHEMA = {"bases/objects/parameters.py"}
+"""Every stage checks the whole of params.yaml, with the section objects."""
 RUN = """
 import json, sys
 from pathlib import Path
@@ -78,19 +75,23 @@ def edit(monkeypatch, name):
 @pytest.mark.parametrize(
     ("changes", "file", "stages"),
     [
-        ({}, "masking/tracking/follower.py", set()),
-        ({"evaluate__refine": "sam2"}, "masking/tracking/follower.py", {"evaluate"}),
-        ({"train__start_from": "sam3", "train__epochs": 0}, "evaluate/outcomes.py", {"evaluate"}),
+        ({}, "video_tool/tracking/follower.py", set()),
+        ({"evaluate__refine": "sam2"}, "video_tool/tracking/follower.py", {"evaluate"}),
+        (
+            {"train__start_from": "sam3", "train__epochs": 0},
+            "video_tool/evaluate/outcomes.py",
+            {"evaluate"},
+        ),
         (
             {"train__start_from": "given.safetensors", "train__epochs": 0},
             "bases/objects/network.py",
             {"evaluate"},
         ),
-        ({"model__base": "objects"}, "masking/candidates/rules.py", {"evaluate"}),
+        ({"model__base": "objects"}, "video_tool/candidates/rules.py", {"evaluate"}),
         ({"train__fallback": "losh_sam2"}, "bases/objects/network.py", {"train", "evaluate"}),
         (
             {"train__fallback": "losh_sam2"},
-            "masking/trained_head/subjects.py",
+            "video_tool/trained_head/subjects.py",
             {"train", "evaluate"},
         ),
     ],
@@ -147,7 +148,7 @@ ALLOWED = {
         *(f"bases/{name}/" for name in (*BASES, "deformable")),
         *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
         "data/sampling.py",  # chooses the held-out videos
-        *(f"masking/inference/{n}.py" for n in ("cached", "overlap", "predictor", "text_cache")),
+        *(f"inference/{n}.py" for n in ("cached", "overlap", "predictor", "text_cache")),
         *("networks/backbones/", "networks/losh/"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
         *(f"short_text/{name}.py" for name in ("colours", "sides", "words")),

@@ -47,7 +47,7 @@ SHORTENED = {
     ),
     # Other recipes fetch gigabytes and train for hours.
     r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
-    # It serves until it is stopped; tests/commands/demo does that.
+    # It serves until it is stopped; tests/video_tool/demo does that.
     r"^losh demo.*": r"\g<0> --help",
 }
 

@@ -17,7 +17,7 @@ from losh.core.params import load_params
 from losh.core.runtime.distributed import start
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
-from losh.masking.inference.predictor import Predictor, TextCache
+from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import model_from, read_model_file
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.training import validate

@@ -57,7 +57,7 @@ def test_an_edit_of_them_or_of_what_they_import_reruns_their_stages(project):
     for file, stages in {
         "datasets/published/mine.py": {"download@tiny", "extract_frames@tiny"},
         "bases/toy/network.py": {"train", "evaluate@tiny"},
-        "masking/tracking/cuts.py": {"train", "evaluate@tiny"},
+        "video_tool/tracking/cuts.py": {"train", "evaluate@tiny"},
     }.items():
         with (project.root / "src/losh" / file).open("a") as opened:
             opened.write("EDITED = 1\n")

@@ -83,7 +83,7 @@ def test_a2d_protocol_scores(project, name):
 
 
 def test_refer_youtube_vos_gives_a_submission_and_local_scores(project):
-    """tests/predict/test_predict.py compares each mask of a submission."""
+    """tests/video_tool/predict/test_predict.py compares each mask of a submission."""
     scores = metrics(project, "refer_youtube_vos")
     assert {"j", "f", "j_and_f"} <= set(scores) and scores["samples"] > 0
     assert (project / "data/evaluate/refer_youtube_vos/submission.zip").is_file()

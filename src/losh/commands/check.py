@@ -84,7 +84,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         raise UserError(f"OpenCV {problem}")
     refuse_links(out.parent)
     if trained_chooser(params) or params.caches_scenes:
-        from losh.masking.zero_shot.find import refuse_part_of_text  # imports OpenCV
+        from losh.video_tool.zero_shot.find import refuse_part_of_text  # imports OpenCV
 
         refuse_part_of_text(params.evaluate.candidates)
     named = list(named_files(params))

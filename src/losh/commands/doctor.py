@@ -12,6 +12,7 @@ import yaml
 from losh import __version__
 from losh.commands import is_repository
 from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
+from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.machine import (
     asked_device,
     check_device,
@@ -21,7 +22,6 @@ from losh.core.runtime.machine import (
     pick_device,
 )
 from losh.errors import UserError
-from losh.predict.settings import DEFAULT_MODEL
 
 SHOWN = ("torch", "torchvision", "transformers", "ptlflow", "spacy", "av", "dvc")
 CONFLICT = "\n<<<<<<< "

@@ -31,8 +31,8 @@ from losh.data.flow.compute import compute_flow
 from losh.data.frames import extract_frames
 from losh.data.train_data import describe_train_data
 from losh.errors import UserError
-from losh.masking.inference.predictor import Predictor
-from losh.masking.inference.text_cache import TextCache
+from losh.inference.predictor import Predictor
+from losh.inference.text_cache import TextCache
 from losh.networks.losh.checkpoint import load_model
 from losh.train import trainer
 from losh.train.training import train

@@ -11,13 +11,13 @@ from typing import Any
 from safetensors import SafetensorError, safe_open
 
 from losh.core.params import Params
+from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.cache_key import StageCode
 from losh.core.runtime.code import TOOL
 from losh.core.runtime.dvc_files import STAGES
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
-from losh.masking.zero_shot import MODELS
 from losh.networks.losh.header import CHOOSES_FOR, TOKENIZER, config_in, is_zero_shot_file
 from losh.train.features.plan import SCENE_NETWORKS
 
@@ -72,7 +72,7 @@ def loaded_models(params: Params) -> Iterator[NamedModel]:
         if params.model.backbone.checkpoint == "timm" and (name := _timm_name(params)):
             yield NamedModel("model.backbone.name", name, "train")
     if chooser := trained_chooser(params):
-        from losh.masking.candidates.trained import chooser_file  # imports the networks
+        from losh.video_tool.candidates.trained import chooser_file  # imports the networks
 
         if chooser.startswith(PREFIX):
             yield NamedModel("zero_shot.chooser", chooser, "find_candidates")

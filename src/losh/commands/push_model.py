@@ -10,13 +10,13 @@ from huggingface_hub.errors import HTTPError
 from losh.commands.summary import recorded_scores
 from losh.core.runtime.files import link
 from losh.core.runtime.hub import MODEL
+from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, first_line
 from losh.evaluate.main_scores import VARIANT
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import numbers
-from losh.masking.segmenters.network import describe_training
+from losh.inference.network import describe_training
 from losh.networks.losh.checkpoint import read_model_file
-from losh.predict.settings import DEFAULT_MODEL
 
 TEXT = """---
 {about}

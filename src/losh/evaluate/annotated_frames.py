@@ -26,8 +26,8 @@ from losh.evaluate.finished import Part
 from losh.evaluate.mask_files import MaskNames, mask_png
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
 from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle, ShownMask, encode
-from losh.masking.inference.overlap import Areas, a2d_scores, areas_of, iou
-from losh.masking.segmenters.segmenter import Predictions, SamplePrediction, SampleSet, frame_of
+from losh.inference.overlap import Areas, a2d_scores, areas_of, iou
+from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, frame_of
 
 MODEL = "LoSh"
 MAX_DETECTIONS = 100  # an image; pycocotools' own limit for AP

@@ -14,7 +14,7 @@ import pandas as pd
 
 from losh.core.runtime.spreadsheets import unescaped
 from losh.evaluate.oracles import GROUPS, OUTCOMES
-from losh.masking.inference.overlap import iou
+from losh.inference.overlap import iou
 
 DRAWS = 10_000
 SEED = 0

@@ -23,11 +23,11 @@ from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
-from losh.masking.inference.interface import Tracker
-from losh.masking.inference.overlap import areas_of, iou
-from losh.masking.inference.shorter_chunks import within_memory
-from losh.masking.segmenters.network import JOINT as JOINT
-from losh.masking.segmenters.segmenter import SampleSet
+from losh.inference.interface import Tracker
+from losh.inference.network import JOINT as JOINT
+from losh.inference.overlap import areas_of, iou
+from losh.inference.segmenter import SampleSet
+from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import size_of
 
 STRIPS = 9

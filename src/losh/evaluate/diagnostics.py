@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from losh.evaluate.setup import ExpressionRow
-from losh.masking.inference.overlap import areas_of, iou
+from losh.inference.overlap import areas_of, iou
 
 
 def is_right_object(mask: np.ndarray, truths: dict[str, np.ndarray], instance: str) -> bool | None:

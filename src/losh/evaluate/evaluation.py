@@ -41,8 +41,8 @@ from losh.evaluate.setup import DIGITS as DIGITS
 from losh.evaluate.setup import EvaluationSetup, Result
 from losh.evaluate.subset import marked
 from losh.evaluate.untrained import score_untrained
-from losh.masking.segmenters.factory import Options, make_segmenter
-from losh.masking.segmenters.segmenter import Segmenter
+from losh.inference.factory import Options, make_segmenter
+from losh.inference.segmenter import Segmenter
 from losh.networks.losh.checkpoint import read_model_file
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, FINE_TUNED, GIVEN_MASKS
 
@@ -185,7 +185,7 @@ def _score_given_masks(data: EvaluationSetup, request: _Request) -> _Scored:
 
 def _score_boxes(data: EvaluationSetup, request: _Request) -> _Scored:
     """Score a chooser by the boxes that it picks among cached detections."""
-    from losh.evaluate.boxes import evaluate_boxes  # imports the detectors
+    from losh.video_tool.evaluate.boxes import evaluate_boxes  # imports the detectors
 
     if not data.processes.is_main:  # one process needs only seconds
         return data, Result()
@@ -197,7 +197,7 @@ def _score_boxes(data: EvaluationSetup, request: _Request) -> _Scored:
 
 def _score_with_fallback(data: EvaluationSetup, request: _Request) -> _Scored:
     """Score a model of `train.fallback` and, if asked, its fallback alone."""
-    from losh.evaluate.subjects import evaluate_with_fallback  # imports the chooser
+    from losh.video_tool.evaluate.subjects import evaluate_with_fallback  # imports the chooser
 
     setup = replace(data, model=_segmenter(data, request, request.model))
     expressions = _expressions(data, request)

@@ -15,7 +15,7 @@ from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.evaluate.mask_files import LAYOUT, MaskFiles, MaskNames
 from losh.evaluate.mask_layout import MaskLayout, expression_key
-from losh.masking.segmenters.segmenter import (
+from losh.inference.segmenter import (
     Predictions,
     SamplePrediction,
     SampleSet,

@@ -18,7 +18,7 @@ from scipy.sparse.csgraph import maximum_bipartite_matching
 
 from losh.core.media.masks import Rle, area, encode_mask, share_within, union
 from losh.core.media.stores import Annotation, FrameStore
-from losh.masking.inference.interface import TrackedObject
+from losh.inference.interface import TrackedObject
 
 MATCH = 0.5
 """The IoU above which two objects are the same."""

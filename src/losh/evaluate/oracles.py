@@ -21,7 +21,7 @@ from losh.data.moving_shapes.truth import (
     is_true_of,
     read_truth,
 )
-from losh.masking.inference.overlap import areas_of, iou
+from losh.inference.overlap import areas_of, iou
 
 GROUPS: dict[str, tuple[str, ...]] = {
     "looks": ("plain", "misleading"),
@@ -33,7 +33,7 @@ GROUPS: dict[str, tuple[str, ...]] = {
 }
 """Group that is scored -> the kinds of sample in it (`kind_of_sample`)."""
 OUTCOMES = ("good", "no_candidate", "wrong_choice", "poor_outline", "lost")
-"""The kinds of a sentence on a whole video, by what became of it (`losh.evaluate.outcomes`)."""
+"""The kinds of a sentence on a whole video, by what became of it (the tool's `outcomes`)."""
 SINGLE_FRAME = "best_single_frame_guess"
 SEED = 0
 

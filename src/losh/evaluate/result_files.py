@@ -17,7 +17,7 @@ from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
 from losh.evaluate.main_scores import GAPS, LOWERED, SUBSET, VARIANT, main_scores, marks_of
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
-from losh.masking.inference.cached import UncachedSize
+from losh.inference.cached import UncachedSize
 
 
 def write_result(

@@ -17,10 +17,10 @@ from losh.core.runtime.distributed import Processes
 from losh.data.clips.samples import Sample
 from losh.evaluate.finished import FinishedParts
 from losh.evaluate.given_masks import GivenMasks
-from losh.masking.inference.interface import Tracker
-from losh.masking.inference.predictor import Predictor
-from losh.masking.segmenters.network import NetworkSegmenter
-from losh.masking.segmenters.segmenter import Segmenter
+from losh.inference.interface import Tracker
+from losh.inference.network import NetworkSegmenter
+from losh.inference.predictor import Predictor
+from losh.inference.segmenter import Segmenter
 
 Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str or bytes}."""

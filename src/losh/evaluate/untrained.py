@@ -15,7 +15,7 @@ from losh.core.runtime.files import read_json, resolve_in_repo, sha256_of, write
 from losh.core.runtime.stage import keep_newest
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle
-from losh.masking.segmenters.segmenter import Segmenter
+from losh.inference.segmenter import Segmenter
 
 KEPT = 8
 """Results that stay in scratch/evaluate: the newest."""

@@ -26,13 +26,13 @@ from losh.evaluate.setup import (
     ShownMask,
     encode,
 )
-from losh.masking.inference.interface import TrackedObject, Tracker
-from losh.masking.inference.overlap import Overlap
-from losh.masking.inference.shorter_chunks import within_memory
+from losh.inference.interface import TrackedObject, Tracker
+from losh.inference.overlap import Overlap
+from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import size_of
 
 if TYPE_CHECKING:
-    from losh.evaluate.outcomes import FirstOutlines
+    from losh.video_tool.evaluate.outcomes import FirstOutlines
 
 
 @runtime_checkable
@@ -215,7 +215,7 @@ class _OneVideo:
         sentences = [(track.row.text, track.row.short_text) for track in tracks]
         if not (self.scorer.explains and isinstance(tracker, _Choosing)):
             return tracker.start(video, sentences)
-        from losh.evaluate.outcomes import FirstOutlines  # imports the candidates
+        from losh.video_tool.evaluate.outcomes import FirstOutlines  # imports the candidates
 
         choices = tracker.choices(video, sentences)
         for track, choice in zip(tracks, choices, strict=True):

@@ -25,7 +25,7 @@ from losh.evaluate.setup import (
     Result,
 )
 from losh.evaluate.video_scorer import VideoScorer
-from losh.masking.inference.overlap import Overlap
+from losh.inference.overlap import Overlap
 
 IN_TIME = ("t_iou", "v_iou")
 """Scores of when an object is found (Long-RVOS)."""

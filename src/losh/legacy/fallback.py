@@ -8,9 +8,9 @@ import cv2
 import numpy as np
 
 from losh.data.clips.samples import Sample, group_samples
-from losh.masking.trained_head.subjects import Pair
-from losh.masking.trained_head.targets import Ids, PhraseTarget
-from losh.masking.trained_head.words import Embed
+from losh.video_tool.trained_head.subjects import Pair
+from losh.video_tool.trained_head.targets import Ids, PhraseTarget
+from losh.video_tool.trained_head.words import Embed
 
 FOREIGN = ""
 SIDES = {"left": (0, -1), "right": (0, 1), "top": (1, -1), "bottom": (1, 1)}

@@ -26,7 +26,7 @@ def current_name(module: str) -> str:
     """Return today's name of a module whose package may have moved; both without `losh.`."""
     for old, new in _table("packages.toml").items():
         if f"{module}.".startswith(f"{old}."):
-            return new + module.removeprefix(old)
+            return current_name(new + module.removeprefix(old))  # a part may have moved again
     return module
 
 
@@ -61,7 +61,8 @@ class MovedModules:
         if (new := "losh." + current_name(fullname.removeprefix("losh."))) != fullname:
             found = find_spec(new)
             return found and ModuleSpec(fullname, cast(Any, _Alias(found)), origin=found.origin)
-        if not any(f"losh.{old}.".startswith(f"{fullname}.") for old in successors()):
+        moved = (*successors(), *_table("packages.toml"))
+        if not any(f"losh.{old}.".startswith(f"{fullname}.") for old in moved):
             return None
         spec, loader = PathFinder.find_spec(fullname, path), cast(Any, self)
         if spec is None or spec.origin is None:  # a folder that only holds a stale __pycache__

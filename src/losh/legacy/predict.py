@@ -5,15 +5,15 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import atomic_write
-from losh.masking.candidates.candidate import Target
-from losh.masking.segmenters.factory import Options
-from losh.predict.clips import Clip
-from losh.predict.job import Job
-from losh.predict.model import Model
-from losh.predict.outputs import OutputPaths, json_lists
-from losh.predict.predict import Request, Session, Summary, Watch, write_stream
-from losh.predict.receipts import Receipts, outputs_of
-from losh.predict.settings import Expression
+from losh.inference.factory import Options
+from losh.video_tool.candidates.candidate import Target
+from losh.video_tool.predict.clips import Clip
+from losh.video_tool.predict.job import Job
+from losh.video_tool.predict.model import Model
+from losh.video_tool.predict.outputs import OutputPaths, json_lists
+from losh.video_tool.predict.predict import Request, Session, Summary, Watch, write_stream
+from losh.video_tool.predict.receipts import Receipts, outputs_of
+from losh.video_tool.predict.settings import Expression
 
 PROTOCOL = Options.protocol
 ZeroShotModel = Model

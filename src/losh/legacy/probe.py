@@ -13,6 +13,7 @@ from losh.commands.experiments import cached_output
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.files import write_json
+from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample, build_samples, read_expressions
@@ -20,11 +21,10 @@ from losh.data.moving_shapes.truth import read_truth
 from losh.errors import UserError
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded
+from losh.inference.factory import Options, make_segmenter
+from losh.inference.overlap import areas_of, iou
+from losh.inference.segmenter import SampleSet, Segmenter
 from losh.legacy.swaps import Swap, swap_of
-from losh.masking.inference.overlap import areas_of, iou
-from losh.masking.segmenters.factory import Options, make_segmenter
-from losh.masking.segmenters.segmenter import SampleSet, Segmenter
-from losh.predict.settings import DEFAULT_MODEL
 
 MEASURES = [
     *("own_before", "own_after", "other_before", "other_after"),

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from losh.masking.trained_head.pieces import MIN_THRESHOLD, RELATIVE_THRESHOLD, SEED_THRESHOLD
-from losh.masking.trained_head.targets import (
+from losh.video_tool.trained_head.pieces import MIN_THRESHOLD, RELATIVE_THRESHOLD, SEED_THRESHOLD
+from losh.video_tool.trained_head.targets import (
     LOW_WEIGHT,
     CoreTarget,
     Ids,

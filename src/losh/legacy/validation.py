@@ -4,9 +4,9 @@ from statistics import fmean
 from typing import Any
 
 from losh.legacy.targets import Syllabus
-from losh.masking.trained_head.selection import ASSUMED
-from losh.masking.trained_head.subjects import MARGIN, Baseline
-from losh.masking.trained_head.validation import Validation
+from losh.video_tool.trained_head.selection import ASSUMED
+from losh.video_tool.trained_head.subjects import MARGIN, Baseline
+from losh.video_tool.trained_head.validation import Validation
 
 Groundwork = Baseline
 UNCHECKED = ASSUMED

@@ -10,21 +10,21 @@ import torch
 from losh.core.media.masks import Rle, box_iou, box_of, share_within
 from losh.core.media.videos import F, Video
 from losh.core.params import ZeroShotParams
-from losh.masking.candidates.candidate import Candidate, Expressions, Ranking, Target
-from losh.masking.candidates.regions import Region, region_of
-from losh.masking.candidates.rules import ChoiceRule
-from losh.masking.inference.interface import TrackedObject
-from losh.masking.segmenters.segmenter import Segmenter
-from losh.masking.tracking.correcting import Masks
-from losh.masking.tracking.instances import stretches_of
-from losh.masking.tracking.mending import Follow
-from losh.masking.tracking.pictures import colours_under
-from losh.masking.tracking.thresholds import JOINED, STRANGER
-from losh.masking.tracking.track import images_of
-from losh.masking.zero_shot.find import make_model
-from losh.masking.zero_shot.finders import judge
-from losh.networks.pretrained import grounding_dino
-from losh.networks.pretrained.prompts import Outline, Prompt, Sighting
+from losh.inference.interface import TrackedObject
+from losh.inference.segmenter import Segmenter
+from losh.video_tool.candidates.candidate import Candidate, Expressions, Ranking, Target
+from losh.video_tool.candidates.regions import Region, region_of
+from losh.video_tool.candidates.rules import ChoiceRule
+from losh.video_tool.pretrained import grounding_dino
+from losh.video_tool.pretrained.prompts import Outline, Prompt, Sighting
+from losh.video_tool.tracking.correcting import Masks
+from losh.video_tool.tracking.instances import stretches_of
+from losh.video_tool.tracking.mending import Follow
+from losh.video_tool.tracking.pictures import colours_under
+from losh.video_tool.tracking.thresholds import JOINED, STRANGER
+from losh.video_tool.tracking.track import images_of
+from losh.video_tool.zero_shot.find import make_model
+from losh.video_tool.zero_shot.finders import judge
 
 View, view_of, Rule, live_tracker = Region, region_of, ChoiceRule, make_model
 FILLED = 0.9

@@ -1,4 +1,4 @@
 """Stage train, on one CPU, one GPU or many, exact after any interruption; and cached `features`.
 
-It imports `masking` and the folders below that.
+It imports `inference` and the folders below that.
 """

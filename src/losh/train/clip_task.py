@@ -8,7 +8,7 @@ from losh.bases.task import Task
 from losh.core.params import TrainParams
 from losh.data.clips.batches import Batch, make_batch, micro_batches
 from losh.data.clips.dataset import LoadedClip
-from losh.masking.inference.text_cache import TextCache
+from losh.inference.text_cache import TextCache
 from losh.networks.losh.losh import LoSh
 from losh.train.criterion import Counts, Criterion, TrainingStep
 

@@ -14,9 +14,9 @@ from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.samples import Sample, group_samples, read_expressions, without_copies
 from losh.data.validation import valid_videos
-from losh.masking.inference.cached import open_features
-from losh.masking.inference.overlap import Overlap
-from losh.masking.inference.predictor import Predictor
+from losh.inference.cached import open_features
+from losh.inference.overlap import Overlap
+from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import build_model, save_model
 from losh.networks.losh.header import FINE_TUNED
 from losh.networks.losh.losh import LoSh

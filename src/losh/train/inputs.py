@@ -22,7 +22,7 @@ from losh.core.runtime.files import (
 from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
-from losh.masking.inference.predictor import TextCache
+from losh.inference.predictor import TextCache
 from losh.networks.losh.checkpoint import (
     FORMAT,
     METADATA,
@@ -87,7 +87,7 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
         table = read_expressions(root / "short_text" / f"{name}.csv")
         subjects = None
         if params.fallback_model:
-            from losh.masking.trained_head.subjects import Baseline
+            from losh.video_tool.trained_head.subjects import Baseline
 
             subjects = Baseline.read(root, name).subjects
         videos = held_out_videos(name, table, params, store.index, subjects)

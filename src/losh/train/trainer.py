@@ -30,7 +30,7 @@ from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError, first_line, is_out_of_memory
-from losh.masking.inference.predictor import TextCache
+from losh.inference.predictor import TextCache
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.streams import TwoStreams
 from losh.train.clip_task import ClipTask

@@ -154,7 +154,7 @@ def _training_class(params: Params) -> type[TrainingTask]:
     if not params.pipeline.reads_frames:
         return training_class(params.model.base)
     if params.fallback_model:
-        from losh.train.own_clips import OwnClipsTraining  # imports the video tool
+        from losh.video_tool.trained_head.training import OwnClipsTraining  # imports the video tool
 
         return OwnClipsTraining
     return ClipTraining

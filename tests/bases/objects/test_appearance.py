@@ -14,8 +14,8 @@ from losh.bases.objects.appearance import (
     cues_of,
 )
 from losh.core.media.masks import encode
-from losh.evaluate.boxes import calibration_error
-from losh.networks.pretrained.siglip import surroundings
+from losh.video_tool.evaluate.boxes import calibration_error
+from losh.video_tool.pretrained.siglip import surroundings
 
 PAINTS = {
     "black": (15, 15, 25),

@@ -11,8 +11,8 @@ from fixtures.dataset_fixtures import one_line_error
 import losh
 from losh.bases.objects.files import load_chooser, save_chooser
 from losh.bases.objects.inputs import VERSION
-from losh.masking.candidates.trained import EMBEDDED
 from losh.networks.losh.files import write_stored
+from losh.video_tool.candidates.trained import EMBEDDED
 
 READERS = {
     "short_text": (

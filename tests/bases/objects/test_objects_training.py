@@ -163,7 +163,7 @@ def searched_again(prepared, data, **changes):
     [
         ("networks/pretrained/computing.py", True),
         ("networks/pretrained/weights.py", True),
-        ("masking/candidates/regions.py", True),
+        ("video_tool/candidates/regions.py", True),
         ("core/media/masks.py", True),
         ("short_text/words.py", False),
         ("bases/objects/network.py", False),

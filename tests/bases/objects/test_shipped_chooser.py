@@ -20,12 +20,12 @@ from losh.bases.objects.inputs import Question
 from losh.bases.objects.mirror import mirror
 from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import box_of
-from losh.masking.candidates.candidate import ONE_OF_ALL
-from losh.masking.candidates.trained import EMBEDDED
 from losh.networks.pretrained.weights import find_weights
-from losh.predict.clips import open_clip
-from losh.predict.predict import Session, warnings_about
 from losh.short_text.wording import places_of
+from losh.video_tool.candidates.candidate import ONE_OF_ALL
+from losh.video_tool.candidates.trained import EMBEDDED
+from losh.video_tool.predict.clips import open_clip
+from losh.video_tool.predict.predict import Session, warnings_about
 
 pytestmark = pytest.mark.integration
 

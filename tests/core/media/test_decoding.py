@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from fixtures.dataset_fixtures import one_line_error
 from PIL import ExifTags, Image, ImageOps
-from predict.made_clips import picture, turn
+from video_tool.predict.made_clips import picture, turn
 
 from losh.core.media.decoding import decode_video
 from losh.core.media.pictures import read_image
@@ -18,7 +18,7 @@ from losh.core.runtime import limits
 from losh.data.datasets.folder import read_frames
 from losh.data.download.folder_media import inspect
 from losh.errors import UserError
-from losh.predict.clips import open_clip
+from losh.video_tool.predict.clips import open_clip
 
 
 def write_video(path, slots, codec="mjpeg", pixels="yuvj420p", last=1, options=None):

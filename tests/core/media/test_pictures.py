@@ -12,7 +12,7 @@ from PIL import Image
 
 from losh.core.media.pictures import read_image, read_labels
 from losh.data.datasets.folder import read_frames
-from losh.predict.clips import open_clip
+from losh.video_tool.predict.clips import open_clip
 
 LABELS = discs()
 MOMENTS = np.stack([np.roll(LABELS, 8 * t, 0) for t in range(5)])

@@ -5,7 +5,7 @@ import pytest
 
 from losh.core.media.resizing import InputSize
 from losh.core.media.tiles import OVERLAP, Tiling
-from losh.masking.inference.predictor import Predictor
+from losh.inference.predictor import Predictor
 
 USUAL = InputSize(320, 768)
 

@@ -9,7 +9,7 @@ from huggingface_hub import constants
 
 from losh.core.runtime.hub import MODEL, fetch, fetch_model, model_size
 from losh.errors import UserError
-from losh.predict.predict import introduce
+from losh.video_tool.predict.predict import introduce
 
 NAME = "some/model"
 pytestmark = pytest.mark.usefixtures("impatient")

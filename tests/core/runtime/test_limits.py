@@ -9,11 +9,11 @@ from PIL import Image
 
 from losh.core.runtime import memory
 from losh.errors import friendly
-from losh.predict.outputs import OutputPaths
-from losh.predict.predict import predict
-from losh.predict.settings import check_sentences
-from losh.predict.video import legend
 from losh.short_text.shorten import shorten
+from losh.video_tool.predict.outputs import OutputPaths
+from losh.video_tool.predict.predict import predict
+from losh.video_tool.predict.settings import check_sentences
+from losh.video_tool.predict.video import legend
 
 
 def test_a_sentence_may_be_as_long_as_the_limit():

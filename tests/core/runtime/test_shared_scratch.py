@@ -23,10 +23,10 @@ from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.download.versions import version_of
 from losh.data.flow import compute
-from losh.masking.candidates.stored import write_candidates
-from losh.masking.trained_head import untrained
-from losh.masking.zero_shot import find
 from losh.networks.pretrained.weights import Weights
+from losh.video_tool.candidates.stored import write_candidates
+from losh.video_tool.trained_head import untrained
+from losh.video_tool.zero_shot import find
 
 SOURCE = Path("data/sources/mine")
 

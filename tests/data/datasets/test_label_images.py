@@ -14,7 +14,7 @@ from losh.data.datasets.formats import checked_code
 from losh.data.download import download
 from losh.data.download.check_folder import check_folder, splits_of
 from losh.data.frames import extract_frames
-from losh.predict.clips import open_clip
+from losh.video_tool.predict.clips import open_clip
 
 NINE = discs()
 

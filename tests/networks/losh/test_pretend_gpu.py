@@ -12,7 +12,7 @@ from fixtures.losh_sam2_models import save_losh_sam2_models
 from fixtures.pretend_gpu import KINDS, pretend_gpu
 from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import TINY_FLOW, prepare_dataset, store_dataset, tiny_params
-from losh.masking.zero_shot.candidates import read_candidates
+from losh.video_tool.zero_shot.candidates import read_candidates
 
 import losh
 from losh.core.params import PublishedParams, ZeroShotParams
@@ -20,11 +20,11 @@ from losh.core.runtime.machine import pick_device
 from losh.data.flow import compute as flow
 from losh.data.train_data import describe_train_data
 from losh.evaluate.evaluation import evaluate
-from losh.masking.segmenters.factory import Options, make_segmenter
-from losh.masking.zero_shot.find import find_candidates
-from losh.predict.clips import ArrayClip
+from losh.inference.factory import Options, make_segmenter
 from losh.train.features import compute as features
 from losh.train.training import train
+from losh.video_tool.predict.clips import ArrayClip
+from losh.video_tool.zero_shot.find import find_candidates
 
 VIDEO = np.random.default_rng(0).integers(0, 255, (3, 48, 64, 3), dtype=np.uint8)
 ONE_STEP = {"train__epochs": 1, "train__validation_fraction": 0.5, "evaluate__pictures": 1}

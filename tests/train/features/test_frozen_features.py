@@ -26,7 +26,7 @@ from losh.core.media.resizing import InputSize
 from losh.core.params import check_params, parse_yaml
 from losh.data.train_data import describe_train_data
 from losh.evaluate.evaluation import evaluate
-from losh.masking.inference.predictor import Predictor, TextCache
+from losh.inference.predictor import Predictor, TextCache
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.losh.checkpoint import build_model, load_model, save_model
 from losh.networks.pretrained.frozen.vision import FrameEncoders

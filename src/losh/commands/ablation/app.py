@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from losh.commands import require_repository
-from losh.predict.settings import DEFAULT_MODEL
+from losh.core.runtime.layout import DEFAULT_MODEL
 
 app = typer.Typer(help="Measure each part of the method: trainings without it, and its gradient.")
 

@@ -12,8 +12,8 @@ from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import group_samples
 from losh.errors import UserError
-from losh.masking.inference.cached import open_features
-from losh.masking.inference.predictor import TextCache
+from losh.inference.cached import open_features
+from losh.inference.predictor import TextCache
 from losh.networks.losh.checkpoint import load_model
 from losh.networks.losh.losh import LoSh
 from losh.train.criterion import Criterion

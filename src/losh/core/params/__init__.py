@@ -93,7 +93,7 @@ class Params(Section):
 
     @property
     def zero_shot_model(self) -> str | None:
-        """The zero-shot model that runs, of `losh.masking.zero_shot.MODELS`, or None."""
+        """The zero-shot model that runs, of `zero_shot_models.MODELS`, or None."""
         return self.train.start.zero_shot
 
     @property

@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.layout import PACKAGE
-from losh.masking.zero_shot import MODELS
 
 RELEASED = (".pth", ".pt", ".tar", ".ckpt")
 """Endings of released checkpoints."""

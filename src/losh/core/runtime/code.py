@@ -15,7 +15,7 @@ from losh.core.runtime.program import summary_of
 from losh.legacy.imports import current_name, successors
 
 HARMLESS = {
-    *("__init__.py", "errors.py", "bases/__init__.py", "masking/zero_shot/__init__.py"),
+    *("__init__.py", "errors.py", "bases/__init__.py", "core/params/zero_shot_models.py"),
     *("core/configuration.py", "core/params/__init__.py", "core/params/section.py"),
     "data/datasets/published/__init__.py",
     *(f"core/runtime/{name}.py" for name in ("code", "files", "gpus", "hub", "layout", "limits")),
@@ -29,12 +29,7 @@ OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
 TOOL = "tool"
 """Among the bases, this name says that those stages may run `OF_THE_TOOL`."""
-OF_THE_TOOL = (
-    *(f"masking/{name}/" for name in ("candidates", "trained_head", "tracking", "zero_shot")),
-    *(f"evaluate/{name}.py" for name in ("boxes", "outcomes", "subjects")),
-    *("bases/objects/", "masking/segmenters/refined.py", "train/own_clips.py"),
-    "core/media/tiles.py",
-)
+OF_THE_TOOL = ("video_tool/", "bases/objects/", "core/media/tiles.py")
 """Imports of these inside functions are not followed for a network that reads frames."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""

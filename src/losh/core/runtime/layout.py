@@ -7,6 +7,8 @@ SHIPPED = PACKAGE / "workflow"
 """A wheel's copy of dvc.yaml, stages/, recipes/ and examples/; pyproject.toml puts it there."""
 ROOT = SHIPPED if SHIPPED.is_dir() else PACKAGE.parents[1]
 """The folder with the dvc.yaml that belongs to this code."""
+DEFAULT_MODEL = Path("data/model/model.safetensors")
+"""`make run` makes it; the repository holds no trained model."""
 SOURCE = "src/losh"
 """What dvc.yaml calls the package."""
 SCRATCH = Path("scratch")

@@ -63,7 +63,7 @@ class ClipDataset(Dataset):
     """The clips of several datasets: groups of samples that share a window.
 
     Args:
-        features: dataset -> its cache of frozen features (`losh.masking.inference.cached`).
+        features: dataset -> its cache of frozen features (`losh.inference.cached`).
     """
 
     def __init__(

@@ -96,7 +96,7 @@ def compute_features(
         with _items_folder(name, items / "text", wanted["text"], _frozen_code("text.py")) as folder:
             index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
     if "scenes" in wanted:
-        from losh.train.features.scenes import compute_scenes  # imports the detectors
+        from losh.video_tool.features.scenes import compute_scenes  # imports the detectors
 
         with ExitStack() as held:
             folders = {
@@ -133,7 +133,7 @@ def _frozen_code(module: str) -> set[str]:
 
 def _scene_code(module: str) -> set[str]:
     # No sentence is read: pictures are searched for all classes, and a caption is its item's name.
-    return imported_code([Path(__file__).with_name(module)], without=["short_text/"])
+    return imported_code([PACKAGE / "video_tool" / "features" / module], without=["short_text/"])
 
 
 @contextmanager

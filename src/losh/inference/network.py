@@ -1,0 +1,111 @@
+"""A trained network, LoSh or its base pipeline alone, as a `Segmenter`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from losh.data.clips.samples import Sample
+from losh.inference.predictor import Predictor, Rule
+from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
+from losh.inference.tracker import WholeVideoTracker
+from losh.networks.losh.header import CHOOSES_FOR
+from losh.networks.losh.structures import FrameSizes, size_of
+
+JOINT: Rule = "mean"
+"""How pictures join the streams where the scored mask is the long stream's alone (our choice)."""
+
+
+class NetworkSegmenter(Segmenter):
+    """Tracks through whole videos, and predicts annotated frames from their windows in batches.
+
+    Attributes:
+        config: as in the model file; empty for a network that comes from none.
+        protocol: selects the base pipeline's mask rule.
+        chunk: frames of a whole video at once; None: all.
+    """
+
+    def __init__(
+        self, predictor: Predictor, config: dict[str, Any], protocol: str, chunk: int | None
+    ) -> None:
+        super().__init__(
+            WholeVideoTracker(predictor, protocol, chunk),
+            describe_training(config) if config else "",
+            predictor.model.short_stream,
+        )
+        self.predictor, self.config, self.protocol, self.chunk = predictor, config, protocol, chunk
+
+    @property
+    def network(self) -> NetworkSegmenter:
+        """See Segmenter."""
+        return self
+
+    def batches(self, wanted: SampleSet) -> list[list[Sample]]:
+        """See Segmenter."""
+        return self.predictor.batches(wanted.samples)[wanted.share]
+
+    def annotated_frames(self, wanted: SampleSet) -> Predictions:
+        """Predict the masks of all queries, as published; see `Predictor.windows`."""
+        predictor = self.predictor
+        batches = predictor.windows(
+            wanted.samples, wanted.root, False, wanted.skipped, wanted.share, wanted.halved
+        )
+        for batch, predictions in batches:
+            padded = size_of(batch.clips.frames.shape[-2:])
+            for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
+                sizes = FrameSizes(padded, size_of(clip.frames.shape[1:3]), wanted.size(sample))
+                masks, best = predictor.masks(prediction, 0, sizes, self.protocol), prediction.best
+                streams = masks[best : best + 1]
+                if len(prediction.logits) > 1:
+                    chosen = [stream[0, best : best + 1] for stream in prediction.logits]
+                    streams = predictor.stream_masks(chosen, sizes, self.protocol)
+                scores = prediction.scores[0].cpu().double().numpy()
+                yield sample, SamplePrediction(scores, masks, best, streams)
+
+    def with_both_streams(self) -> Segmenter | None:
+        """See Segmenter."""
+        if self.predictor.rule != "long" or not self.reads_short:
+            return None
+        joint = replace(self.predictor, rule=JOINT)
+        return NetworkSegmenter(joint, self.config, self.protocol, self.chunk)
+
+    def unknown_words(self, sentences: Sequence[str]) -> list[str]:
+        """Return the words that the weights never saw, in their order.
+
+        Only the embedded text encoder can tell: its known words are one token each. Others spell
+        every word from pieces, so that nothing is returned.
+        """
+        tokenizer = self.predictor.model.text_encoder.tokenizer
+        if self.config["model"]["text_encoder"] != "embedded" or tokenizer is None:
+            return []
+        words = dict.fromkeys(re.findall(r"[^\W\d_]+", " ".join(sentences).lower()))
+        return [w for w in words if len(tokenizer(w, add_special_tokens=False)["input_ids"]) > 1]
+
+    def is_cut(self, sentence: str) -> bool:
+        """Return True if the text encoder reads only the beginning of the sentence."""
+        return self.predictor.model.text_encoder.cuts(sentence)
+
+
+def describe_training(config: dict[str, Any]) -> str:
+    """Return one line about what the weights were trained on, from a model file's configuration.
+
+    Older files and released checkpoints do not name their datasets. Then the embedded text encoder,
+    which was made for MovingShapes, tells.
+    """
+    model = config["model"]
+    kinds = config.get("datasets") or {}
+    if {*kinds.values()} == {"moving_shapes"} or (
+        not kinds and model["text_encoder"] == "embedded"
+    ):
+        return (
+            "trained on MovingShapes, generated clips of coloured moving shapes: it knows no "
+            "people, animals or everyday objects, and on real video it guesses"
+        )
+    if CHOOSES_FOR in config:
+        return f"chooses the object for {config[CHOOSES_FOR]}; trained on {', '.join(kinds)}"
+    size = f"{config['window']} frames of {config['short_side']} px"
+    parts = f"{model['base']}, {model['backbone']['name']}, {model['text_encoder'].split('@')[0]}"
+    data = f"trained on {', '.join(kinds)}" if kinds else "the file does not name its training data"
+    return f"{parts}, windows of {size}; {data}"

@@ -1,0 +1,285 @@
+"""Run the model without gradients: from windows and sentences to scores and masks.
+
+Shape letters: E expressions, K annotated frames, N queries, h w cells of the mask logits.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from contextlib import closing, nullcontext
+from dataclasses import dataclass, replace
+from itertools import chain
+from pathlib import Path
+from typing import Literal
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from losh.core.media.resizing import InputSize
+from losh.data.clips.batches import Batch, load_batches, make_batch
+from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
+from losh.data.clips.samples import Sample, group_samples
+from losh.errors import UserError, is_out_of_memory
+from losh.inference.cached import open_features
+from losh.inference.text_cache import TextCache
+from losh.networks.losh.contract import MaskRule
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.structures import (
+    Clips,
+    FrameSizes,
+    LayerPred,
+    LoShOutput,
+    VideoFeats,
+)
+
+Rule = Literal["long", "product", "intersection", "mean"]
+"""How the probabilities of the two streams become one. `long`: the long stream alone (released
+behaviour). Ours: `product`; `intersection`, the smaller one; `mean`."""
+
+
+@dataclass(frozen=True)
+class Prediction:
+    """What the last decoder layer predicts for one expression."""
+
+    scores: Tensor
+    """[K, N]: the probability that a query is the referred object, the streams joined."""
+    logits: list[Tensor]
+    """One per stream that the rule reads: final mask logits [K, N, h, w], or [K, 1, h, w] of one
+    chosen query."""
+
+    @property
+    def best(self) -> int:
+        """Index of the best query."""
+        return best_query(self.scores)
+
+
+@dataclass(frozen=True)
+class Predictor:
+    """A model and everything that decides its masks."""
+
+    model: LoSh
+    texts: TextCache
+    input_size: InputSize
+    dtype: torch.dtype
+    """Of mixed precision; float32 for none."""
+    rule: Rule = "long"
+    threshold: float = 0.5
+    """A pixel belongs to the mask above this probability."""
+    batch_size: int = 8
+    """Samples at once."""
+    by_window: bool = True
+    """Encode a window once for all its samples (ours). False: each sample is a clip of its own, in
+    the given order, as published; then a clip's padding depends on the others in its batch.
+    """
+    scales: Sequence[tuple[int, int, float | None]] = ()
+    """Height and width of the training's frames, each with its scale (`losh.core.media.tiles`).
+    Empty where the model file does not say."""
+
+    def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
+        """See `losh.core.media.tiles.likely_scales`."""
+        from losh.core.media.tiles import likely_scales  # only own clips are tiled
+
+        return likely_scales(self.scales, self.input_size, frame)
+
+    @torch.no_grad()
+    def run(
+        self, clips: Clips, long: list[str], short: list[str], video: VideoFeats | None = None
+    ) -> LoShOutput:
+        """Run one forward pass in evaluation mode; `video` as in `LoSh.forward`."""
+        self.model.eval()
+        with self.autocast(clips.frames.device):
+            texts = self.texts.inputs(long), self.texts.inputs(short)
+            joint = self.rule != "long"
+            return self.model(clips, *texts, video, joint=joint, last_only=True)
+
+    def autocast(self, device: torch.device) -> torch.autocast:
+        """Return the context of mixed precision."""
+        return torch.autocast(device.type, self.dtype, enabled=self.dtype != torch.float32)
+
+    def scores(self, output: LoShOutput) -> Tensor:
+        """Return the probability that a query is the referred object, streams joined: [E, K, N]."""
+        layers = self._last_layers(output)
+        return self._joined([self.model.base.referred_prob(layer) for layer in layers])
+
+    @torch.no_grad()
+    def predictions(
+        self,
+        output: LoShOutput,
+        best_only: bool = False,
+        query: int | None = None,
+        mixed: bool = False,
+    ) -> list[Prediction]:
+        """Return one prediction for each of the E expressions, from the last decoder layer.
+
+        Args:
+            best_only: refine the best query alone, which needs N times less memory and time.
+            query: refine this one alone.
+            mixed: refine in mixed precision, as whole videos need: SgMg's refiner is a network.
+        """
+        scores = self.scores(output)
+        device = scores.device
+        queries = torch.arange(scores.shape[2], device=device).repeat(len(scores), 1)  # [E, N]
+        if query is not None:
+            queries = queries[:, query : query + 1]
+        elif best_only:
+            queries = scores.mean(1).argmax(1, keepdim=True)
+        rows = torch.arange(len(scores), device=device).repeat_interleave(queries.shape[1])
+        with self.autocast(device) if mixed else nullcontext():
+            logits = [
+                self.model.base.refine(layer, rows, queries.flatten(), output.selected)
+                .unflatten(0, queries.shape)  # [E, N or 1, K, h, w]
+                .transpose(1, 2)
+                .float()
+                for layer in self._last_layers(output)
+            ]
+        return [Prediction(scores[e], [x[e] for x in logits]) for e in range(len(scores))]
+
+    def batches(self, samples: list[Sample]) -> list[list[Sample]]:
+        """Return the batches of `windows`, as they are while memory suffices."""
+        return [[one for clip in batch for one in clip] for batch in self._plan(samples)]
+
+    def _plan(self, samples: list[Sample]) -> list[list[list[Sample]]]:
+        """Return the samples by batch and by clip."""
+        size = self.batch_size
+        groups = group_samples(samples, size) if self.by_window else [[one] for one in samples]
+        return [[groups[i] for i in batch] for batch in _batches(groups, size)]
+
+    def windows(
+        self,
+        samples: list[Sample],
+        root: Path,
+        best_only: bool,
+        skipped: list[str] | None = None,
+        share: slice = slice(None),
+        halved: list[int] | None = None,
+    ) -> Iterator[tuple[Batch, list[Prediction]]]:
+        """Predict samples in batches, which follow the samples' order unless `by_window`.
+
+        Where memory runs out, the remaining batches are halved, with a note.
+
+        Args:
+            root: the folder data/.
+            best_only: refine the masks of the best query alone.
+            skipped: collects one line for each sample that cannot be read. None: the first such
+                sample is an error.
+            share: the batches of this process: all batches are the same for any number of them.
+            halved: collects each smaller batch size that memory has forced.
+        """
+        device, texts = self.texts.device, self.texts
+        cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
+        if texts.frozen:
+            texts.add(text for sample in samples for text in (sample.long, sample.short))
+        plan = self._plan(samples)[share]
+        while plan:
+            dataset = ClipDataset(root, [*chain(*plan)], self.input_size, features=cached)
+            numbers = iter(range(len(dataset)))
+            indices = [[next(numbers) for _ in clips] for clips in plan]
+            with closing(load_batches(dataset, indices, device)) as loader:
+                for items in loader:
+                    loaded = readable(items, "stop" if skipped is None else "skip")
+                    try:
+                        result = self._predict(loaded, best_only) if loaded else None
+                    except (RuntimeError, MemoryError) as error:
+                        if not is_out_of_memory(error) or sum(map(len, plan[0])) == 1:
+                            raise
+                        break
+                    for clip, item in zip(plan.pop(0), items, strict=True):
+                        if skipped is not None and isinstance(item, UserError):
+                            skipped += [f"{sample.sample_id}: {item}" for sample in clip]
+                    if result:
+                        yield result
+            if plan:
+                torch.cuda.empty_cache()
+                plan = self._halved(plan)
+                if halved is not None:
+                    halved.append(max(sum(map(len, clips)) for clips in plan))
+
+    def _predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
+        batch = make_batch(loaded, self.texts.device, self.model.base.window_format())
+        return batch, self.predictions(self.run(batch.clips, batch.long, batch.short), best_only)
+
+    def _halved(self, plan: list[list[list[Sample]]]) -> list[list[list[Sample]]]:
+        """Cut the batches to half the size of the first, which did not fit, and say so."""
+        size = sum(map(len, plan[0]))
+        smaller = replace(self, batch_size=math.ceil(size / 2))
+        print(
+            f"note: memory ran out for {size} samples at once, so the rest is predicted in batches "
+            f"of {smaller.batch_size}. If videos differ in size, their padding changes, and so can "
+            "the scores",
+            flush=True,
+        )
+        return [part for clips in plan for part in smaller._plan([*chain(*clips)])]
+
+    def masks(
+        self, prediction: Prediction, frame: int, sizes: FrameSizes, protocol: str
+    ) -> np.ndarray:
+        """Return the masks of annotated frame `frame`, bool [N or 1, H, W] at the original size.
+
+        Args:
+            protocol: selects the base pipeline's mask rule, such as a2d.
+        """
+        return self.joint_masks([x[frame] for x in prediction.logits], sizes, protocol)
+
+    def joint_masks(self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str) -> np.ndarray:
+        """Turn the streams' logits [P, h, w] into joint masks: bool [P, H, W]."""
+        rule, joint = self._joint(logits, sizes, protocol)
+        return rule.masks(joint, sizes, self.threshold).cpu().numpy()
+
+    def joint_probabilities(
+        self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
+    ) -> np.ndarray:
+        """Turn the streams' logits [P, h, w] into joint probabilities: float32 [P, H, W]."""
+        rule, joint = self._joint(logits, sizes, protocol)
+        return rule.at_original(joint, sizes).cpu().numpy()
+
+    def stream_masks(
+        self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
+    ) -> np.ndarray:
+        """Return the mask that each stream gives alone, from logits [1, h, w] each: [S, H, W]."""
+        return np.concatenate([self.joint_masks([x], sizes, protocol) for x in logits])
+
+    def _last_layers(self, output: LoShOutput) -> list[LayerPred]:
+        """Return the last decoder layer of each stream that the rule reads, the long one first."""
+        if self.rule == "long" or output.short is None:
+            return [output.long[-1]]
+        return [output.long[-1], output.short[-1]]
+
+    def _joint(
+        self, logits: Sequence[Tensor], sizes: FrameSizes, protocol: str
+    ) -> tuple[MaskRule, Tensor]:
+        """Return the base pipeline's mask rule and the joined probabilities, [P, h, w]."""
+        rule = self.model.base.mask_rule(protocol)
+        return rule, self._joined([rule.probabilities(x, sizes) for x in logits])
+
+    def _joined(self, streams: list[Tensor]) -> Tensor:
+        """Join the probabilities of one or two streams by the rule; the shape stays."""
+        if len(streams) == 1:
+            return streams[0]
+        long, short = streams
+        if self.rule == "product":
+            return long * short
+        return torch.minimum(long, short) if self.rule == "intersection" else (long + short) / 2
+
+
+def best_query(scores: Tensor) -> int:
+    """Return the query of the highest mean score over the frames, from [K, N]."""
+    return int(scores.mean(0).argmax())
+
+
+def _batches(groups: list[list[Sample]], size: int) -> list[list[int]]:
+    """Put groups together in order, as many as hold at most `size` samples.
+
+    The groups of a batch have the same numbers of frames and of annotated frames.
+    """
+    batches: list[list[int]] = []
+    count, shape = 0, (0, 0)
+    for i, group in enumerate(groups):
+        lengths = (len(group[0].window), len(group[0].annotated))
+        if not batches or count + len(group) > size or shape != lengths:
+            batches.append([])
+            count, shape = 0, lengths
+        batches[-1].append(i)
+        count += len(group)
+    return batches

@@ -1,0 +1,153 @@
+"""The interface of all models: a video and sentences in, tracked masks out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Protocol
+
+import numpy as np
+
+from losh.core.media.stores import FrameStore
+from losh.core.media.videos import Size, StoredVideo
+from losh.data.clips.samples import Sample
+from losh.errors import UserError
+from losh.inference.interface import Tracker
+from losh.inference.predictor import Predictor
+
+
+@dataclass(frozen=True)
+class SamplePrediction:
+    """What is predicted for a sample, at the size of its annotation."""
+
+    scores: np.ndarray
+    """float64 `[N]`, of all queries."""
+    masks: np.ndarray
+    """bool `[N, H, W]`."""
+    best: int
+    """The query that counts."""
+    streams: np.ndarray
+    """bool `[S, H, W]`: the best query's mask by each stream alone."""
+
+
+Predictions = Iterator[tuple[Sample, SamplePrediction]]
+
+
+def frame_of(sample: Sample) -> int:
+    """Return the index of a sample's annotated frame."""
+    return sample.window[sample.annotated[0]]
+
+
+@dataclass
+class SampleSet:
+    """Samples of one stored dataset, with one annotated frame each."""
+
+    samples: list[Sample]
+    store: FrameStore
+    root: Path
+    """The folder data/."""
+    share: slice = field(default_factory=lambda: slice(None))
+    """This process's part of the batches or videos."""
+    skipped: list[str] | None = None
+    """Collects a line for each sample that cannot be read. None: the first one is an error."""
+    halved: list[int] = field(default_factory=list)
+    """Collects each smaller batch size that memory has forced."""
+    _last: tuple[tuple[str, int], dict[str, np.ndarray]] | None = field(default=None, init=False)
+
+    def truths(self, sample: Sample) -> dict[str, np.ndarray]:
+        """Return the true masks of the sample's frame by instance; the last frame's are kept."""
+        key = sample.video, frame_of(sample)
+        if self._last is None or self._last[0] != key:
+            self._last = key, self.store.masks(*key)
+        return self._last[1]
+
+    def size(self, sample: Sample) -> Size:
+        """Return the size of the sample's annotation."""
+        height, width = self.truths(sample)[sample.instance].shape
+        return height, width
+
+    def by_video(self) -> list[list[Sample]]:
+        """Return the samples of each video of this process."""
+        videos: dict[str, list[Sample]] = {}
+        for sample in self.samples:
+            videos.setdefault(sample.video, []).append(sample)
+        return [videos[name] for name in sorted(videos)][self.share]
+
+
+class Network(Protocol):
+    """A trained network, and the configuration in its model file."""
+
+    predictor: Predictor
+    config: dict[str, Any]
+
+
+class Segmenter:
+    """A model, as evaluation, `losh predict`, the demo and the library see it.
+
+    A tracker is all that a model needs. Subclasses override what they can do faster or know better.
+
+    Attributes:
+        tracker: masks whole videos.
+        description: one line about the weights.
+        reads_short: whether the short expression affects the masks.
+    """
+
+    def __init__(self, tracker: Tracker, description: str = "", reads_short: bool = True) -> None:
+        self.tracker, self.description, self.reads_short = tracker, description, reads_short
+
+    @property
+    def network(self) -> Network | None:
+        """The trained network that finds the objects; None for a zero-shot model."""
+        return None
+
+    def batches(self, wanted: SampleSet) -> list[list[Sample]]:
+        """Return the samples that `annotated_frames` predicts together, of this process."""
+        return wanted.by_video()
+
+    def annotated_frames(self, wanted: SampleSet) -> Predictions:
+        """Predict each sample's annotated frame, by tracking through its video's stored frames."""
+        for samples in wanted.by_video():
+            try:
+                predictions = list(self._track(wanted, samples))
+            except UserError as error:
+                if wanted.skipped is None:
+                    raise
+                wanted.skipped += [f"{sample.sample_id}: {error}" for sample in samples]
+            else:
+                yield from predictions
+
+    def tracking(self, wanted: SampleSet, samples: list[Sample]) -> tuple[Tracker, StoredVideo]:
+        """Return the tracker and the frames by which the samples of one video are predicted."""
+        return self.tracker, StoredVideo(wanted.store, samples[0].video)
+
+    def _track(self, wanted: SampleSet, samples: list[Sample]) -> Predictions:
+        tracker, video = self.tracking(wanted, samples)
+        pairs = list(dict.fromkeys((sample.long, sample.short) for sample in samples))
+        for t, (_, objects) in zip(video.indices, tracker.start(video, pairs), strict=True):
+            for sample in samples:
+                if frame_of(sample) == t:
+                    tracked = objects[pairs.index((sample.long, sample.short))]
+                    mask = tracked.mask(wanted.size(sample))[None]
+                    yield sample, SamplePrediction(np.array([tracked.score]), mask, 0, mask)
+
+    def with_both_streams(self) -> Segmenter | None:
+        """Return this model with its idle short stream switched on; None if it has none."""
+        return None
+
+    def unknown_words(self, sentences: Sequence[str]) -> list[str]:
+        """Return the words that the weights never saw, if the model can tell."""
+        return []
+
+    def is_cut(self, sentence: str) -> bool:
+        """Return True if the model silently reads only the beginning of the sentence."""
+        return self.tracker.is_cut(sentence) if hasattr(self.tracker, "is_cut") else False
+
+    def download_size(self, search: bool = True) -> int:
+        """Return the bytes of the weights that the first video will download.
+
+        Args:
+            search: False where boxes or points give all objects.
+        """
+        tracker = self.tracker
+        return tracker.download_size(search) if hasattr(tracker, "download_size") else 0

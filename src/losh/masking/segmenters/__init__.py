@@ -1,1 +1,0 @@
-"""Every model behind one interface, `Segmenter`, made by one function, `make_segmenter`."""

@@ -1,0 +1,233 @@
+"""Association: the regions of key frames that show one object become one tracklet (ours).
+
+`link` matches one detector's regions from key frame to key frame. Optical flow carries each object
+there, and SAM 2 does where that leaves doubt. `joined` merges the two detectors' tracklets.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from math import dist
+
+import numpy as np
+from scipy.optimize import linear_sum_assignment
+
+from losh.core.media.masks import Rle, decode, mask_iou, share_within
+from losh.short_text.wording import WORN_OR_CARRIED
+from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrames
+from losh.video_tool.candidates.outlines import WHOLE
+from losh.video_tool.candidates.regions import NOISE, Region, cover_of
+from losh.video_tool.pretrained import detectors
+from losh.video_tool.tracking.pictures import warp
+from losh.video_tool.tracking.thresholds import (
+    ALIKE,
+    CERTAIN,
+    HIDDEN,
+    IN_PLACE,
+    LEFT,
+    LINKED,
+    MAX_AGE,
+    PART,
+    RECOGNISED,
+)
+
+Tracklet = list[Region]
+"""One object's regions, the fittest first."""
+Follow = Callable[[Region, int], Rle | None]
+"""Returns the mask of a region's object in a later key frame."""
+
+PROBES, LARGE = 4, 0.004
+"""Most objects that SAM 2 follows to one key frame, and their least share of the frame. In a whole
+frame it mistakes smaller figures for each other."""
+
+
+@dataclass(eq=False)
+class _Object:
+    regions: list[Region]
+    cover: np.ndarray
+    """float32 [h, w]: its last mask, as flow has carried it to the current key frame."""
+    missed: int = 0
+
+    @property
+    def extent(self) -> float:
+        """The sum of `cover` where it was last seen."""
+        return self.regions[-1].area * self.cover.size
+
+    @property
+    def is_large(self) -> bool:
+        return self.regions[-1].area > LARGE
+
+    def likeness(self, region: Region) -> float:
+        return max(region.likeness(one) for one in self.regions[-MAX_AGE:])
+
+
+def link(
+    regions: Sequence[Region],
+    searched: Sequence[int],
+    frames: KeyFrames | None = None,
+    follow: Follow | None = None,
+) -> list[Tracklet]:
+    """Group regions into objects; the fittest to start a track from comes first in each.
+
+    Args:
+        searched: the frames in which regions were looked for, in order.
+        frames: all key frames, for their flow. None: objects are expected where they were.
+    """
+    objects: list[_Object] = []
+    is_cut = False  # since the last searched frame
+    for t in sorted({*searched, *(frames or ())}):
+        back = frames[t].back if frames else np.zeros((*FLOW_SIZE[::-1], 3), np.float32)
+        is_cut |= back is None
+        live = [one for one in objects if one.missed < MAX_AGE]
+        for one in live:
+            one.cover = (
+                0 * one.cover
+                if back is None
+                else warp(one.cover, back[..., :2]) * (back[..., 2] < 0.5)
+            )
+            # What has left its place before a still picture is not on its way to another one.
+            has_left = frames and frames[t].has_rested and one.cover.sum() < LEFT * one.extent
+            one.missed += MAX_AGE * bool(has_left)
+        if t not in searched:
+            continue
+        new = {region: cover_of(decode(region.mask)) for region in regions if region.frame == t}
+        live = [one for one in live if one.missed < MAX_AGE]
+        pairs = _pairs(t, new, live, None if is_cut else follow)
+        gone = [one for one in objects if one not in pairs.values()]
+        rest = [region for region in new if region not in pairs]
+        pairs |= _matched({(r, o): _returned(r, o, is_cut) for r in rest for o in gone})
+        is_cut = False
+        for one in objects:
+            one.missed += 1
+        for region, cover in new.items():
+            if region not in pairs:
+                objects.append(pairs.setdefault(region, _Object([], cover)))
+            pairs[region].regions.append(region)
+            pairs[region].cover, pairs[region].missed = cover, 0
+    groups = [sorted(one.regions, key=lambda region: -region.fitness) for one in objects]
+    return [group for group in groups if not _is_fragment(group, groups)]
+
+
+def _pairs(
+    t: int, new: dict[Region, np.ndarray], live: list[_Object], follow: Follow | None
+) -> dict[Region, _Object]:
+    carried = {(r, one): _overlap(new[r], one.cover) for r in new for one in live}
+    pairs = _matched({key: iou * (iou > CERTAIN) for key, iou in carried.items()})
+    rest = [region for region in new if region not in pairs]
+    open_ = [one for one in live if one not in pairs.values()]
+    plausible = {
+        (region, one): carried[region, one]
+        for region in rest
+        for one in open_
+        if carried[region, one] > LINKED or one.likeness(region) > ALIKE
+    }
+    doubtful = sorted(
+        (one for one in open_ if one in {other for _, other in plausible} and one.is_large),
+        key=lambda one: one.missed - max(region.clarity for region in one.regions),
+    )
+    followed = {
+        one: follow(max(one.regions[-2:], key=lambda region: region.fitness), t)
+        for one in doubtful[:PROBES]
+        if follow
+    }
+    gains = {}
+    for (region, one), iou in plausible.items():
+        evidence = max(iou, mask_iou(followed.get(one), region.mask))
+        gains[region, one] = (evidence + iou) * one.likeness(region) * (evidence > LINKED)
+    return pairs | _matched(gains)
+
+
+def _matched(gains: dict[tuple[Region, _Object], float]) -> dict[Region, _Object]:
+    """Pair regions and objects for the most gain; a doubtful region displaces no sure one."""
+    regions, objects = ([*dict.fromkeys(key[i] for key in gains)] for i in (0, 1))
+    table = np.zeros((len(regions), len(objects)))
+    for (region, one), gain in gains.items():
+        sureness = region.confidence * max(r.confidence for r in one.regions)
+        weight = sureness / (1 + 0.2 * one.missed)
+        table[regions.index(region), objects.index(one)] = gain * weight
+    found = zip(*linear_sum_assignment(table, maximize=True), strict=True)
+    return {regions[i]: objects[j] for i, j in found if table[i, j] > 0}
+
+
+def _returned(region: Region, one: _Object, is_cut: bool) -> float:
+    """Return the likeness of a lost object that may be back: after a cut, or near its place."""
+    last = one.regions[-1]
+    is_still = max(last.speed, region.speed) < NOISE
+    is_in_place = is_still and mask_iou(last.mask, region.mask) > IN_PLACE
+    reach = HIDDEN * min(last.area, region.area) ** 0.5
+    was_hidden = one.missed < MAX_AGE and dist(last.centre, region.centre) < reach
+    likeness, may_be_back = one.likeness(region), is_cut or is_in_place or was_hidden
+    return likeness * (likeness > RECOGNISED and may_be_back)
+
+
+def _is_fragment(group: Tracklet, groups: list[Tracklet]) -> bool:
+    """Whether all regions are parts of objects of their class that are seen more often."""
+    return all(
+        any(
+            whole.frame == part.frame
+            and whole.label == part.label
+            and share_within(part.mask, whole.mask) > PART
+            for other in groups
+            if len(other) > len(group)
+            for whole in other
+        )
+        for part in group
+    )
+
+
+def _overlap(cover: np.ndarray, other: np.ndarray) -> float:
+    return float(np.minimum(cover, other).sum() / (np.maximum(cover, other).sum() + 1e-6))
+
+
+def joined(
+    classed: list[Tracklet], phrased: list[Tracklet]
+) -> tuple[list[Tracklet], list[Tracklet]]:
+    """Join the two detectors' tracklets that coincide in most of the frames which have both.
+
+    Returns:
+        The class detector's with the frames that they have gained, and the other phrased ones.
+    """
+    classed, own = list(classed), []
+    for seen in phrased:
+        same = [other for other in classed if _coincide(seen, other)]
+        if not same:
+            own.append(seen)
+            continue
+        first, *rest = sorted(same, key=len, reverse=True)
+        regions = {one.frame: one for one in first}
+        for other in rest:  # the phrase bridges a gap, unless both were seen side by side
+            if regions.keys().isdisjoint(one.frame for one in other):
+                regions |= {one.frame: one for one in other}
+                classed.remove(other)
+        for one in seen:
+            label, confidence = first[0].label, min(one.confidence, first[0].confidence)
+            regions.setdefault(one.frame, replace(one, label=label, confidence=confidence))
+        classed[classed.index(first)] = [*regions.values()]
+    return classed, own
+
+
+def _coincide(phrased: Tracklet, classed: Tracklet) -> bool:
+    same = [is_same(a, b) for a in phrased for b in classed if a.frame == b.frame]
+    return any(same) and 2 * sum(same) >= len(same)
+
+
+def is_same(region: Region, classed: Region) -> bool:
+    """Whether a region shows the object of a classed one, and not just its clothes."""
+    is_part = classed.label == "person" and region.label.rpartition(" ")[2] in WORN_OR_CARRIED
+    limit = WHOLE if is_part else detectors.SAME
+    return region.frame == classed.frame and mask_iou(region.mask, classed.mask) > limit
+
+
+def distinct(regions: list[Region]) -> list[Region]:
+    """Keep the surest of regions that are nearly the same, with the others' labels as aliases."""
+    kept: list[Region] = []
+    for region in sorted(regions, key=lambda region: -region.confidence):
+        for i, other in enumerate(kept):
+            if other.frame == region.frame and mask_iou(other.mask, region.mask) >= detectors.SAME:
+                if region.label not in (other.label, *dict(other.aliases)):
+                    kept[i] = replace(
+                        other, aliases=(*other.aliases, (region.label, region.confidence))
+                    )
+                break
+        else:
+            kept.append(region)
+    return kept

@@ -1,0 +1,124 @@
+"""The files of the stage find_candidates, and the tracker that chooses among their candidates."""
+
+from __future__ import annotations
+
+import gzip
+import json
+from collections.abc import Callable, Generator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from losh.core.media.masks import encode, mask_iou
+from losh.core.media.videos import F, Video
+from losh.core.runtime.files import atomic_write
+from losh.errors import UserError
+from losh.video_tool.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
+from losh.video_tool.candidates.rules import ChoiceRule, choose
+
+if TYPE_CHECKING:
+    from losh.inference.interface import Tracker
+
+STORED = "score", "masks", "fits", "cues"
+"""The fields of a candidate that a file holds."""
+START = "start"
+"""The cue in which a stored candidate keeps its `frame`, counted among the video's frames."""
+
+
+class Choice(NamedTuple):
+    """A sentence's candidates, and those of them that form its mask."""
+
+    options: list[Candidate]
+    chosen: list[Candidate]
+
+
+@dataclass(frozen=True)
+class CandidateTracker:
+    """A `Tracker` that chooses among candidates that have been followed before."""
+
+    find: Callable[[Video, Expressions], Candidates]
+    """Finds the candidates of a video, or reads them."""
+    prompt: Literal["long", "short"]
+    """Which expression they were looked for by."""
+    rule: ChoiceRule
+    chooser: Tracker | None = None
+    """Its mask of the long expression says how well a candidate fits, in place of `fits`."""
+    all_tracked: bool = True
+    """False if the candidates that no rule chooses have masks in key frames only."""
+
+    def start(
+        self, video: Video[F], sentences: Expressions
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """See Tracker."""
+        yield from self.replay(video, self.choices(video, sentences))
+
+    def choices(self, video: Video, sentences: Expressions) -> list[Choice]:
+        """Choose for each sentence.
+
+        Raises:
+            UserError: the rule needs masks of candidates that were not followed.
+        """
+        if not self.all_tracked and (self.rule == "union" or self.chooser is not None):
+            raise UserError(
+                "evaluate.chooser and evaluate.candidates: union need every candidate's masks",
+                "Set zero_shot.track_all to true",
+            )
+        candidates = self.find(video, sentences)
+        if self.chooser is not None and self.rule == "long_short":
+            self._compare(self.chooser, video, sentences, candidates)
+        options = [(pair[0], candidates[prompt_of(pair, self.prompt)]) for pair in sentences]
+        return [Choice(found, choose(found, long, self.rule)) for long, found in options]
+
+    @staticmethod
+    def replay(
+        video: Video[F], choices: Sequence[Choice]
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """Yield the masks of the chosen candidates, as `start` does."""
+        for t, frame in enumerate(video.frames()):
+            yield frame, [FoundObject.in_frame(choice.chosen, t) for choice in choices]
+
+    def _compare(
+        self, chooser: Tracker, video: Video, sentences: Expressions, candidates: Candidates
+    ) -> None:
+        """Set `fits` to the mean IoU, over the frames, of a candidate and the chooser's object."""
+        for pair in sentences:
+            for candidate in candidates[prompt_of(pair, self.prompt)]:
+                candidate.fits[pair[0]] = 0.0
+        for t, (_, objects) in enumerate(chooser.start(video, sentences)):
+            for pair, chosen in dict(zip(sentences, objects, strict=True)).items():
+                for candidate in candidates[prompt_of(pair, self.prompt)]:
+                    if (rle := candidate.masks[t]) and (other := encode(chosen.mask(rle["size"]))):
+                        candidate.fits[pair[0]] += mask_iou(rle, other) / video.count
+
+
+def prompt_of(expressions: tuple[str, str], prompt: str) -> str:
+    """Return the expression of a (long, short) pair by which objects are looked for."""
+    return expressions[prompt == "short"]
+
+
+def start_of(candidate: Candidate) -> int:
+    """Return the frame in which a stored candidate's track starts.
+
+    Where its file does not say so, or that frame has no mask, it is that of its largest mask.
+    """
+    start = candidate.cues.get(START)
+    return int(start) if start is not None and candidate.masks[int(start)] else candidate.frame
+
+
+def write_candidates(path: Path, candidates: Candidates) -> None:
+    """Write a video's candidates as compressed JSON; equal ones give equal bytes."""
+    values = {
+        prompt: [{key: getattr(one, key) for key in STORED} for one in candidates[prompt]]
+        for prompt in sorted(candidates)
+    }
+    with atomic_write(path) as part:
+        part.write_bytes(gzip.compress(json.dumps(values).encode(), mtime=0))
+
+
+def read_candidates(path: Path) -> Candidates:
+    """Read what `write_candidates` wrote."""
+    values = json.loads(gzip.decompress(path.read_bytes()))
+    return {
+        prompt: [Candidate(**candidate) for candidate in values_of_prompt]
+        for prompt, values_of_prompt in values.items()
+    }

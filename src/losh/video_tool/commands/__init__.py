@@ -1,0 +1,1 @@
+"""The commands `losh predict`, `losh import-masks` and `losh flow`."""

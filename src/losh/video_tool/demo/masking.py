@@ -1,0 +1,173 @@
+"""The demo's work, without a browser: mask a clip, and write other formats of its masks."""
+
+import json
+import shutil
+import tempfile
+import zipfile
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+import pandas as pd
+
+from losh.core.media.drawing import overlay
+from losh.core.media.masks import Rle
+from losh.core.media.resizing import resize_frame
+from losh.errors import UserError
+from losh.video_tool.predict.clips import Clip, VideoFile
+from losh.video_tool.predict.corrections import Choice
+from losh.video_tool.predict.inverse import Subjects
+from losh.video_tool.predict.job import Job
+from losh.video_tool.predict.masked import MaskedFrame
+from losh.video_tool.predict.model import Model
+from losh.video_tool.predict.outputs import OutputPaths
+from losh.video_tool.predict.predict import warnings_about, write_stream
+from losh.video_tool.predict.settings import Expression
+from losh.video_tool.predict.video import COLOURS, OVERLAY, legend, video_writer
+
+STREAMS = {"long": COLOURS[1], "short": COLOURS[2], "joint": COLOURS[0]}
+PANEL = 480
+"""Longest side of one of the pictures side by side, pixels."""
+FORMATS = {
+    "Cut-out, ProRes 4444": ("cutout", "cutout.mov"),
+    "Cut-out, WebM": ("cutout", "cutout.webm"),
+    "Cut-out, PNGs": ("cutout", "cutout"),
+    "Matte, H.264": ("matte", "matte.mp4"),
+    "COCO instances": ("coco", "coco.json"),
+    "YOLO segmentation": ("yolo", "yolo"),
+}
+"""Label -> the field of OutputPaths, and the file; one without an ending is a zipped folder."""
+
+
+def open_upload(path: Path, max_seconds: float, max_side: int | None) -> VideoFile:
+    """Open a visitor's clip.
+
+    Raises:
+        UserError: it is no video, too long or too large.
+    """
+    clip = VideoFile(path, max_seconds)
+    clip.name = path.name  # where it lies on this machine is not the visitor's business
+    if max_side is not None and max(clip.size) > max_side:
+        raise UserError(
+            f"{clip.name} is {clip.size[1]} x {clip.size[0]}, and this page takes {max_side} px",
+            "Shrink it, or start the demo with a larger --max-side",
+        )
+    OVERLAY.check("the overlay", *clip.size)
+    return clip
+
+
+def mask_clip(
+    model: Model,
+    path: Path,
+    sentence: str,
+    short: str,
+    folder: Path,
+    max_seconds: float,
+    progress: Callable[[int, int], None] = lambda done, count: None,
+    max_side: int | None = None,
+    choice: Choice | None = None,
+) -> tuple[list[str], pd.DataFrame]:
+    """Mask a clip; write overlay.mp4, streams.mp4 and masks.zip into `folder`.
+
+    Args:
+        short: the short text; blank: the workflow's rule makes it.
+        progress: called with the frames done and the number of frames.
+        choice: what to track; None: the model chooses.
+
+    Returns:
+        Notes, and a table with a row for each frame and mask: seconds, score (not calibrated),
+        stream (long, short, joint), covered (per cent of the frame).
+
+    Raises:
+        UserError: the clip or a text cannot be used.
+    """
+    subjects = Subjects.of([sentence], False, model.correctable)
+    expressions = model.expressions(subjects.searched, short.strip() or None)
+    clip, masks = open_upload(path, max_seconds, max_side), folder / "masks"
+    texts = {"long": sentence}
+    has_streams = model.settings.rule != "long" and model.reads_short and not model.settings.refine
+    if has_streams and not subjects.inverted:
+        texts |= {"short": expressions[0].short}
+        texts |= {"joint": f"both, by the rule {model.settings.rule}"}
+    scale = PANEL / max(clip.size)
+    height, width = (2 * max(1, round(n * scale / 2)) for n in clip.size)
+    captions = [f"{name}: {text}" for name, text in texts.items()]
+    colours = [STREAMS[name] for name in texts]
+    # Twice the picture's height: the page shows the wide video small.
+    strip = legend(captions, 2 * height, width * len(texts), colours)
+    rows: list[dict[str, Any]] = []
+    with video_writer(folder / "streams.mp4", clip) as writer:
+
+        def watch(t: int, masked: MaskedFrame, seconds: float) -> None:
+            """Draw the masks of both streams and the joint one side by side; note the numbers."""
+            frame = resize_frame(masked.frame.image, (height, width))
+            assert masked.streams is not None
+            panels = []
+            found = [*masked.streams[0], masked.masks[0]][-len(texts) :]
+            for name, mask in zip(texts, found, strict=True):
+                small = cv2.resize(mask.astype(np.float32), (width, height)) > 0.5
+                panels.append(overlay(frame, small, STREAMS[name]))
+                row = {"seconds": seconds, "score": float(masked.scores[0]), "stream": name}
+                rows.append(row | {"covered": 100 * float(mask.mean())})
+            writer.write(np.concatenate([np.concatenate(panels, 1), strip]), masked.frame)
+            progress(t + 1, clip.count)
+
+        files = OutputPaths(
+            folder / "overlay.mp4", masks / "png", masks / "masks.json", masks / "scores.json"
+        )
+        stream = (
+            model.track(clip, [choice.target_in(clip)], streams=True)
+            if choice
+            else model.mask(clip, expressions, True)
+        )
+        job = Job(clip, subjects.named(expressions))
+        summary = write_stream(job, subjects.apply(stream), files, watch)
+    shutil.make_archive(str(folder / "masks"), "zip", masks)
+    shutil.rmtree(masks)
+    warnings = [*subjects.lines, *warnings_about(subjects.searched, model)]
+    chosen = [choice.describe(subjects.searched[0], "a click on it takes it")] if choice else []
+    notes = [f"masked {summary.frames} frames", *chosen, *warnings, *summary.notes]
+    return notes, pd.DataFrame(rows)
+
+
+def stored(folder: Path, name: str = "masks") -> dict[str, Any]:
+    """Return the masks or the scores that `mask_clip` wrote.
+
+    Raises:
+        UserError: they are gone.
+    """
+    try:
+        with zipfile.ZipFile(folder / "masks.zip") as archive:
+            return json.loads(archive.read(f"{name}.json"))
+    except FileNotFoundError:
+        raise UserError("the result has been deleted", "Mask the clip again") from None
+
+
+def stored_masks(folder: Path) -> list[Rle]:
+    """Return each frame's mask that `mask_clip` wrote."""
+    return [row["masks"][0] for row in stored(folder)["frames"]]
+
+
+def export(
+    clip: Clip, folder: Path, label: str, invert: bool, made_by: str
+) -> tuple[Path, list[str]]:
+    """Write the masks of `mask_clip` in one of FORMATS, without the model; also return notes."""
+    rows, scores = stored(folder)["frames"], stored(folder, "scores")
+    said = Expression(*scores["expressions"][0].values())
+    stream = (
+        MaskedFrame.of_codes(frame, row, scored["scores"])
+        for frame, row, scored in zip(clip.frames(), rows, scores["frames"], strict=True)
+    )
+    subjects = Subjects([said.long], invert, [said.long], [0])
+    field, name = FORMATS[label]
+    path = Path(tempfile.mkdtemp(dir=folder)) / name
+    job = Job(clip, subjects.named([said]), made_by)
+    write_stream(job, subjects.apply(stream), replace(OutputPaths(), **{field: path}))  # type: ignore[arg-type]
+    if path.is_dir():
+        archive = shutil.make_archive(str(path), "zip", path)
+        shutil.rmtree(path)
+        path = Path(archive)
+    return path, job.notes

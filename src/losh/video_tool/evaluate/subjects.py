@@ -1,0 +1,135 @@
+"""Each subject's scores before and after training, with pictures, and what to label next."""
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from pathlib import Path
+from statistics import fmean
+from typing import Any
+
+import pandas as pd
+
+from losh.core.media.masks import decode
+from losh.core.runtime.files import content_digest, write_json
+from losh.evaluate.cases import write_comparison
+from losh.evaluate.protocols import protocol_of
+from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
+from losh.evaluate.untrained import Untrained, score_untrained
+from losh.inference.segmenter import Segmenter
+from losh.short_text.wording import subject_name
+from losh.video_tool.trained_head.model import TrainedFirst
+from losh.video_tool.trained_head.requests import Vocabulary
+from losh.video_tool.trained_head.subjects import Subject
+from losh.video_tool.trained_head.untrained import answers_file
+
+SUBJECTS = "subjects.json"
+GOOD = 0.8
+"""J&F from which more labels have little to gain."""
+NAMED, DRAWN = 3, 12
+"""Subjects and clips that the advice names, and subjects that get a picture."""
+
+
+def evaluate_with_fallback(
+    setup: EvaluationSetup, expressions: pd.DataFrame, name: str, scratch: Path
+) -> Result:
+    """Score a model of `train.fallback` on whole videos, and, if asked, its fallback alone."""
+    model, protocol = setup.tracker, protocol_of(setup.store.index, whole_videos=True)
+    assert isinstance(model, TrainedFirst)
+    result = protocol.evaluate(setup, expressions, name)
+    if not setup.params.untrained:
+        return result
+    if folder := model.stored:  # train.fallback_clips
+        expressions = expressions[[answers_file(folder, v).is_file() for v in expressions["video"]]]
+    identity = content_digest(folder) if folder else None, model.params.model_dump()
+    make = partial(Segmenter, model.untrained())
+    before = score_untrained(setup, protocol, expressions, make, identity, scratch)
+    before.add_to(result)
+    if setup.processes.is_main and model.subjects:
+        write_subjects(setup, result.rows, before, model.subjects)
+    return result
+
+
+def write_subjects(
+    setup: EvaluationSetup,
+    rows: list[ExpressionRow],
+    before: Untrained,
+    known: Mapping[str, Subject],
+) -> None:
+    """Write SUBJECTS (docs/reference/artefacts.md), and each subject's median case to subjects/.
+
+    Args:
+        rows: of the trained model.
+        known: the subjects of the model file.
+    """
+    rows, named = [row for row in rows if row.j_and_f is not None], Vocabulary(known).subjects_of
+    groups = _grouped(rows, lambda row: " and ".join(named(row.text)) or subject_name(row.text))
+    paired = {name: [row for row in own if row.key in before.rows] for name, own in groups.items()}
+
+    def split_of(row: ExpressionRow) -> str:
+        return setup.store.videos[row.video]["split"]
+
+    def scores(own: list[ExpressionRow]) -> dict[str, float]:
+        untrained = fmean(before.rows[row.key][0] for row in own)
+        return {"trained": _mean(own), "untrained": round(untrained, DIGITS)}
+
+    subjects = [
+        {
+            "name": name,
+            "labelled_frames": known[name].frames if name in known else 0,
+            "choice": _choice(known.get(name)),
+            "splits": {
+                split: scores(own)
+                for split, own in _grouped(paired.get(name, []), split_of).items()
+            },
+        }
+        for name in sorted({*known, *groups})
+    ]
+    clips = _grouped(rows, lambda row: row.video)
+    label = {
+        "subjects": [
+            {
+                "name": name,
+                "j_and_f": _mean(groups[name]),
+                "labelled_frames": known[name].frames if name in known else 0,
+            }
+            for name in _weakest(groups)
+        ],
+        "clips": [{"name": name, "j_and_f": _mean(clips[name])} for name in _weakest(clips)],
+    }
+    sampled = len({row.video for own in paired.values() for row in own})
+    more = {"compared_videos": [sampled, len(clips)]} if sampled < len(clips) else {}
+    write_json(setup.out / SUBJECTS, {"subjects": subjects, "label": label} | more)
+    cases = []
+    for name in sorted(filter(paired.get, paired), key=lambda x: (x not in known, x))[:DRAWN]:
+        own = sorted(paired[name], key=lambda row: (row.quality, row.key))
+        row = own[(len(own) - 1) // 2]
+        quality, mask = before.rows[row.key]
+        if mask and setup.params.pictures:
+            cases.append((name, row, quality, decode(mask)))
+    write_comparison(setup, cases)
+
+
+def _choice(subject: Subject | None) -> dict[str, Any] | None:
+    if subject is None:
+        return None
+    keys = "trained", "untrained", "held_out", "gain", "paired_clips", "unpaired_clips"
+    # "pays" is the key of earlier releases.
+    choice = dict.fromkeys(("uses_head", "pays"), subject.uses_head)
+    return choice | {key: getattr(subject, key) for key in keys}
+
+
+def _grouped(
+    rows: Iterable[ExpressionRow], key: Callable[[ExpressionRow], str]
+) -> dict[str, list[ExpressionRow]]:
+    groups: dict[str, list[ExpressionRow]] = {}
+    for row in rows:
+        groups.setdefault(key(row), []).append(row)
+    return groups
+
+
+def _mean(rows: list[ExpressionRow]) -> float:
+    return round(fmean(row.quality for row in rows), DIGITS)
+
+
+def _weakest(groups: dict[str, list[ExpressionRow]]) -> list[str]:
+    order = sorted(groups, key=lambda name: (_mean(groups[name]), name))
+    return [name for name in order[:NAMED] if _mean(groups[name]) < GOOD]

@@ -1,0 +1,1 @@
+"""Stage compute_features for the base `objects`: detections and their embeddings."""

@@ -1,0 +1,286 @@
+"""Add a clip and its predicted masks to a folder of own data (docs/reference/own_data.md)."""
+
+import json
+import os
+import shutil
+import tempfile
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from pycocotools import mask as coco_mask
+
+from losh.core.media.decoding import NOTHING, natural
+from losh.core.media.masks import Rle
+from losh.core.runtime.files import atomic_write, content_digest, copy_file
+from losh.core.runtime.spreadsheets import write_table
+from losh.core.tables import Table, read_typed_table, tidy
+from losh.data.datasets.folder import MASKS, VIDEOS, object_name, read_runs
+from losh.data.datasets.formats import checked_code
+from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
+from losh.data.download.folder_media import inspect, label_files, visible
+from losh.errors import UserError
+from losh.video_tool.predict.clips import IMAGES, spans
+from losh.video_tool.predict.job import Job, Write
+from losh.video_tool.predict.masked import MaskedFrame
+from losh.video_tool.predict.outputs import OutputPaths
+from losh.video_tool.predict.ownership import is_own, seal_of
+
+COLUMNS = ("video", "expression", "object", "split", MADE_BY)
+Row = dict[str, str]
+"""A row of the table, by its columns."""
+_Frames = dict[str, dict[str, Rle]]
+"""Frame -> object -> mask."""
+
+
+def name_of(video: Path) -> str:
+    """Return a video's name in a dataset: its folder's, or its file's without the suffix."""
+    video = Path(os.path.abspath(video))
+    return video.name if video.is_dir() else video.stem
+
+
+def masks_of(folder: Path, video: Path) -> Path:
+    """Return the file of a video's masks in a dataset."""
+    return folder / MASKS / f"{name_of(video)}.json"
+
+
+def check_entry(files: OutputPaths, video: Path) -> None:
+    """Refuse a video that training cannot read, or whose place in the dataset is taken.
+
+    Raises:
+        UserError: names the file and the reason.
+    """
+    folder, name, video = files.dataset, name_of(video), Path(os.path.abspath(video))
+    assert folder is not None
+    if name.startswith("."):
+        raise UserError(f"{video} is hidden, and a dataset ignores such files", "Rename it")
+    if name != name.encode(errors="replace").decode():
+        raise UserError(f"the name {name!a} is not UTF-8, as a dataset's table is", "Rename it")
+    _read_table(folder)
+    masks = masks_of(folder, video)
+    for drawn in (folder / MASKS / name, *label_files(folder, name)):
+        if drawn.exists():
+            raise UserError(f"{drawn} holds masks of this video", "Move them away")
+    if masks.exists():
+        files.check_replaceable("--dataset", masks)
+    for other in visible(folder / VIDEOS):
+        if name_of(other) != name or other.samefile(video):
+            continue
+        if other.name != video.name or content_digest(other) != content_digest(video):
+            raise UserError(f"{other} is another video of the same name", "Rename one of them")
+    inspected, faults = inspect(video.parent, (".none", video.name))
+    if faults:
+        raise UserError(faults[0].text(str(video.parent)), "Training cannot read it")
+    if sum(file.suffix.lower() in IMAGES for file in visible(video)) > len(inspected.frames):
+        raise UserError(
+            f"{video} has frames that are neither JPEG nor PNG, nor all TIFF", "Convert them"
+        )
+
+
+@contextmanager
+def write_runs(path: Path, job: Job) -> Iterator[Write]:
+    """Write a dataset's masks/NAME.json, in which the objects are numbered as the tracks."""
+
+    def write(t: int, masked: MaskedFrame) -> None:
+        codes = {}
+        for one in masked.boxed:
+            codes[object_name(one.track)] = one.patch.encode(masked.masks.shape[1:])
+            job.tracks.setdefault(one.sentence, set()).add(one.track)
+        key = json.dumps(masked.frame.name or str(t))
+        file.write(f"{',' if file.tell() else '{'}\n {key}: {json.dumps(codes)}".encode())
+
+    with path.open("wb") as file:
+        yield write
+        file.write(b"\n}\n")
+
+
+@contextmanager
+def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
+    """Yield the file for `write_runs`. At the end it appears, with the video and its rows.
+
+    Other videos' rows, and columns that the user added, stay. A whole video replaces its earlier
+    masks and rows; a part replaces only the masks of its own frames and sentences.
+    """
+    assert job.source is not None
+    video, masks = Path(os.path.abspath(job.source)), masks_of(folder, job.source)
+    with ExitStack() as stack:
+        for place in (folder, folder / VIDEOS, folder / MASKS):
+            if not place.exists():
+                place.mkdir(parents=True)
+                stack.callback(_remove_if_empty, place)
+        table, seal, part = (
+            stack.enter_context(atomic_write(path))
+            for path in (folder / TABLE, seal_of(masks), masks)
+        )
+        yield part
+        old = _read_table(folder)
+        others, earlier = _rows_of(old, video)
+        is_added = job.is_part and masks.exists()
+        rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(part, earlier, job)
+        # What a person drew in the other frames stays protected.
+        seal.write_text("" if is_added and not is_own(masks) else content_digest(part))
+        split = job.split or next((row.get("split") for row in earlier), "") or "train"
+        rows = [row | {"video": name_of(video), "split": split} for row in rows]
+        added = [column for column in COLUMNS if column not in old.columns]
+        cells = [[row.get(key, "") for key in (*old.columns, *added)] for row in rows]
+        kept = [[*row, *[""] * len(added)] for row in others]
+        write_table(table, [*kept, *cells], [*old.header, *added], old.separator)
+        _copy(video, folder / VIDEOS / video.name)
+
+
+def _remove_if_empty(folder: Path) -> None:
+    with suppress(OSError):
+        folder.rmdir()
+
+
+def _read_table(folder: Path) -> Table:
+    """Return a dataset's table; an empty one if it has none yet."""
+    if not (folder / TABLE).exists():
+        return Table()
+    table = read_typed_table(folder / TABLE, ("video", "expression"), (*REQUIRED, *OPTIONAL))
+    for line, what in table.faults[:1]:
+        raise UserError(f"{folder / TABLE}:{line}: {what}")
+    return table
+
+
+def _rows_of(table: Table, video: Path) -> tuple[list[list[str]], list[Row]]:
+    """Return the cells of other videos' rows, and a video's own rows."""
+    others, own = [], []
+    for cells in table.rows.values():
+        row = dict(zip(table.columns, cells, strict=True))
+        if tidy(row["video"]) in (tidy(name_of(video)), tidy(video.name)):
+            own.append(row)
+        else:
+            others.append(cells)
+    return others, own
+
+
+def _objects_of(job: Job, place: int) -> list[str]:
+    return [*map(object_name, sorted(job.tracks.get(place, ())))]
+
+
+def _write_frames(path: Path, frames: _Frames) -> None:
+    lines = (f" {json.dumps(k)}: {json.dumps(frames[k])}" for k in sorted(frames, key=natural))
+    path.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+
+
+def _new_rows(part: Path, earlier: list[Row], job: Job) -> list[Row]:
+    """Return the rows of the job's sentences, with the other cells that they had."""
+    known, rows = {tidy(row["expression"]): row for row in earlier}, {}
+    has_plural = any(len(some) > 1 for some in job.tracks.values())
+    same = _drop_doubles(part) if has_plural and len(job.tracks) > 1 else {}
+    for place, sentence in enumerate(job.sentences):
+        names = dict.fromkeys(same.get(name, name) for name in _objects_of(job, place))
+        row = {"expression": sentence, "object": "+".join(names) or NOTHING, MADE_BY: job.made_by}
+        rows[row["object"], sentence] = known.get(tidy(sentence), {}) | row
+    return [*rows.values()]
+
+
+def _drop_doubles(part: Path) -> dict[str, str]:
+    """Keep once an object that two sentences mean; return each name -> the one that stays."""
+    frames, masks = json.loads(part.read_bytes()), defaultdict(list)
+    for key, codes in frames.items():
+        for name, code in codes.items():
+            masks[name].append((key, code["counts"]))
+    first: dict[tuple[Any, ...], str] = {}
+    same = {name: first.setdefault(tuple(some), name) for name, some in masks.items()}
+    kept = {key: {n: c for n, c in codes.items() if same[n] == n} for key, codes in frames.items()}
+    _write_frames(part, kept)
+    return same
+
+
+def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row]:
+    """Add a video's earlier masks to the file of a part's, and return all rows of the video.
+
+    A sentence keeps the objects that it has in the table, whatever its place in the command.
+    """
+    assert job.source is not None
+    new = json.loads(part.read_bytes())
+    is_numbered = job.source.is_file()
+    frames = {
+        str(int(key)) if is_numbered and key.isdecimal() else key: dict(codes)
+        for key, codes in read_runs(whole).items()
+    }
+    objects = sorted({name for codes in frames.values() for name in codes}, key=natural)
+    rows = [(row, members_of(tidy(row.get("object", "")), objects)) for row in earlier]
+    free = (name for name in map(object_name, count(1)) if name not in objects)
+    asked = {tidy(sentence): (n, sentence) for n, sentence in enumerate(job.sentences)}
+    said = {tidy(row["expression"]) for row in earlier}
+    rows += [({"expression": text}, []) for key, (_, text) in asked.items() if key not in said]
+    outside, fresh = frames.keys() - new.keys(), new.keys() - frames.keys()
+    frames |= {key: {} for key in fresh}
+    for row, members in rows:
+        text = tidy(row["expression"])
+        if unseen := fresh if text not in asked else outside if text not in said else None:
+            where = spans(sorted(map(int, unseen))) if is_numbered else f"({len(unseen)})"
+            job.notes.append(
+                f'the dataset now says that "{text}" is not in the frames {where} of '
+                f"{whole.stem}, which were not searched for it: mask them too"
+            )
+        if text not in asked:
+            continue
+        tracks = _objects_of(job, asked[text][0])
+        is_one = len(members) == 1 and len(tracks) <= 1
+        others = {
+            name
+            for _, some in rows
+            if some is not members and not (is_one and some == members)
+            for name in some
+        }
+        members[:] = [name for name in members if name in objects]
+        for place, name in enumerate(members):
+            if name in others:  # which other sentences keep as it is
+                members[place] = next(free)
+                for codes in (codes for codes in frames.values() if name in codes):
+                    codes[members[place]] = codes[name]
+        names = _continued(frames, members, new, tracks)
+        names |= {track: next(free) for track in tracks if track not in names}
+        row[MADE_BY] = job.made_by
+        for key, codes in new.items():
+            for name in members:
+                frames[key].pop(name, None)
+            frames[key] |= {name: codes[track] for track, name in names.items() if track in codes}
+        members[:] = dict.fromkeys([*members, *names.values()])
+    _write_frames(part, frames)
+    shown = {name for codes in frames.values() for name in codes}
+    return [
+        row | {"object": "+".join(name for name in members if name in shown) or NOTHING}
+        for row, members in rows
+    ]
+
+
+def _continued(old: _Frames, objects: list[str], new: _Frames, tracks: list[str]) -> dict[str, str]:
+    """Return a part's track -> the earlier object that it overlaps, in the nearest frame."""
+    if len(objects) * len(tracks) <= 1:
+        return dict(zip(tracks, objects, strict=False))
+    from scipy.optimize import linear_sum_assignment  # slow to import
+
+    objects = [name for name in objects if any(name in codes for codes in old.values())]
+    if not objects:
+        return {}
+    order = {key: t for t, key in enumerate(sorted(old, key=natural))}
+    begin = min(order[key] for key in new) - 1 if order[min(new, key=natural)] else len(new)
+    nearest = sorted(order, key=lambda key: abs(order[key] - begin))
+    before, after = (
+        [checked_code(next(some[k][n] for k in nearest if n in some.get(k, ()))) for n in names]
+        for some, names in ((old, objects), (new, tracks))
+    )
+    overlaps = coco_mask.iou(after, before, [0] * len(before))
+    pairs = zip(*linear_sum_assignment(overlaps, maximize=True), strict=True)
+    return {tracks[i]: objects[j] for i, j in pairs if overlaps[i, j] > 0}
+
+
+def _copy(video: Path, target: Path) -> None:
+    """Put a video file, or a folder of frames, into the dataset unless it is there."""
+    if target.exists():
+        return
+    if video.is_file():
+        copy_file(video, target)
+        return
+    with tempfile.TemporaryDirectory(dir=target.parent, prefix=".part-") as part:
+        copy = Path(part, "frames")
+        shutil.copytree(video, copy, copy_function=shutil.copyfile)
+        copy.rename(target)

@@ -1,0 +1,339 @@
+"""The library's entrance: load a model file, mask frames."""
+
+import sys
+from collections.abc import Generator, Sequence
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, cast, overload
+
+import numpy as np
+import torch
+
+from losh.core.media.masks import Rle, union
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.tagger import NoTagger
+from losh.errors import UserError, first_line
+from losh.inference.factory import Options, make_segmenter
+from losh.inference.interface import TrackedObject
+from losh.video_tool.candidates.candidate import FoundObject, Ranking, Target
+from losh.video_tool.predict.clips import ArrayClip, Clip, Frame, open_clip
+from losh.video_tool.predict.inverse import FOREGROUND, Subjects, rank
+from losh.video_tool.predict.masked import MaskedFrame, Parts
+from losh.video_tool.predict.settings import (
+    Expression,
+    Settings,
+    check_model_file,
+    check_sentences,
+    default_model,
+)
+from losh.video_tool.zero_shot.model import CandidateModel
+
+Frames = np.ndarray | torch.Tensor | Sequence[np.ndarray] | str | Path
+
+
+class Model:
+    """A trained or zero-shot model, ready for frames.
+
+    Attributes:
+        device: where it runs.
+        window: frames that it saw at once in training (LoSh).
+        trained_on: one line about what its weights were trained on.
+        reads_short: whether the short expression has a say in the masks.
+        tracker: what follows objects through a clip; another `Tracker` may take its place.
+    """
+
+    _has_tagger = True
+
+    def __init__(self, path: str, device: torch.device, settings: Settings) -> None:
+        """Load; see `load`."""
+        options = Options(
+            rule=settings.rule,
+            threshold=settings.threshold,
+            chunk=settings.chunk,
+            refine=settings.refine,
+            zero_shot=settings.zero_shot_params,
+            scale=settings.scale,
+        )
+        self.segmenter = make_segmenter(path, device, options)
+        self.device, self.settings = device, settings
+        self.tracker = self.segmenter.tracker
+        if (settings.strict or settings.fixed_camera) and not hasattr(self.tracker, "strict"):
+            option = "--strict" if settings.strict else "--fixed-camera"
+            what = f"{option} is for models of the recipe my_videos, not for {path}"
+            raise UserError(what, "Leave it out")
+        if settings.strict:
+            self.tracker = replace(cast(Any, self.tracker), strict=True)
+        self.reads_short, self.trained_on = self.segmenter.reads_short, self.segmenter.description
+        self.knows = self.trained_on  # `knows` and `chunk` are names of earlier releases
+        if network := self.segmenter.network:
+            self.predictor, self.config = network.predictor, network.config
+            self.window: int = network.config["window"]
+            self.chunk = settings.chunk
+        elif not getattr(self.tracker, "network", None):  # a model with a fallback has one
+            # The other settings are a network's.
+            self.settings = Settings(
+                mode=settings.mode,
+                refine=settings.refine,
+                zero_shot=settings.zero_shot,
+                quality=settings.quality,
+            )
+
+    @overload
+    def segment(
+        self,
+        frames: torch.Tensor,
+        sentence: str | Sequence[str],
+        *,
+        short: str | Sequence[str] | None = None,
+    ) -> torch.Tensor: ...
+    @overload
+    def segment(
+        self,
+        frames: np.ndarray | Sequence[np.ndarray] | str | Path,
+        sentence: str | Sequence[str],
+        *,
+        short: str | Sequence[str] | None = None,
+    ) -> np.ndarray: ...
+    def segment(
+        self,
+        frames: Frames,
+        sentence: str | Sequence[str],
+        *,
+        short: str | Sequence[str] | None = None,
+    ) -> np.ndarray | torch.Tensor:
+        """Mask what a sentence refers to in each frame.
+
+        All masks are in memory at the end; `stream` yields frame by frame.
+
+        Args:
+            frames: uint8 [T, H, W, 3] RGB (NumPy or torch), a list of T frames, or the path of a
+                video or of a folder of images.
+            sentence: one, or several. "Everything except the man" gives the inverse of "the man",
+                and "the background" all that the other sentences do not mean.
+            short: the short expression of each; None: the workflow's rule makes it.
+
+        Returns:
+            bool [T, H, W], of several sentences [N, T, H, W]: a tensor on the frames' device for a
+            tensor, else NumPy.
+
+        Raises:
+            UserError: frames or a sentence cannot be used.
+        """
+        masks = [masked.masks for masked in self.stream(frames, sentence, short=short)]
+        try:
+            stacked = np.stack(masks, 1)
+        except ValueError:  # images of a folder may differ by a pixel or two
+            raise UserError(
+                f"the images of {frames} are not all of one size", "Use `stream`, or resize them"
+            ) from None
+        whole = stacked[0] if isinstance(sentence, str) else stacked
+        if isinstance(frames, torch.Tensor):
+            return torch.from_numpy(np.ascontiguousarray(whole)).to(frames.device)
+        return whole
+
+    def stream(
+        self,
+        frames: Frames | Clip,
+        sentence: str | Sequence[str],
+        *,
+        short: str | Sequence[str] | None = None,
+        streams: bool = False,
+    ) -> Generator[MaskedFrame]:
+        """Yield frame by frame what `segment` returns at once, with scores; memory is flat.
+
+        Args:
+            streams: also the mask that each stream gives alone (`MaskedFrame.streams`).
+
+        Raises:
+            UserError: frames or a sentence cannot be used.
+        """
+        clip, (subjects, pairs) = clip_of(frames), self._read(sentence, short)
+        if self.correctable and FOREGROUND in subjects.searched:
+            targets = [ranking.chosen for ranking in rank(self, clip, pairs)]
+            yield from subjects.apply(self.track(clip, targets, streams=streams))
+        else:
+            yield from subjects.apply(self.mask(clip, pairs, streams))
+
+    def _read(
+        self, sentence: str | Sequence[str], short: str | Sequence[str] | None
+    ) -> tuple[Subjects, list[Expression]]:
+        """Read sentences as `losh predict` does; also return what to search for."""
+        sentences = [sentence] if isinstance(sentence, str) else list(sentence)
+        shorts = [short] if isinstance(short, str) else short
+        check_sentences(sentences, shorts)
+        subjects = Subjects.of(sentences, False, self.segmenter.network is None)
+        for line in subjects.lines:
+            print(f"note: {line}", file=sys.stderr)
+        return subjects, self.expressions(
+            subjects.searched, shorts and subjects.of_searched(shorts)
+        )
+
+    def mask(
+        self, clip: Clip, pairs: Sequence[Expression], streams: bool = False
+    ) -> Generator[MaskedFrame]:
+        """Yield a clip's frames with the masks of sentences that are ready; see `stream`."""
+        yield from self._masked(self.tracker.start(clip, pairs), streams)
+
+    @property
+    def correctable(self) -> bool:
+        """Whether the model has `candidates` and can `track`, as zero-shot models do."""
+        return hasattr(self.tracker, "propose") and hasattr(self.tracker, "follow")
+
+    def candidates(
+        self,
+        frames: Frames | Clip,
+        sentence: str | Sequence[str],
+        *,
+        short: str | Sequence[str] | None = None,
+    ) -> list[Ranking]:
+        """Rank the objects that each sentence may mean, without tracking them.
+
+        Of "everything except the man" they are the man's. "The background" beside other sentences
+        has none.
+
+        Raises:
+            UserError: the model is not `correctable`, or frames or a sentence cannot be used.
+        """
+        subjects, pairs = self._read(sentence, short)
+        found = dict(zip(subjects.places, rank(self, clip_of(frames), pairs), strict=True))
+        return [found.get(i, Ranking(text, [], False)) for i, text in enumerate(subjects.sentences)]
+
+    def track(
+        self, frames: Frames | Clip, targets: Sequence[Target], *, streams: bool = False
+    ) -> Generator[MaskedFrame]:
+        """Yield as `stream` does, for candidates, boxes or points; None gets empty masks.
+
+        A target may be a sequence. Its candidates give their union, and its prompts correct them.
+        Prompts alone describe one object.
+
+        Raises:
+            UserError: the model is not `correctable`, or a box or point is outside the video.
+        """
+        if not targets:
+            raise UserError("there is nothing to track", "Give a candidate or a losh.Prompt")
+        yield from self._masked(self.corrector().follow(clip_of(frames), targets), streams)
+
+    def corrector(self) -> CandidateModel:
+        """Return the tracker, or raise a UserError if it takes no corrections."""
+        if not self.correctable:
+            raise UserError(
+                "this model shows no candidates and takes no pick or box", "Use the model losh_sam2"
+            )
+        return cast(CandidateModel, self.tracker)
+
+    @staticmethod
+    def _masked(
+        tracked: Generator[tuple[Frame, Sequence[TrackedObject]]], streams: bool
+    ) -> Generator[MaskedFrame]:
+        with closing(tracked):
+            for frame, objects in tracked:
+                size = (frame.image.shape[0], frame.image.shape[1])
+                yield MaskedFrame(
+                    frame,
+                    np.stack([found.mask(size) for found in objects]),
+                    np.array([found.score for found in objects], np.float32),
+                    np.stack([found.stream_masks(size) for found in objects]) if streams else None,
+                    {
+                        place: Parts.of_codes([*map(_code_of, found.parts)], size)
+                        for place, found in enumerate(objects)
+                        if isinstance(found, FoundObject) and found.parts
+                    },
+                )
+
+    def expressions(
+        self,
+        sentence: str | Sequence[str],
+        short: str | Sequence[str] | None = None,
+    ) -> list[Expression]:
+        """Return the sentences with their short expressions, as the model will read them.
+
+        Args:
+            short: one per sentence; None: the workflow's rule makes them if the model reads them.
+
+        Raises:
+            UserError: see `check_sentences`.
+        """
+        sentences = [sentence] if isinstance(sentence, str) else list(sentence)
+        shorts = [short] if isinstance(short, str) else short
+        check_sentences(sentences, shorts)
+        if shorts is None and self.reads_short and self._has_tagger:
+            from losh.short_text.shorten import shorten  # spaCy takes a second
+
+            try:
+                shorts = [text.text for text in shorten(sentences, self.settings.mode)]
+            except NoTagger as error:
+                self._has_tagger = False  # the demo asks at each key press
+                note = "whole sentences are used as short expressions (--short gives others)"
+                print(f"note: {note}: {error}", file=sys.stderr)
+        return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
+
+    def check_wording(self, sentences: Sequence[str]) -> None:
+        """In strict mode, raise a UserError for a sentence that is not fully understood."""
+        if self.settings.strict:
+            cast(Any, self.tracker).check_wording(Subjects.of(sentences, False, False).searched)
+
+    def unknown_words(self, sentences: Sequence[str]) -> list[str]:
+        """Return the words that the weights never saw, in their order, if the model can tell."""
+        return self.segmenter.unknown_words(sentences)
+
+    def is_cut(self, sentence: str) -> bool:
+        """Return True if the text encoder reads only the beginning of the sentence."""
+        return self.segmenter.is_cut(sentence)
+
+
+def _code_of(part: FoundObject) -> tuple[Rle | None, float]:
+    return union(part.rles) if part.rles else None, float(part.score)
+
+
+def clip_of(frames: Frames | Clip) -> Clip:
+    """Return frames of any kind that the library takes as a clip.
+
+    Raises:
+        UserError: they cannot be used.
+    """
+    if isinstance(frames, str | Path):
+        return open_clip(Path(frames))
+    if isinstance(frames, torch.Tensor):
+        frames = frames.detach().cpu().numpy()
+    if isinstance(frames, Sequence):
+        if len({np.shape(frame) for frame in frames}) != 1:
+            raise UserError("the frames are not all of one size", "Resize them")
+        frames = np.stack(frames)
+    return ArrayClip(frames) if isinstance(frames, np.ndarray) else frames
+
+
+def load(
+    model: str | Path | None = None,
+    *,
+    device: str | torch.device | None = None,
+    settings: Settings | None = None,
+) -> Model:
+    """Load a model file.
+
+    Args:
+        model: a .safetensors file that `make run` or `losh import-checkpoint` wrote, hf://owner/name,
+            or losh_sam2, clipseg, grounded_sam2 or sam3; None: data/model/model.safetensors if
+            `make run` has made it, else losh_sam2.
+        device: such as `cpu` or `cuda:1`; None: a GPU where there is one.
+        settings: how masks are made; None: the defaults.
+
+    Raises:
+        UserError: the file or the device does not exist, or the file is not a model file.
+    """
+    path = default_model() if model is None else Path(model)
+    check_model_file(path)
+    return Model(str(path), _device(device), settings or Settings())
+
+
+def _device(device: str | torch.device | None) -> torch.device:
+    if device is None:
+        return pick_device()
+    try:
+        chosen = torch.device(device)
+        torch.empty(0, device=chosen)
+    except (RuntimeError, AssertionError) as error:
+        raise UserError(
+            f"device {device} cannot be used ({first_line(error)})", "Try cpu"
+        ) from None
+    return chosen

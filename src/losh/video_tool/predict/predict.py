@@ -1,0 +1,333 @@
+"""`losh predict`: a clip and sentences in; videos, masks and labels out.
+
+The network's libraries take seconds to import. They come last, after all other checks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from itertools import chain, repeat
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from losh.core.params.zero_shot_models import MODELS
+from losh.core.runtime.files import atomic_write
+from losh.core.runtime.memory import check_memory
+from losh.core.runtime.progress import Progress
+from losh.errors import UserError, memory_advice
+from losh.networks.losh.header import is_zero_shot_file
+from losh.video_tool.predict.candidate_picture import draw_candidates
+from losh.video_tool.predict.clips import Clip, open_clip, spans
+from losh.video_tool.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
+from losh.video_tool.predict.dataset import check_entry, name_of
+from losh.video_tool.predict.gathering import ENTRIES, check_gathering, gathered
+from losh.video_tool.predict.inverse import Subjects, rank
+from losh.video_tool.predict.job import Job
+from losh.video_tool.predict.masked import MaskedFrame
+from losh.video_tool.predict.outputs import OutputPaths
+from losh.video_tool.predict.ownership import is_gathered, marked_png
+from losh.video_tool.predict.ranges import Bound
+from losh.video_tool.predict.settings import (
+    READY_MODEL,
+    Expression,
+    Settings,
+    check_model_file,
+    check_sentences,
+    default_model,
+)
+from losh.video_tool.predict.writers import UNCALIBRATED as UNCALIBRATED
+from losh.video_tool.predict.writers import check_sizes, write_outputs
+from losh.video_tool.pretrained.prompts import Prompt
+from losh.video_tool.tracking.cuts import ChangeMeter
+
+if TYPE_CHECKING:
+    from losh.video_tool.predict.model import Model
+
+CORRECT_IT = "to correct a choice: --candidates FILE.png shows all; then --pick, --point or --box"
+Say = Callable[[str], None]
+Watch = Callable[[int, MaskedFrame, float], None]
+"""Takes a frame's number, the frame with its masks, and its time in seconds."""
+
+
+@dataclass(frozen=True)
+class Summary:
+    """The result of a prediction."""
+
+    frames: int
+    covered: list[float]
+    """The part of the pixels that each sentence's masks cover; empty if nothing was tracked."""
+    notes: list[str]
+    """Warnings, each one line."""
+
+
+@dataclass(frozen=True)
+class Request:
+    """What to mask in one clip, and where to write it."""
+
+    path: Path
+    """A video file, a picture, or a folder of images."""
+    sentences: Sequence[str]
+    files: OutputPaths
+    shorts: Sequence[str] | None = None
+    """The short expression of each sentence; None or empty: the workflow's rule makes it."""
+    rate: float | None = None
+    """Frames per second of a folder of images."""
+    corrections: Sequence[Correction] = ()
+    """One per sentence, or none. Their frames count from the whole clip's first."""
+    invert: bool = False
+    """Give one mask, of all that no sentence means."""
+    start: Bound = None
+    """The first frame to mask, by its number or time."""
+    end: Bound = None
+    """The first frame that is left out."""
+    split: str = ""
+    """Of the clip in a dataset; see Job."""
+    classes: Sequence[str] = ()
+    """What labels call each sentence's objects; see Job."""
+    polygons: bool = False
+    """Give COCO polygons in place of run lengths."""
+
+    @property
+    def is_corrected(self) -> bool:
+        """Whether it needs a model with candidates."""
+        return bool(self.files.candidates) or any(one is not None for one in self.corrections)
+
+
+class Session:
+    """A model that is loaded once, when the first clip has passed its checks."""
+
+    def __init__(
+        self, model: Path | None, settings: Settings | None, say: Say, is_corrected: bool = False
+    ) -> None:
+        """Choose the model.
+
+        Args:
+            model: its file or name. None: the model trained here; losh_sam2 if there is none, or
+                where `is_corrected` and that one takes no corrections.
+            say: receives lines to show before the work begins.
+        """
+        self.model = model or default_model()
+        if model is None and is_corrected and not is_zero_shot_file(self.model):
+            self.model = READY_MODEL
+        self.settings, self.say = settings or Settings(), say
+        self.is_zero_shot = str(self.model) in MODELS or is_zero_shot_file(Path(self.model))
+        self.loaded: Model | None = None
+
+    def predict(self, request: Request) -> Summary:
+        """Mask what each sentence refers to in every frame of a clip.
+
+        Raises:
+            UserError: an input cannot be used, or an output cannot be written; nothing is left.
+        """
+        with memory_advice(*self._less_memory()):
+            return self._predict(as_entry(request))
+
+    def _less_memory(self) -> tuple[str, str]:
+        """Return what lowers this model's need of memory: on a GPU, and on the host."""
+        is_other = str(self.model) in MODELS.keys() - {str(READY_MODEL)}
+        follows = not is_other if self.is_zero_shot else self.settings.refine
+        lower = [] if self.is_zero_shot else ["lower --chunk"]
+        fast = ["give --quality fast"] * bool(follows and self.settings.quality != "fast")
+        part = ["mask a part with --start and --end"] * self.is_zero_shot
+        of_gpu = [*lower, *fast, "set LOSH_DEVICE=cpu"]
+        of_host = [*lower, *fast * (self.settings.quality == "best"), *part, "shrink the video"]
+        return f"To need less, {', or '.join(of_gpu)}", f"To need less, {', or '.join(of_host)}"
+
+    def _predict(self, request: Request) -> Summary:
+        clip, files = self._open(request), request.files
+        subjects = Subjects.of(request.sentences, request.invert, self.is_zero_shot)
+        corrections = subjects.of_searched(request.corrections or [None] * len(request.sentences))
+        if sum(map(bool, corrections)) < sum(map(bool, request.corrections)):
+            raise UserError("the background takes no correction", "Correct the other sentences")
+        for one in chain(*map(parts_of, corrections)):
+            if isinstance(one, Prompt):
+                in_part(one, clip)
+        search = bool(files.candidates) or any(map(needs_search, corrections))
+        model = self._load(request.is_corrected, search, request.sentences if search else ())
+        expressions = self._expressions(model, subjects, request.shorts)
+        targets = None
+        if model.correctable:
+            rankings = rank(model, clip, expressions) if search else repeat(None, len(expressions))
+            choices = [Choice.of(*pair) for pair in zip(rankings, corrections, strict=True)]
+            for sentence, choice in zip(subjects.searched, choices, strict=True):
+                self.say(choice.describe(sentence) + ": see --candidates" * choice.is_close)
+            if files.candidates:  # first, so that it can be looked at during the tracking
+                with atomic_write(files.candidates) as part:
+                    part.write_bytes(marked_png(draw_candidates(clip, choices)[..., ::-1]))
+                if len(files.requested()) == 1:
+                    return Summary(clip.count, [], [*clip.notes])
+            targets = [choice.target_in(clip) for choice in choices]
+        named, is_part = subjects.named(expressions), _is_part(request, clip)
+        job = Job(clip, named, self.model.name, request.path, request.split, is_part)
+        classes = () if request.invert else request.classes  # all but the dog is no dog
+        job = replace(job, classes=classes, polygons=request.polygons)
+        stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
+        return write_stream(job, subjects.apply(stream), files)
+
+    def _open(self, request: Request) -> Clip:
+        """Check all that needs no network, and open the clip."""
+        check_sentences(request.sentences)
+        request.files.check(request.path, request.sentences)
+        check_model_file(self.model)
+        meter = ChangeMeter()
+        watch = meter.add if self.is_zero_shot else None  # which spares the model one pass
+        clip = open_clip(request.path, request.rate, request.start, request.end, watch)
+        meter.leave_with(clip)
+        request.files.check_count(clip.count)
+        check_sizes(clip, request.sentences, request.files)
+        if request.files.dataset:
+            check_entry(request.files, request.path)
+        check_gathering(request.files, request.path, clip, _is_part(request, clip))
+        held = min(clip.count, self.settings.chunk or clip.count)
+        check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
+        return clip
+
+    def check_wording(self, sentences: Sequence[str]) -> None:
+        """In strict mode, load the model and refuse sentences once, before any clip is read."""
+        if self.settings.strict:
+            self._load(False, True, sentences)
+
+    def _load(self, is_corrected: bool, search: bool, sentences: Sequence[str]) -> Model:
+        if self.loaded is None:
+            from losh.video_tool.predict.model import load
+
+            model = load(self.model, settings=self.settings)
+            if is_corrected:
+                model.corrector()
+            if self.settings.strict:
+                model.check_wording(sentences)
+            introduce(model, self.say, search)
+            if model.settings != self.settings:
+                self.say(
+                    "a zero-shot model ignores --rule, --threshold and --chunk "
+                    "(params.yaml: zero_shot)"
+                )
+            if not model.reads_short and model.settings.rule != "long":
+                self.say("this model has no short stream: --rule changes nothing")
+            if self.settings.quality and not (model.correctable or self.settings.refine):
+                self.say("this model runs no SAM 2 without --refine: --quality changes nothing")
+            if model.correctable and not is_corrected:
+                self.say(CORRECT_IT)
+            self.loaded = model
+        return self.loaded
+
+    def _expressions(
+        self, model: Model, subjects: Subjects, shorts: Sequence[str] | None
+    ) -> list[Expression]:
+        """Return the sentences as the model reads them, and say what the user should know."""
+        given = subjects.of_searched(shorts) if shorts else [""] * len(subjects.searched)
+        expressions = [
+            model.expressions(sentence, short or None)[0]
+            for sentence, short in zip(subjects.searched, given, strict=True)
+        ]
+        for line in (*subjects.lines, *warnings_about(subjects.searched, model)):
+            self.say(line)
+        if model.reads_short:
+            for expression in expressions:
+                self.say(f"short expression: {expression.short}")
+        elif any(given):
+            self.say("this model has no short stream: --short changes nothing")
+        return expressions
+
+
+def _is_part(request: Request, clip: Clip) -> bool:
+    return clip.first > 0 or request.end is not None
+
+
+def as_entry(request: Request) -> Request:
+    """Have one clip added to labels that hold several videos, so that the others stay.
+
+    It keeps the split, the classes and the polygons that it has there.
+    """
+    paths = request.files.requested()
+    shared = tuple(option for option in ENTRIES if option in paths and is_gathered(paths[option]))
+    if request.files.shared or not shared:
+        return request
+    for option in shared:
+        if entry := gathered(paths[option]).entries.get(name_of(request.path)):
+            classes = [dict(entry["classes"]).get(text, "") for text in request.sentences]
+            request = replace(
+                request,
+                split=request.split or entry["split"],
+                classes=request.classes or classes,
+                polygons=request.polygons or entry["polygons"],
+            )
+    return replace(request, files=replace(request.files, shared=shared))
+
+
+def predict(
+    path: Path,
+    sentences: Sequence[str],
+    files: OutputPaths,
+    model: Path | None,
+    shorts: Sequence[str] | None = None,
+    settings: Settings | None = None,
+    rate: float | None = None,
+    say: Say = lambda line: None,
+    corrections: Sequence[Correction] = (),
+) -> Summary:
+    """Mask one clip: `Session.predict`, with the arguments of `Session` and `Request`."""
+    check_sentences(sentences, shorts)
+    request = Request(path, sentences, files, shorts, rate, corrections)
+    return Session(model, settings, say, request.is_corrected).predict(request)
+
+
+def introduce(model: Model, say: Callable[[str], None], search: bool = True) -> None:
+    """Say what the weights are, and how much of them is still to be downloaded."""
+    say(f"weights: {model.trained_on}")
+    try:
+        if size := model.segmenter.download_size(search):
+            say(f"the first use downloads {size / 1e6:,.0f} MB from the Hugging Face hub")
+    except UserError:  # the question is asked once, but the download is tried again
+        say("the first use downloads weights from the Hugging Face hub")
+
+
+def warnings_about(sentences: Sequence[str], model: Model) -> list[str]:
+    """Return a line about words that the weights never saw, and one per sentence that is cut."""
+    warnings = [
+        f'"{sentence[:40]}..." is too long: the model reads only its beginning'
+        for sentence in sentences
+        if model.is_cut(sentence)
+    ]
+    if words := model.unknown_words(sentences):
+        quoted = ", ".join(f'"{word}"' for word in words[:9])
+        warnings.append(
+            f"the weights have never seen {quoted}: do not rely on masks for these words"
+        )
+    return warnings
+
+
+def write_stream(
+    job: Job, stream: Generator[MaskedFrame], files: OutputPaths, watch: Watch | None = None
+) -> Summary:
+    """Write the files of a clip's frames with their masks, and sum them up.
+
+    Raises:
+        UserError: the clip does not decode, or a file cannot be written; nothing is left then.
+    """
+    clip, covered = job.clip, []
+
+    def numbered() -> Generator[tuple[int, MaskedFrame]]:
+        # The search for the objects ends with the first frame, and has a bar of its own.
+        found = chain([next(stream)], stream)
+        bar = Progress(
+            found, "write masks", total=clip.count, unit="frame", smoothing=0.1, leave=False
+        )
+        for t, masked in enumerate(bar, clip.first):
+            covered.append([np.count_nonzero(mask) / mask.size for mask in masked.masks])
+            yield t, masked
+            if watch:
+                watch(t, masked, job.seconds(masked.frame))
+
+    with closing(stream), closing(numbered()) as frames:
+        write_outputs(job, frames, files)
+    notes, table = [*clip.notes, *dict.fromkeys(job.notes)], np.array(covered)  # [T, N]
+    for column, sentence in zip(table.T, job.sentences, strict=True):
+        if not column.all():
+            empty = spans((clip.first + np.flatnonzero(column == 0)).tolist())
+            notes.append(f'no object for "{sentence}" in frames {empty}')
+    return Summary(len(table), table.mean(0).tolist(), notes)

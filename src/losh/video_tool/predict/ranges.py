@@ -1,0 +1,109 @@
+"""A range of a clip, by frame numbers, times or timecodes: `--start` and `--end`."""
+
+import re
+from dataclasses import dataclass
+from fractions import Fraction
+
+from losh.errors import UserError
+from losh.video_tool.predict.timecodes import Clock, Timecode
+
+Bound = int | str | None
+"""A frame's number from 0, or text: "12" is a frame; "1.5s", "1.5" and "1:02.5" are times;
+"10:00:00:05" is a timecode.
+"""
+TIME = re.compile(r"(?:[0-9]{1,9}:){0,2}(?:[0-9]{1,9}(?:\.[0-9]{0,9})?|\.[0-9]{1,9})s?")
+
+
+@dataclass(frozen=True)
+class Range:
+    """From `start` up to, but without, `end`. An int is a frame's number, a Fraction seconds."""
+
+    start: int | Fraction | Timecode = 0
+    end: int | Fraction | Timecode | None = None
+
+    @classmethod
+    def parse(cls, start: Bound, end: Bound) -> "Range":
+        """Read what a user typed; None is the clip's own start or end.
+
+        Raises:
+            UserError: one is neither a frame's number nor a time.
+        """
+        first = 0 if start is None else _parse("--start", start)
+        return cls(first, None if end is None else _parse("--end", end))
+
+    def timed(self, clock: Clock) -> "Range":
+        """Return it with seconds for timecodes; see `counted`."""
+        numbers, start, end = self.counted(clock.rate, clock.first), self.start, self.end
+        if isinstance(start, Timecode) and isinstance(numbers.start, int):
+            start = clock.seconds(numbers.start)
+        if isinstance(end, Timecode) and isinstance(numbers.end, int):
+            end = clock.seconds(numbers.end)
+        return Range(start, end)
+
+    def counted(self, rate: Fraction, first: Timecode | None) -> "Range":
+        """Return it with frames' numbers for timecodes, in a clip that begins at `first`.
+
+        A timecode is read on the clip's own clock, or from the clip's beginning if that is nearer.
+
+        Raises:
+            UserError: no frame has such a timecode at this rate.
+        """
+
+        def number(option: str, code: Timecode) -> int:
+            code = code._replace(drops=first.drops) if first else code
+            if code.later(0, rate) != code:
+                what = f"{option} is {code}, which no frame has at {float(rate):.5g} a second"
+                raise UserError(what, "Give hours, minutes, seconds and frames")
+            return min(code.number(rate), code.since(first or Timecode(), rate))
+
+        return Range(
+            number("--start", self.start) if isinstance(self.start, Timecode) else self.start,
+            number("--end", self.end) if isinstance(self.end, Timecode) else self.end,
+        )
+
+    def has_begun(self, number: int, seconds: Fraction) -> bool:
+        """Whether a frame is the range's first or a later one."""
+        return _has_reached(self.start, number, seconds)
+
+    def is_over(self, number: int, seconds: Fraction) -> bool:
+        """Whether a frame comes after the range."""
+        return self.end is not None and _has_reached(self.end, number, seconds)
+
+    def past_the_end(self, name: str, number: int, seconds: Fraction) -> UserError:
+        """Return the error for a clip whose last frame comes before the range."""
+        return UserError(
+            f"--start is {_text(self.start)}, but {name} ends with frame {number} at "
+            f"{_text(seconds)}",
+            "Give an earlier start; frames count from 0",
+        )
+
+    def without_frames(self, name: str) -> UserError:
+        """Return the error for a range that is over at its first frame."""
+        return UserError(
+            f"{name} has no frame from {_text(self.start)} to before {_text(self.end or 0)}",
+            "Give a later --end: the frame at the end is left out",
+        )
+
+
+def _has_reached(bound: int | Fraction | Timecode, number: int, seconds: Fraction) -> bool:
+    assert not isinstance(bound, Timecode), "see Range.timed"
+    return (seconds if isinstance(bound, Fraction) else number) >= bound
+
+
+def _text(bound: int | Fraction | Timecode) -> str:
+    return f"{float(bound):g} s" if isinstance(bound, Fraction) else f"frame {bound}"
+
+
+def _parse(option: str, bound: int | str) -> int | Fraction | Timecode:
+    text = str(bound).strip()
+    if code := Timecode.parse(text):
+        return code
+    if not TIME.fullmatch(text):
+        raise UserError(
+            f"{option} is {text[:40]!r}",
+            "Give a frame's number such as 12, a time such as 1.5s or 1:02.5, or a timecode",
+        )
+    if text.isdigit():
+        return int(text)
+    parts = reversed(text.removesuffix("s").split(":"))
+    return sum((Fraction(part) * 60**place for place, part in enumerate(parts)), Fraction(0))

@@ -1,0 +1,161 @@
+"""A batch's receipts: hidden files that say of what each output was made, and what it held."""
+
+import hashlib
+import json
+import os
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+import losh
+from losh.core.params.zero_shot_models import MODELS
+from losh.core.runtime.files import content_digest, write_json
+from losh.core.runtime.hub import model_identity
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.tagger import find_tagger
+from losh.data.download.folder_media import visible
+from losh.errors import UserError
+from losh.video_tool.predict.dataset import masks_of, name_of
+from losh.video_tool.predict.gathering import gathered
+from losh.video_tool.predict.outputs import OutputPaths
+from losh.video_tool.predict.ownership import is_own, seal_of
+from losh.video_tool.predict.predict import Request, Session
+
+WEIGHTS = {"chooser", *(key for keys in MODELS.values() for key in keys)}
+"""The keys of zero_shot that may name a file or a folder."""
+CORRECTED = "corrected"
+"""In place of the model: the user has chosen the objects."""
+
+
+@dataclass(frozen=True)
+class Output:
+    """A file or folder of one video, or its entry in labels of several."""
+
+    option: str
+    path: Path
+    entry: str = ""
+    """The video's name there."""
+
+    @property
+    def receipt(self) -> Path:
+        """The hidden file."""
+        if self.entry and self.option == "--yolo":
+            return self.path / f".{self.entry}.done"
+        return self.path.with_name(f".{self.path.name}{self.entry and f'.{self.entry}'}.done")
+
+    def recorded(self) -> dict[str, str]:
+        """Return what the receipt says; nothing if there is none that can be read."""
+        try:
+            return dict(json.loads(self.receipt.read_bytes()))
+        except (OSError, ValueError, TypeError):
+            return {}
+
+    def digest(self) -> str:
+        """Digest what it holds now; empty if it is missing."""
+        if self.entry:
+            return gathered(self.path).digest(self.entry)
+        return content_digest(self.path) if self.path.exists() else ""
+
+    def is_edited(self) -> bool:
+        """Whether it is of a kind that people correct in place, and no longer as it was written."""
+        if self.entry:
+            return self.digest() not in ("", gathered(self.path).entries[self.entry]["seal"])
+        return seal_of(self.path).is_file() and not is_own(self.path)
+
+
+def outputs_of(request: Request) -> list[Output]:
+    """Return all that a request writes."""
+    files, name = request.files, name_of(request.path)
+    return [
+        Output(option, masks_of(path, request.path))
+        if option == "--dataset"
+        else Output(option, Path(os.path.abspath(path)), name if option in files.shared else "")
+        for option, path, _ in files.each(request.sentences)
+    ]
+
+
+class Receipts:
+    """Tells which outputs a session would write again as they are.
+
+    The request, the settings and the parameters count as a whole, so that a new field does too.
+    """
+
+    def __init__(self, session: Session) -> None:
+        self.session = session
+
+    def missing(self, request: Request) -> OutputPaths:
+        """Return the outputs that are yet to be made; say which are kept as the user left them."""
+        asked, stale = _asked(request), set()
+        for output in outputs_of(request):
+            recorded, digest = output.recorded(), output.digest()
+            model, is_same = recorded.get("model"), recorded.get("output") == digest
+            if not digest or recorded.get("asked") != asked:
+                stale.add(output.option)
+            elif is_same and model == self._model():
+                continue
+            elif (
+                model in (CORRECTED, self._model())
+                and (is_same or output.is_edited())
+                and not request.files.overwrite
+            ):
+                what = f"{request.path.name}: your corrections in {output.option} are kept"
+                self.session.say(f"{what}; --overwrite replaces them")
+            else:
+                stale.add(output.option)
+        return request.files.only(stale)
+
+    def write(self, request: Request) -> None:
+        """Record that a request's outputs are complete."""
+        facts = {"subject": _subject(request), "asked": _asked(request), "model": self._model()}
+        for output in outputs_of(request):
+            write_json(output.receipt, facts | {"output": output.digest()})
+
+    def _model(self) -> str:
+        # The first video may fetch the tagger, which makes the short expressions.
+        return _digest(self._weights_and_code, find_tagger() is None)
+
+    @cached_property
+    def _weights_and_code(self) -> str:
+        from losh.networks.pretrained.computing import settled
+
+        model, settings, params = str(self.session.model), self.session.settings, {}
+        if self.session.is_zero_shot or settings.refine:
+            params = settled(settings.zero_shot_params(), pick_device()).model_dump()
+        for key in WEIGHTS & params.keys():
+            if key != "chooser" or params[key] not in (None, "embedded", "rules"):
+                with suppress(UserError):  # if the model needs these weights, it will say so
+                    params[key] = params[key], model_identity(params[key])
+        weights = model if model in MODELS else (self.session.model.name, model_identity(model))
+        return _digest(weights, settings, params, content_digest(Path(losh.__file__).parent))
+
+
+def amend_receipts(request: Request) -> None:
+    """After a run on one clip, have a batch keep what corrects its masks, and redo all else."""
+    is_part = request.start is not None or request.end is not None
+    for output in outputs_of(request):
+        if not (recorded := output.recorded()):
+            continue
+        is_chosen = any(request.corrections) and recorded.get("subject") == _subject(request)
+        if is_chosen or (is_part and output.option == "--dataset"):
+            write_json(output.receipt, recorded | {"model": CORRECTED, "output": output.digest()})
+        else:
+            output.receipt.unlink()
+
+
+def _subject(request: Request) -> str:
+    """Digest which frames are masked for which sentences. A video is known by size and date."""
+    files = (path for path in (request.path, *visible(request.path)) if path.is_file())
+    stamps = [(path.name, path.stat().st_size, path.stat().st_mtime_ns) for path in files]
+    return _digest(stamps, [*request.sentences], request.invert, request.start, request.end)
+
+
+def _asked(request: Request) -> str:
+    # Where the files lie, and --overwrite, change no mask; a table's split may be left empty.
+    asked = replace(request, path=Path(), files=OutputPaths(), split=request.split or "train")
+    return _digest(_subject(request), asked)
+
+
+def _digest(*facts: Any) -> str:
+    return hashlib.sha256(ascii(facts).encode()).hexdigest()

@@ -1,0 +1,186 @@
+"""What the user gives beside the clip: sentences, settings, a model file; each is checked here.
+
+Nothing slow is imported, so that mistakes are reported at once.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, get_args
+
+from losh.core.params.zero_shot_models import MODELS
+from losh.core.runtime.hub import PREFIX
+from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.core.runtime.limits import check_length
+from losh.errors import UserError
+
+if TYPE_CHECKING:
+    from losh.core.params import ZeroShotParams
+
+PARAMS = Path("params.yaml")
+READY_MODEL = Path("losh_sam2")
+"""Needs no training, and can be corrected."""
+WORD = re.compile(r"[^\W\d_]+")
+Rule = Literal["long", "product", "intersection", "mean"]
+Mode = Literal["subject", "subject_with_position"]
+Refine = Literal["sam2"]
+Quality = Literal["fast", "best"]
+FOR_OWN_VIDEO: dict[str, Any] = {"chooser": "embedded", "precision": "auto", "cuts": True}
+"""What null means in the section zero_shot, outside the stages."""
+UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 320}
+"""The same, if the keys of `TUNING` have their defaults."""
+TUNING = {"sam2_side", "sam2_track_side", "sam2_memory", "sam2_step"}
+
+
+@dataclass(frozen=True)
+class Settings:
+    """How a prediction is made; the defaults are those of params.yaml."""
+
+    rule: Rule = "long"
+    """How the two streams' masks become one, as evaluate.rule."""
+    threshold: float = 0.5
+    """A pixel belongs to the mask above this probability, 0 to 1."""
+    chunk: int | None = 24
+    """Frames at once, as evaluate.chunk; None: the whole clip, as published."""
+    mode: Mode = "subject_with_position"
+    """Of the short expression, as short_text.mode."""
+    refine: Refine | None = None
+    """sam2: the most confident masks prompt SAM 2, as evaluate.refine."""
+    zero_shot: Mapping[str, Any] = field(default_factory=dict, hash=False)
+    """Keys of the section zero_shot, which override those of ./params.yaml."""
+    quality: Quality | None = None
+    """best: SAM 2 at full size, in every frame. None: as zero_shot.quality; best on CUDA only."""
+    scale: float | Literal["whole"] | None = None
+    """A model of my_videos: pixels of the network's input per pixel of the frame, in tiles; whole:
+    the whole frame at once. None: chosen by the model.
+    """
+    strict: bool = False
+    """A model of my_videos: raise a UserError for a sentence with words that it would ignore."""
+    fixed_camera: bool = False
+    """A model of my_videos: True sets zero_shot.fixed_camera."""
+
+    def __post_init__(self) -> None:
+        for name, value, choices in (("rule", self.rule, Rule), ("mode", self.mode, Mode)):
+            if value not in get_args(choices):
+                raise UserError(f"{name} is {value!r}", f"Use {' or '.join(get_args(choices))}")
+        if self.refine not in (None, *get_args(Refine)):
+            raise UserError(f"refine is {self.refine!r}", "Use sam2 or None")
+        if self.quality not in (None, *get_args(Quality)):
+            raise UserError(f"quality is {self.quality!r}", "Use fast, best or None")
+        if not 0 <= self.threshold <= 1:
+            raise UserError(f"threshold is {self.threshold}", "Give a number from 0 to 1")
+        if self.chunk is not None and self.chunk < 1:
+            raise UserError(f"chunk is {self.chunk}", "Give a number of frames, at least 1")
+        is_number = isinstance(self.scale, int | float) and 0 < self.scale <= 8
+        if not is_number and self.scale not in (None, "whole"):
+            what = f"scale is {self.scale!r}"
+            raise UserError(what, "Give a number above 0 and at most 8, or whole")
+        if self.zero_shot:
+            _check_zero_shot(self.zero_shot, "settings")
+
+    def zero_shot_params(self) -> ZeroShotParams:
+        """Return the section zero_shot of ./params.yaml, overridden by `zero_shot`.
+
+        What neither gives has its default for a user's own video. Other sections are not read.
+
+        Raises:
+            UserError: the file names the section and is not YAML, or a key or value is wrong.
+        """
+        from losh.core.configuration import read_yaml
+
+        section = None
+        # Another tool's params.yaml need not even parse. UTF-16 has a zero beside each letter.
+        if PARAMS.is_file() and b"zero_shot" in PARAMS.read_bytes().replace(b"\0", b""):
+            values = read_yaml(PARAMS)
+            section = values.get("zero_shot") if isinstance(values, dict) else None
+        saved = _check_zero_shot({} if section is None else section, str(PARAMS))
+        given = dict(self.zero_shot) | ({"quality": self.quality} if self.quality else {})
+        if self.fixed_camera:
+            given["fixed_camera"] = True
+        params = _check_zero_shot(saved.model_dump() | given, "settings")
+        is_tuned = params.model_dump(include=TUNING, exclude_defaults=True)
+        defaults = FOR_OWN_VIDEO | ({} if is_tuned else UNLESS_TUNED)
+        return params.model_copy(
+            update={key: value for key, value in defaults.items() if getattr(params, key) is None}
+        )
+
+
+def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:
+    from pydantic import ValidationError
+
+    from losh.core.params import ZeroShotParams
+    from losh.core.params.section import explain
+
+    try:
+        return ZeroShotParams.model_validate(
+            dict(section) if isinstance(section, Mapping) else section
+        )
+    except ValidationError as error:
+        raise UserError(f"{where}: {explain(error, 'zero_shot')}") from None
+
+
+def default_model() -> Path:
+    """Return the model that is used unless one is named: the one trained here, else losh_sam2."""
+    return DEFAULT_MODEL if DEFAULT_MODEL.is_file() else READY_MODEL
+
+
+def check_model_file(path: Path) -> None:
+    """Refuse a missing model file before anything slow is imported or loaded.
+
+    Raises:
+        UserError: names the path and how to get a model.
+    """
+    if str(path) in MODELS or str(path).startswith(PREFIX):
+        return
+    if path.is_dir():
+        raise UserError(
+            f"{path} is a directory", f"Name the model file, such as {path / DEFAULT_MODEL.name}"
+        )
+    if not path.is_file():
+        untrained = "no model has been trained here: " if path == DEFAULT_MODEL else ""
+        raise UserError(
+            f"{untrained}{path} is missing",
+            "Make it with `make run` in a clone of the repository, or name another: a file, "
+            f"{', '.join(MODELS)} (--model NAME, losh.load(NAME))",
+        )
+
+
+class Expression(NamedTuple):
+    """A sentence and its short form."""
+
+    long: str
+    short: str
+
+
+def check_sentences(sentences: Sequence[str], shorts: Sequence[str] | None = None) -> None:
+    """Refuse sentences and short expressions that cannot refer to an object.
+
+    Args:
+        shorts: one per sentence; None: the workflow's rule makes them.
+
+    Raises:
+        UserError: there is no sentence, one has no word or is a file, or the numbers differ.
+    """
+    if not sentences:
+        raise UserError("there is no sentence", "Say which object to mask")
+    for text in sentences:
+        if os.path.isfile(text):
+            raise UserError(
+                f"the sentence {text!r} is a file", "Give one clip, then sentences in quotes"
+            )
+    if shorts is not None and len(shorts) != len(sentences):
+        raise UserError(
+            f"there are {len(sentences)} sentences and {len(shorts)} short expressions",
+            "Give --short once for each sentence, in their order, or leave it out",
+        )
+    for kind, texts in (("sentence", sentences), ("short expression", shorts or ())):
+        for text in texts:
+            check_length(text)
+            if not WORD.search(text):
+                raise UserError(
+                    f"there is no word in the {kind} {text!r}", "Say which object to mask"
+                )

@@ -1,0 +1,1 @@
+"""Pretrained networks of the tool: detectors, SAM 2 and SigLIP."""

@@ -1,0 +1,159 @@
+"""Keep a partly understood sentence from giving a wrong answer without a note (ours).
+
+The grammar reads word by word, so "that stop moving" would leave "moving". Here such a clause is
+dropped whole, and wordings that say more than their rule computes are reported.
+"""
+
+import re
+from collections.abc import Collection
+from dataclasses import replace
+
+from losh.short_text.negation import EXCEPT
+from losh.short_text.words import any_of
+from losh.video_tool.sentences.grammar import Reading, reading_of
+from losh.video_tool.sentences.meaning import Sentence
+from losh.video_tool.sentences.tokens import ADJECTIVES
+
+# The patterns read plain tokens, each followed by a space. "?" stands for an unread one.
+_OPENS = re.compile(rf"(?:,|and|but|that|which|who|whose|with|without|while|{EXCEPT}) ")
+_SETTING = re.compile(
+    r"(?:(?:in|on|of) (?:the|this)|the(?= \? \? )) (?:\? )+"
+    r"(?=$|(?:,|and|but|that|which|in|on|at|most) )"
+)
+"""As in "on the belt" and "the whole time": the words around it mean the same without it."""
+_EMPHASIS = re.compile(
+    r"completely|perfectly|totally|entirely|fully|steadily|gradually|constantly|noticeably|visibly"
+    r"|slightly|much|always|currently|now|already|here"
+)
+_SIDE = "(?:left|right|top|bottom|middle)"
+_PLACE = (
+    r"(?:(?:in|on|at|to) the (?!same|start|end|beginning|-?1th frame)|most |near |above |below )"
+)
+_OPPOSITES = "large and most small|small and most large|left and most right|top and most bottom"
+_MOVES = r"(?:mov|go|went|travel|drift|swim|walk|run)\w*"
+_ADJECTIVE = any_of(ADJECTIVES)
+_AMBIGUOUS = {
+    "for the mean position": (
+        rf"(?:stay|remain|appear|never)\w* (?={_PLACE})",
+        rf"{_MOVES} (?:(?:to|from) the \S+ (?:half|3th|quarter|row|column)|from the middle) ",
+    ),
+    "for any time in the clip": (
+        r"throughout |(?:during|over|in) the (?:whole|entire) (?:video|clip) ",
+    ),
+    "for a place, not for a time": (r"middle of the (?:video|clip|footage) ",),
+    "for a length, not for a time": (
+        rf"(?:{_MOVES}|still|visible|present|frame|view|for) (?:the )?"
+        r"(?:most|more) (?:long|short) (?!distance|way)",
+    ),
+    "for a side of the frame": (
+        r"(?:that|which|has|have) left ",
+        r"(?<!the )(?<!most )(?<!moving )left (?=\w+ the (?:end|-1th) )",
+        rf"(?:its|their) {_SIDE} ",
+    ),
+    'for "not moving"': (rf"(?<!stay )(?<!stand )still (?={_PLACE})",),
+    "for the whole path": (
+        rf"{_MOVES} (?:the )?most (?:far )?(?:to the )?(?:{_SIDE}|up|down) ",
+        rf"{_MOVES} (?:to the )?(?:{_SIDE}|up|down) (?:the )?most (?:far )?$",
+    ),
+    "for an area": (r"(?:diameter|radius) than |most \w+ (?:change|increase|decrease) ",),
+    "for a size": (
+        rf"(?:{_MOVES}|gr[eo]w\w*|shr\w+) (?:above|below) (?:average|median) (?!speed |in )",
+        rf"(?:medium|(?:above|below) average) (?={_ADJECTIVE} )",
+    ),
+    "for motion": (
+        r"distance (?:to|from) ",
+        rf"(?:go|went)\w* (?:more )?(?!fast|slow|long|short){_ADJECTIVE} ",
+        r"falls? (?:in|within|inside|outside|between|on|below|above) ",
+    ),
+    "to compare objects, not moments": (r"more \w+ (?:at|by|in) the (?:start|end|-?1th frame) ",),
+    "for the most isolated": (r"most far (?:away )?from (?:each other|one another) ",),
+    "for a position": (r"same height ",),
+    "as no restriction": (
+        r"some |(?<!every )single (?!most )|not both |(?:in|on|by) $",
+        r"only (?=(?:visible |present )?\w+ the (?:start|end|-?1th) )",
+    ),
+    "for all together": (r"(?:in|on|at|of|from|for) (?:each|every) (?!row |column |other )",),
+    "for two objects": (rf"most (?!{_OPPOSITES})\w+ (?:and|,) most \w+ ",),
+    "for the subject itself": (r"(?<!contact )(?:with|in|on) the (?:most )?\w+ ones? ",),
+    "for an object": (
+        r"than (?:wide|tall|long|top|thick) $",
+        rf"(?:but not|between|between .* and) the (?:{_SIDE} )?(?:edge |{_SIDE} (?=$|and ))",
+    ),
+    "for equality": (r"not (?:\w+ )?as \w+ as |as \w+ as .* or more ",),
+    "to compare distances to the first landmark": (r"more (?:near|far) (?:to|from) .* than ",),
+}
+"""What the rules compute -> wordings that may mean something else."""
+_SAME_IN_PLURAL = ("fish", "sheep", "deer", "shrimp", "salmon", "trout", "sperm", "yeast", "fruit")
+
+
+def understood(
+    sentence: str,
+    own: Collection[str] = (),
+    names: Collection[str] = (),
+    unseen: Collection[str] = (),
+) -> Sentence:
+    """Return `grammar.parse` of a sentence without the clauses that are only partly read.
+
+    Args:
+        unseen: describing words that the model does not know.
+    """
+    given = sentence, frozenset(own), frozenset(names)
+    whole = kept = reading_of(*given)
+    unknown = whole.skipped | {i for i, token in enumerate(whole.tokens) if token.typed in unseen}
+    dropped = frozenset[int]()
+    for clause in _partly_read(whole, unknown):
+        rest = reading_of(*given, dropped.union(clause))
+        # Describing words beside an unknown one still count, unless the grammar failed there too.
+        is_broken = not whole.skipped.isdisjoint(clause) and any(
+            whole.tokens[i].typed in unseen for i in clause
+        )
+        if (is_broken or _computed(rest) != _computed(kept)) and rest.sentence.phrases[
+            0
+        ].kind == whole.sentence.phrases[0].kind:
+            kept, dropped = rest, dropped.union(clause)
+    indices = [i for i in range(len(whole.tokens)) if i not in dropped]
+    unread = dropped.union(indices[i] for i in kept.skipped if i < len(indices))
+    ambiguities = _ambiguities(kept)
+    return replace(
+        kept.sentence,
+        unread=tuple(filter(None, (whole.tokens[i].typed.strip(",") for i in sorted(unread)))),
+        doubts=(*kept.sentence.doubts, *ambiguities),
+        guesses=(*kept.sentence.guesses, *ambiguities),
+    )
+
+
+def _computed(reading: Reading) -> list[object]:
+    return [(one.geometry, one.when, one.several) for one in reading.sentence.phrases]
+
+
+def _partly_read(reading: Reading, unknown: frozenset[int]) -> list[range]:
+    """Return the tokens of each clause that follows a noun and has an unknown token."""
+    words = ["?" if i in unknown else token.plain for i, token in enumerate(reading.tokens)]
+    harmful = {i for i in unknown if not _EMPHASIS.fullmatch(reading.tokens[i].plain)}
+    starts, was_past_noun = [], False
+    for i, is_past_noun in reading.steps.items():
+        rest = "".join(f"{word} " for word in words[i:])
+        if setting := _SETTING.match(rest):
+            harmful -= {*range(i, i + setting[0].count(" "))} - reading.skipped
+        if not (is_past_noun and was_past_noun) or _OPENS.match(rest):
+            starts.append(i)
+        was_past_noun = is_past_noun
+    clauses = map(range, starts, [*starts[1:], len(words)])
+    # A joint before the next subject stays.
+    clauses_only = (one[:-1] if words[one[-1]] in ("and", "or") else one for one in clauses)
+    return [one for one in clauses_only if reading.steps[one.start] and harmful.intersection(one)]
+
+
+def _ambiguities(reading: Reading) -> list[str]:
+    """Return a note for each wording that has a second meaning."""
+    text, notes = "".join(f"{token.plain} " for token in reading.tokens), []
+    for computed, patterns in _AMBIGUOUS.items():
+        if found := re.search(rf"(?<!\S)(?:{'|'.join(patterns)})", text):
+            tokens = reading.tokens[slice(*(text.count(" ", 0, at) for at in found.span()))]
+            notes.append(f'"{" ".join(x.typed for x in tokens if x.typed)}" is taken {computed}')
+    for one in reading.sentence.phrases:
+        if one.several and re.search(r"than (?:the )?others? ", text):
+            notes.append('"than the others" is taken for all others; "than average" gives more')
+        if one.kind.endswith(_SAME_IN_PLURAL) and one.order and not (one.is_ranked or one.count):
+            notes.append(f'"{one.kind}" is taken for one; say "all" or "{one.order}"')
+    return notes

@@ -1,0 +1,75 @@
+"""Apply a user's boxes and points to a mask in one frame, each to what the last one left (ours)."""
+
+from collections.abc import Sequence
+
+import cv2
+import numpy as np
+
+from losh.core.media.masks import Rle, decode, encode
+from losh.video_tool.pretrained.prompts import Prompt
+from losh.video_tool.pretrained.sam2 import Encoded, Sam2
+from losh.video_tool.tracking.outlining import outline
+
+CRUMB = 0.1
+"""Share of a mask below which what an excluding point leaves of it is dropped too."""
+
+
+def apply_clicks(
+    sam: Sam2, image: np.ndarray, mask: Rle | None, clicks: Sequence[Prompt]
+) -> Rle | None:
+    """Return a mask after some prompts in its frame, uint8 [H, W, 3] RGB.
+
+    The first box or mask replaces it, and further ones add to it. A point adds or removes the part
+    around it and leaves the rest; where the mask obeys it already, nothing changes.
+    """
+    frame = sam.encode(image)
+    pixels = _pixels(mask, frame)
+    if outlines := [one.mask or outline(sam, image, one)[0] for one in clicks if not one.point]:
+        pixels = np.any([_pixels(one, frame) for one in outlines], axis=0)
+    points = [one for one in clicks if one.point]
+    for i, click in enumerate(points):
+        if pixels[_place(click)] == click.exclude:
+            obeyed = [one for one in points[:i] if pixels[_place(one)] != one.exclude]
+            change = _change(sam, frame, pixels, click, obeyed)
+            is_all = click.exclude and not obeyed and change.sum() > (1 - CRUMB) * pixels.sum()
+            pixels = pixels ^ (pixels if is_all else change)
+    return encode(pixels)
+
+
+def _change(
+    sam: Sam2, frame: Encoded, pixels: np.ndarray, click: Prompt, earlier: Sequence[Prompt]
+) -> np.ndarray:
+    """Return the pixels that a point turns over: bool [H, W].
+
+    They come from SAM 2's surest reading that obeys all points: of the corrected object, or else of
+    the thing under the point. If there is none, they are a dot.
+    """
+    assert click.point is not None
+    changes = []
+    if pixels.any():
+        corrected = sam.corrected(frame, pixels, [*earlier, click])
+        changes.append(_pixels(corrected, frame) != click.exclude)
+    readings = sorted(sam.segment(frame, click.point, several=True), key=lambda one: -one[1])
+    changes += [decode(mask) for mask, _ in readings]
+    for change in changes:
+        part = _piece(change & (pixels == click.exclude), _place(click))
+        if part.any() and not any(part[_place(one)] for one in earlier):
+            return part
+    dot = np.zeros(frame.size, np.uint8)
+    cv2.circle(dot, _place(click)[::-1], max(frame.size) // 100, 1, cv2.FILLED)
+    return dot.view(bool) & (pixels == click.exclude)
+
+
+def _piece(pixels: np.ndarray, place: tuple[int, int]) -> np.ndarray:
+    """Return the connected piece of a mask at a row and column; nothing if it is not there."""
+    labels = cv2.connectedComponents(pixels.astype(np.uint8, order="C"))[1]
+    return pixels & (labels == labels[place])
+
+
+def _pixels(mask: Rle | None, frame: Encoded) -> np.ndarray:
+    return decode(mask) if mask else np.zeros(frame.size, bool)
+
+
+def _place(click: Prompt) -> tuple[int, int]:
+    assert click.point is not None
+    return int(click.point[1]), int(click.point[0])

@@ -1,0 +1,193 @@
+"""Follow objects through one video as the section zero_shot says, shot by shot."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
+from itertools import chain, islice
+from typing import Any
+
+import numpy as np
+import torch
+
+from losh.core.media.masks import Rle
+from losh.core.media.videos import Picture, Size, Video, frames_from
+from losh.core.params import ZeroShotParams
+from losh.networks.pretrained.computing import is_best
+from losh.video_tool.pretrained.prompts import Outline, Prompt
+from losh.video_tool.pretrained.sam2 import Sam2, Track, load_sam2
+from losh.video_tool.tracking.clicks import apply_clicks
+from losh.video_tool.tracking.correcting import Masks, correct
+from losh.video_tool.tracking.cuts import find_shots
+from losh.video_tool.tracking.mending import Follow, mend
+from losh.video_tool.tracking.outlining import outline
+from losh.video_tool.tracking.pictures import colours_under
+from losh.video_tool.tracking.propagation import has_neighbours
+from losh.video_tool.tracking.thresholds import SAME_LOOKS
+from losh.video_tool.tracking.track import Scores, images_of, retrack, track
+
+
+@dataclass(frozen=True)
+class Shot:
+    """The frames between two cuts, as a video of their own."""
+
+    whole: Video
+    numbers: range
+    scores: Scores = field(default_factory=dict)
+
+    @property
+    def count(self) -> int:
+        """See Video."""
+        return len(self.numbers)
+
+    @property
+    def size(self) -> Size:
+        """That of the whole video."""
+        return self.whole.size
+
+    def frames(self, start: int = 0) -> Iterator[Picture]:
+        """See Video."""
+        return islice(frames_from(self.whole, self.numbers.start + start), self.count - start)
+
+    def own(self, prompts: Sequence[Prompt]) -> list[Prompt]:
+        """Return the prompts that lie in it, with frames counted from its first."""
+        first = self.numbers.start
+        return [replace(p, frame=p.frame - first) for p in prompts if p.frame in self.numbers]
+
+    @property
+    def part(self) -> slice:
+        """Selects its frames from a list of all."""
+        return slice(self.numbers.start, self.numbers.stop)
+
+
+class Follower:
+    """Tracks and corrects objects, and remembers SAM 2's confidence in their masks.
+
+    No track crosses a cut. A shot without a prompt gets the object only if SAM 2 finds something
+    there that has its colours (ours).
+    """
+
+    def __init__(self, video: Video, params: ZeroShotParams, device: torch.device) -> None:
+        self.video, self.params, self.device = video, params, device
+        is_published = is_best(params, device)
+        self.step = 1 if is_published else params.sam2_step
+        self.side = None if is_published else params.sam2_track_side
+
+    @cached_property
+    def shots(self) -> list[Shot]:
+        """In order; one unless `zero_shot.cuts` is set."""
+        parts = find_shots(self.video) if self.params.cuts else [range(self.video.count)]
+        return [Shot(self.video, numbers) for numbers in parts]
+
+    @property
+    def sam(self) -> Sam2:
+        """SAM 2 at the side at which it tracks."""
+        sam = load_sam2(self.params, self.device)
+        return sam.at_most(self.side or sam.side)
+
+    def track(
+        self, objects: Sequence[Sequence[Prompt]], mends: bool = True
+    ) -> list[list[Rle | None]]:
+        """Return each object's mask in every frame; see `track` and `mend`."""
+        masks: list[list[Rle | None]] = [[None] * self.video.count for _ in objects]
+        for shot in self.shots:
+            given = {i: own for i, prompts in enumerate(objects) if (own := shot.own(prompts))}
+            given |= self._recognised(shot, masks, set(given), forwards=True)
+            self._track(shot, given, masks, mends)
+        for shot in self.shots[-2::-1]:
+            known = {i for i, of_object in enumerate(masks) if any(of_object[shot.part])}
+            self._track(shot, self._recognised(shot, masks, known, forwards=False), masks, mends)
+        return masks
+
+    def correct(
+        self, masks: Masks, clicks: Sequence[Prompt], keys: Sequence[Prompt]
+    ) -> list[Rle | None]:
+        """Return an object's masks after prompts, each within its own shot; see `correct`."""
+        corrected = list(masks)
+        for shot in self.shots:
+            if own := shot.own(clicks):
+                apply, again = partial(self._apply, shot), self._again(shot)
+                corrected[shot.part] = correct(masks[shot.part], own, apply, again, shot.own(keys))
+                for t, pair in enumerate(zip(masks[shot.part], corrected[shot.part], strict=True)):
+                    old, new = (one["counts"] if one else "" for one in pair)
+                    if (t, old) in shot.scores:  # a mask that is joined to another keeps its score
+                        shot.scores.setdefault((t, new), shot.scores[t, old])
+        return corrected
+
+    def confidences(self, masks: Masks) -> dict[int, float]:
+        """Return by frame the confidence in those of an object's masks that were tracked here."""
+        return {
+            t: shot.scores[key]
+            for shot in self.shots
+            for t in shot.numbers
+            if (mask := masks[t])
+            and (key := (t - shot.numbers.start, mask["counts"])) in shot.scores
+        }
+
+    def outline(self, prompt: Prompt) -> Rle | None:
+        """Return the mask of a box or a rough mask at full detail; see `outline`."""
+        shot = next(shot for shot in self.shots if prompt.frame in shot.numbers)
+        return self._outlined(shot, shot.own([prompt]))[0].mask
+
+    def _outlined(self, shot: Shot, prompts: list[Prompt]) -> list[Prompt]:
+        """Return an object's prompts, led by the sharp outline of the first."""
+        first = prompts[0]
+        if first.point:
+            return prompts
+        sam = load_sam2(self.params, self.device)
+        mask, quality = outline(sam, _image(shot, first.frame), first)
+        if not mask:
+            return prompts
+        shot.scores[first.frame, mask["counts"]] = quality
+        return [Outline(first.frame, mask=mask), *prompts]
+
+    def _track(
+        self, shot: Shot, given: dict[int, list[Prompt]], masks: list[list[Rle | None]], mends: bool
+    ) -> None:
+        objects = [self._outlined(shot, prompts) for prompts in given.values()]
+        sam = self.sam
+        if any(map(has_neighbours, chain(*objects))):  # a border between two needs the detail
+            sam = load_sam2(self.params, self.device)
+        tracks = track(sam, shot, objects, self.step, **self._options(shot))
+        for i, prompts, own in zip(given, objects, tracks, strict=True):
+            if prompts[0].mask:
+                own[prompts[0].frame] = prompts[0].mask  # tracking gives it back coarser
+            masks[i][shot.part] = mend(own, prompts, self._again(shot)) if mends else own
+
+    def _options(self, shot: Shot) -> dict[str, Any]:
+        is_tight, guards = self.side is not None, bool(self.params.cuts)
+        return {"is_tight": is_tight, "scores": shot.scores, "guards": guards}
+
+    def _again(self, shot: Shot) -> Follow:
+        return partial(retrack, self.sam, shot, self.step, **self._options(shot))
+
+    def _apply(self, shot: Shot, mask: Rle | None, clicks: Sequence[Prompt]) -> Rle | None:
+        t = clicks[0].frame
+        new = apply_clicks(load_sam2(self.params, self.device), _image(shot, t), mask, clicks)
+        if new:
+            shot.scores[t, new["counts"]] = 1.0  # the user has seen to it
+        return new
+
+    def _recognised(
+        self, shot: Shot, masks: Sequence[Masks], known: set[int], forwards: bool
+    ) -> dict[int, list[Prompt]]:
+        """Return prompts for the objects that enter a shot from the frames before or after it."""
+        numbers, sam, found = shot.numbers, self.sam, {}
+        beside = range(numbers.start)[::-1] if forwards else range(numbers.stop, self.video.count)
+        edge, encoded = numbers[0 if forwards else -1], None
+        for i in sorted(set(range(len(masks))) - known):
+            t, last = next(((t, mask) for t in beside if (mask := masks[i][t])), (0, None))
+            if last is None:
+                continue
+            before, after = _image(self.video, t), _image(self.video, edge)
+            probe = Track(sam, sam.encode(before), Outline(0, mask=last), 2)
+            probe.advance(encoded := encoded or sam.encode(after))
+            if (
+                probe.mask
+                and colours_under(before, last) @ colours_under(after, probe.mask) > SAME_LOOKS
+            ):
+                found[i] = shot.own([Prompt(edge, mask=probe.mask)])
+        return found
+
+
+def _image(video: Video, t: int) -> np.ndarray:
+    return next(images_of(video, range(t, t + 1)))

@@ -1,0 +1,54 @@
+"""Repair: mend a track from the key frames in which its object was detected (ours)."""
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import takewhile
+
+from losh.core.media.masks import Rle, mask_iou
+from losh.video_tool.pretrained.prompts import Prompt
+from losh.video_tool.tracking.thresholds import APART, JOINED
+
+Follow = Callable[[Sequence[Prompt], range], Iterator[tuple[int, Rle | None]]]
+"""Tracks one object from its first prompt through some frames; yields their numbers and masks."""
+
+
+def mend(
+    masks: Sequence[Rle | None], prompts: Sequence[Prompt], follow: Follow
+) -> list[Rle | None]:
+    """Return an object's masks without late returns and jumps to other objects.
+
+    A lost track starts again only at a prompt, so the object is tracked from there into the gap.
+    Where track and prompt show different objects, either may have taken a look-alike. The prompt
+    wins only if tracking back from it meets the track.
+
+    Args:
+        masks: of every frame, tracked both ways from the first prompt.
+    """
+    mended, start = list(masks), prompts[0].frame
+    for way, end in (1, len(masks)), (-1, -1):
+        ahead = [prompt for prompt in prompts if way * (prompt.frame - start) > 0]
+        ahead.sort(key=lambda prompt: way * prompt.frame)
+        for i, prompt in enumerate(ahead):
+            back = range(prompt.frame, (ahead[i - 1].frame if i else start) - way, -way)
+            better: dict[int, Rle | None] = {}
+            if not prompt.mask or mask_iou(mended[prompt.frame], prompt.mask) < APART:
+                retraced, has_met = _until_met(follow([prompt], back), mended)
+                if has_met:
+                    onward = range(prompt.frame, end, way)
+                    better = retraced | _until_met(follow(ahead[i:], onward), mended)[0]
+            elif gap := len(list(takewhile(lambda t: mended[t] is None, back[1:]))):
+                better = dict(takewhile(lambda one: one[1], follow([prompt], back[: gap + 1])))
+            for t, mask in better.items():
+                mended[t] = mask
+    return mended
+
+
+def _until_met(
+    track: Iterator[tuple[int, Rle | None]], masks: Sequence[Rle | None]
+) -> tuple[dict[int, Rle | None], bool]:
+    """Return a track's masks before it meets `masks`, and whether it does."""
+    found: dict[int, Rle | None] = {}
+    for t, mask in track:
+        if mask and mask_iou(mask, masks[t]) > JOINED:
+            return found, True
+        found[t] = mask
+    return found, False

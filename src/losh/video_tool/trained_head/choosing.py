@@ -1,0 +1,62 @@
+"""Choose among the head's objects. Their kind is certain, so geometry decides (ours)."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+import numpy as np
+
+from losh.core.media.masks import area
+from losh.video_tool.candidates.candidate import Candidate, Chooser, Ranking
+from losh.video_tool.candidates.key_frames import KeyFrames
+from losh.video_tool.candidates.regions import region_of
+from losh.video_tool.candidates.selection import select
+from losh.video_tool.sentences.grammar import parse
+from losh.video_tool.trained_head.words import Description
+
+CRUMB = 0.1
+"""An object with less than this share of a usual one's area is not shown to a chooser."""
+
+
+def choose(
+    sentence: str,
+    said: Description,
+    objects: Sequence[Candidate],
+    chooser: Chooser,
+    key_frames: Callable[[], KeyFrames],
+    by_looks: bool = False,
+) -> Ranking:
+    """Rank objects of one kind, each with its masks in all frames. `select` also gives notes.
+
+    Args:
+        key_frames: called only if pictures are needed.
+        by_looks: let the chooser see the objects, and read the sentence as it is.
+    """
+    if not (by_looks and objects):
+        phrases = parse(sentence).phrases
+        found = select(phrases, objects, lambda: ((t, f.image) for t, f in key_frames().items()))
+        return Ranking.of(sentence, objects, found.scores, {*found.chosen})
+    frames = key_frames()
+    rivals, crumbs = _rivals(objects, said.kind, frames)
+    ranking = chooser.choose((sentence, said.phrase), rivals, frames)
+    return replace(ranking, options=[*ranking.options, *crumbs])
+
+
+def _rivals(
+    objects: Sequence[Candidate], kind: str, frames: KeyFrames
+) -> tuple[list[Candidate], list[Candidate]]:
+    """Return the objects that are worth choosing, with their regions, and the others."""
+    areas = np.array([sum(area(mask) for mask in one.masks if mask) for one in objects])
+    least = CRUMB * np.average(areas, weights=areas)
+    rivals, crumbs = [], []
+    for one, size in zip(objects, areas, strict=True):
+        regions = tuple(
+            region_of(t, frame, mask, 1.0, kind)
+            for t, frame in frames.items()
+            if size >= least and (mask := one.masks[t])
+        )
+        if regions:
+            cues = {"classed": 1.0, "absence": 1 - len(regions) / len(frames)}
+            rivals.append(replace(one, regions=regions, cues=cues))
+        else:
+            crumbs.append(one)
+    return rivals, crumbs

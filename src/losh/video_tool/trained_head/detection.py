@@ -1,0 +1,61 @@
+"""Run the trained head through a video, and return its objects as tracks (ours)."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+
+from losh.core.media.resizing import resize_frame
+from losh.core.media.tiles import whole_scale
+from losh.core.media.videos import Video
+from losh.core.runtime.progress import Progress
+from losh.inference.tracker import WholeVideoTracker
+from losh.video_tool.candidates.candidate import Candidate
+from losh.video_tool.trained_head.pieces import confirmed, parted, sharpened, steadied
+from losh.video_tool.trained_head.requests import Drawing, Request
+from losh.video_tool.trained_head.scaling import at_scale
+from losh.video_tool.trained_head.subjects import CORES
+from losh.video_tool.trained_head.tracks import Flow, Tracks, add_mask, empty_track
+
+GAP = 0.02
+"""Half the width of a thing that may lie across another, as a share of the height of a frame
+that is read whole."""
+
+
+def detect(
+    network: WholeVideoTracker, record: dict[str, Any], video: Video, requests: Sequence[Request]
+) -> tuple[dict[Drawing, Candidate], dict[Drawing, Tracks]]:
+    """Return each drawing as one object and, where a request needs that, as several."""
+    likes = {one.drawing: one.like for one in requests if not one.is_whole}
+    likes = dict.fromkeys(one.like for one in requests if one.like) | likes
+    parts = {drawing: Tracks(video.count) for drawing in likes}
+    wholes = {x: empty_track(video.count) for x in (*parts, *(r.drawing for r in requests))}
+    pairs = sorted({pair for one in wholes for pair in (*one.shown, *one.barred)})
+    has_cores = record.get("cores")
+    pairs += [CORES] * bool(parts and has_cores)
+    network, size = at_scale(network, record, video), video.size
+    zoom = max((network.tile_scale or 0) / whole_scale(size, network.predictor.input_size), 1)
+    frames, flow = steadied(network.start(video, pairs)), Flow(zoom)
+    bar = Progress(frames, "mask frames", video.count, unit="frame", leave=False)
+    for t, (image, objects) in enumerate(bar):
+        image = resize_frame(image, size)  # pictures of a folder may differ by a pixel
+        cell = math.ceil(size[0] / objects[0].logits[0].shape[1])  # in px
+        radius = max(cell // 2, 1) if has_cores else cell  # format 5 has coarser outlines
+        maps = {pair: one.probability(size) for pair, one in zip(pairs, objects, strict=True)}
+        masks, probabilities = {}, {one: one.probability(maps) for one in wholes}
+        for drawing, probability in probabilities.items():
+            mask = sharpened(probability, image, radius) > network.predictor.threshold
+            masks[drawing] = confirmed(mask, probability)
+            add_mask(wholes[drawing], t, masks[drawing], probability)
+        moves = flow.add(image) if parts else np.empty(0)
+        cores = maps[CORES] if CORES in maps else np.ones(size)
+        for drawing, like in likes.items():
+            kind = masks[like] if like else None
+            labels = parted(masks[drawing], cores, kind, round(GAP * size[0] / zoom))
+            parts[drawing].add(t, labels, probabilities[drawing], moves)
+    for tracks in parts.values():
+        tracks.finish()
+    return wholes, parts

@@ -1,0 +1,280 @@
+"""A model of `train.fallback`: the trained head where it helps, and losh_sam2 elsewhere (ours).
+
+The head is one more detector of losh_sam2. So picks, boxes, points and all outputs treat its
+objects like any other.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cache, cached_property, partial
+from pathlib import Path
+from typing import Any
+
+from losh.core.media.masks import decode, share_within
+from losh.core.media.videos import StoredVideo, Video, unclipped_frames
+from losh.core.runtime.files import read_json
+from losh.errors import UserError
+from losh.inference.tracker import WholeVideoTracker
+from losh.networks.pretrained.weights import find_weights
+from losh.short_text.wording import class_of
+from losh.video_tool.candidates.candidate import Candidate, Expressions, Ranking
+from losh.video_tool.candidates.selection import select
+from losh.video_tool.candidates.trained import TrainedChooser
+from losh.video_tool.sentences.meaning import Phrase
+from losh.video_tool.trained_head.choosing import choose
+from losh.video_tool.trained_head.detection import detect
+from losh.video_tool.trained_head.pieces import large_pieces
+from losh.video_tool.trained_head.requests import Request, Vocabulary
+from losh.video_tool.trained_head.scaling import is_familiar
+from losh.video_tool.trained_head.subjects import Subject
+from losh.video_tool.trained_head.untrained import stored_answers
+from losh.video_tool.trained_head.words import Embed, kind_of, synonym_of, with_aliases
+from losh.video_tool.zero_shot.losh_sam2 import LoshSam2
+
+SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5
+"""Cosines from which a note offers an alias, for SigLIP and for the chooser's word encoder.
+"Vocal cord" reaches both with "vocal fold", and "tongue" neither."""
+CHUNK = 8
+"""Frames at once for the head, whose masks do not depend on that number."""
+_ARITHMETIC = re.compile(
+    r"[\d<>=%]|\b(?:px|pixels?|percent\w*|twice|times|half|double[sd]?|than|ratio|area|diameter)\b"
+)
+
+
+@dataclass(frozen=True)
+class TrainedFirst(LoshSam2):
+    """See the module.
+
+    Attributes:
+        network: None leaves every sentence to losh_sam2.
+        record: the model file's entry `fallback`.
+        stored: data/candidates/D, where losh_sam2's answers for a dataset's videos wait.
+        strict: raise a UserError where a note would tell of ignored or guessed words.
+    """
+
+    network: WholeVideoTracker | None = field(default=None, kw_only=True)
+    record: dict[str, Any] = field(default_factory=dict, kw_only=True)
+    stored: Path | None = field(default=None, kw_only=True)
+    strict: bool = field(default=False, kw_only=True)
+
+    @cached_property
+    def subjects(self) -> dict[str, Subject]:
+        """All that training has seen, by name."""
+        return {
+            name: Subject(**one | {"sentences": [*map(tuple, one["sentences"])]})
+            for name, one in self.record["subjects"].items()
+        }
+
+    @property
+    def description(self) -> str:
+        """See CandidateModel."""
+        learnt = ", ".join(name for name, one in self.subjects.items() if one.uses_head)
+        other = super().description
+        return (
+            f"trained for: {learnt}; else {other}" if learnt else f"{other}; training did not help"
+        )
+
+    def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
+        """See CandidateModel. The head's candidates are tracked already."""
+        own = self.by_head(video, self.readings(video, [long for long, _ in sentences]))
+        others = [pair for pair in sentences if pair[0] not in own]
+        untrained = iter(self._untrained(video, others) if others else ())
+        return [own.get(long) or next(untrained) for long, _ in sentences]
+
+    def readings(self, video: Video, sentences: Sequence[str]) -> dict[str, Request]:
+        """Return what the head is asked for those of the sentences that it answers in a video."""
+        if self.strict:
+            self.check_wording(sentences)
+        if self.network is None or not any(one.uses_head for one in self.subjects.values()):
+            return {}
+        vocabulary, is_familiar, requests = Vocabulary(self.subjects), self.is_familiar(video), {}
+        for sentence in dict.fromkeys(sentences):
+            text = with_aliases(sentence, self.params.aliases or {})
+            names = vocabulary.subjects_of(text)
+            if not names and is_familiar and self.stored is None:
+                why = f"no training sentence has its subject{self._alias_for(text)}"
+                self._note(f'{self.name} masks "{sentence}": {why}')
+            if not names or not all(self.subjects[name].uses_head for name in names):
+                continue
+            if not is_familiar and self.strict:
+                what = "the clip looks unlike the training clips, so the trained head cannot answer"
+                raise UserError(what, "Train on such clips, or leave out --strict")
+            if not is_familiar:
+                self._note(f'{self.name} masks "{sentence}": the training clips look different')
+                continue
+            requests[sentence] = request = vocabulary.request(text, names)
+            if request.ignored:
+                why = "; ".join(request.ignored)
+                self._note(f'"{sentence}" is read as {request.computed}: {why}{_advice(request)}')
+            for note in request.read.doubts:
+                self._note(f'"{sentence}": {note}')
+        return requests
+
+    def check_wording(self, sentences: Sequence[str]) -> None:
+        """Refuse what strict mode can refuse without a video.
+
+        Raises:
+            UserError: a word would be ignored or guessed, or left to the untrained model.
+        """
+        vocabulary = Vocabulary(self.subjects)
+        learnt = [name for name, one in self.subjects.items() if one.uses_head]
+        trained = f"trained subjects: {', '.join(learnt) or 'none'}"
+        for sentence in sentences:
+            text = with_aliases(sentence, self.params.aliases or {})
+            if not (names := vocabulary.subjects_of(text)) or not {*names} <= {*learnt}:
+                raise _refusal(sentence, f'"{kind_of(text) or text}" is not among the {trained}')
+            request = vocabulary.request(text, names)
+            unread = request.read.unread
+            if unread := (*(word for word in request.unknown if word not in unread), *unread):
+                raise _refusal(
+                    sentence, f'"{" ".join(unread)}" is not understood{_advice(request)}'
+                )
+            for part in (part for one in request.read.phrases for part in one.parts()):
+                if part not in request.parts:
+                    raise _refusal(sentence, f'"{part.text}" is not among the {trained}')
+            if request.read.guesses:
+                raise _refusal(sentence, "; ".join(request.read.guesses))
+
+    def _alias_for(self, sentence: str) -> str:
+        """Return advice if a sentence's noun is near a trained one: "vein" is near "artery"."""
+        name = kind_of(sentence)
+        if not name or class_of(name, self._classes):
+            return ""
+        if not (near := synonym_of(name, self.subjects, self._encoders())):
+            return ""
+        return f'. If "{name}" means "{near}", add --alias "{name}={near}" (zero_shot.aliases)'
+
+    @cached_property
+    def _classes(self) -> list[str]:
+        config = find_weights(self.params.class_detector).folder / "config.json"
+        return [*read_json(config, "losh doctor").get("id2label", {}).values()]
+
+    def _encoders(self) -> Iterator[tuple[Embed, float]]:
+        assert self.network is not None
+        texts = self.network.predictor.texts
+        yield (lambda name: texts.embedding(f"the {name}")), SAME_FOR_SIGLIP
+        if isinstance(chooser := self.own_chooser, TrainedChooser):
+            yield chooser.loaded()[1].__getitem__, SAME_FOR_WORDS
+
+    def is_familiar(self, video: Video) -> bool:
+        """Whether any of three frames resembles a training frame; True while that is not known."""
+        assert self.network is not None
+        return is_familiar(self.network, self.record, video)
+
+    def by_head(self, video: Video, requests: dict[str, Request]) -> dict[str, Ranking]:
+        """Return each sentence's ranking of the head's objects."""
+        if not requests:
+            return {}
+        assert self.network is not None
+        asked = [part for one in requests.values() for part in (one, *one.parts.values())]
+        wholes, parts = detect(self.network, self.record, video, asked)
+        key_frames, rankings = cache(partial(self.key_frames, video)), {}
+        alone = {drawing: [one] * any(one.masks) for drawing, one in wholes.items()}
+        landmark = cache(partial(self._landmark, video))
+
+        def objects_of(request: Request) -> list[Candidate]:
+            return alone[request.drawing] if request.is_whole else parts[request.drawing].candidates
+
+        for sentence, request in requests.items():
+            whole, own = wholes[request.drawing], objects_of(request)
+            if request.is_whole and not any(one.when for one in request.read.phrases):
+                ranking = Ranking.of(sentence, own, [whole.score], range(len(own)))
+                self._note_pieces(sentence, request, whole)
+            elif self.chooser or any(request.parts[x].by_looks for x in request.read.phrases):
+                chooser = self.chooser or self.own_chooser
+                ranking = choose(sentence, request.said, own, chooser, key_frames, by_looks=True)
+            else:
+                found = {phrase: objects_of(one) for phrase, one in request.parts.items()}
+                ranking = self._selected(video, sentence, request, found, landmark)
+            like = parts[request.like].candidates if request.like else []
+            others = [replace(one, score=0.0) for one in like if not _lies_in(one, whole)]
+            rankings[sentence] = replace(ranking, options=[*ranking.options, *others])
+        return rankings
+
+    def _note_pieces(self, sentence: str, request: Request, whole: Candidate) -> None:
+        """Say if one object of a kind that comes in numbers is drawn as several."""
+        subject = self.subjects.get(request.said.kind)
+        is_one = subject and subject.several and not (request.said.several or request.said.where)
+        if is_one and whole.mask and (count := large_pieces(decode(whole.mask))) > 1:
+            self._note(
+                f'"{sentence}": {count} separate pieces are taken for one object. To choose among '
+                "them, name a place or a size"
+            )
+
+    def _selected(
+        self,
+        video: Video,
+        sentence: str,
+        request: Request,
+        found: dict[Phrase, list[Candidate]],
+        landmark: Callable[[str], list[Candidate] | None],
+    ) -> Ranking:
+        """Rank by geometry; `found` has the objects of each part of a trained kind."""
+
+        def find(phrase: Phrase) -> list[Candidate] | None:
+            if phrase in found:
+                return found[phrase]
+            article = "every" if phrase.several or phrase.geometry else "the"
+            return landmark(" ".join([article, *phrase.words, phrase.kind]))
+
+        def pictures() -> Iterator[tuple[int, Any]]:
+            return enumerate(unclipped_frames(video))
+
+        options: list[Candidate] = []
+        scores, chosen = list[float](), set[int]()
+        for own in {id(found[one]): found[one] for one in request.read.phrases}.values():
+            phrases = [one for one in request.read.phrases if found[one] is own]
+            selection = select(phrases, own, pictures, find, self.params.fixed_camera)
+            if self.strict and selection.guesses:
+                raise _refusal(sentence, "; ".join(dict.fromkeys(selection.guesses)))
+            chosen |= {len(options) + i for i in selection.chosen}
+            options, scores = options + own, scores + selection.scores
+            for note in selection.notes:
+                self._note(f'"{sentence}": {note}')
+        return Ranking.of(sentence, options, scores, chosen)
+
+    def _landmark(self, video: Video, text: str) -> list[Candidate] | None:
+        """Return what losh_sam2 finds of an untrained landmark; the stages do not load it."""
+        if self.stored is not None:
+            return None
+        self._note(f'{self.name} looks for the landmark "{text}", which the head has not learnt')
+        return super().propose(video, [(text, text)])[0].chosen
+
+    def _untrained(self, video: Video, sentences: Expressions) -> list[Ranking]:
+        if self.stored is None or not isinstance(video, StoredVideo):
+            return super().propose(video, sentences)
+        found = stored_answers(self.stored, video, sentences, self.params)
+        return [
+            Ranking(long, found[long], bool(found[long]), max(1, len(found[long])))
+            for long, _ in sentences
+        ]
+
+    def untrained(self) -> TrainedFirst:
+        """Return the model without its network."""
+        return replace(self, network=None)
+
+    def _note(self, text: str) -> None:
+        if self.stored is None:  # an evaluation has its table
+            print(f"note: {text}", file=sys.stderr)
+
+
+def _refusal(sentence: str, why: str) -> UserError:
+    what = f'strict mode refuses "{" ".join(sentence.split())}": {why}'
+    return UserError(what, "Reword the sentence, or leave out --strict")
+
+
+def _advice(request: Request) -> str:
+    """Return a sentence to append if the ignored words ask for arithmetic."""
+    if not _ARITHMETIC.search(" ".join([*request.unknown, *request.read.unread])):
+        return ""
+    return ". For thresholds and other arithmetic, filter the table of --tracks"
+
+
+def _lies_in(one: Candidate, whole: Candidate) -> bool:
+    """Whether most of an object lies in another, in the frame where it is largest."""
+    mask, other = one.mask, whole.masks[one.frame]
+    return bool(mask and other and share_within(mask, other) > 0.5)

@@ -1,0 +1,106 @@
+"""At which scale the head reads a video, and whether it then looks familiar (ours).
+
+A frame that is larger than those of the training shows a wider field, or the same view in more
+pixels. Its size cannot tell which. So both scales are tried, and the one stands at which the frame
+looks more like the training frames.
+"""
+
+import math
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any
+
+import numpy as np
+
+from losh.core.media.tiles import Tiling, whole_scale
+from losh.core.media.videos import Size, StoredVideo, Video, frames_from, measures_of
+from losh.inference.tracker import WholeVideoTracker
+from losh.video_tool.trained_head.footage import Footage, likeness, scene_of
+
+FAR = 0.5
+"""A model that does not know its training's scale has a note for frames that shrink below this."""
+CLEARLY = 0.85
+"""A scale that training did not have is taken below this share of the other's unlikeness."""
+
+
+@dataclass(frozen=True)
+class _Choice:
+    """What is kept with a video, so that it is tried once for a network."""
+
+    asked: WholeVideoTracker
+    scaled: WholeVideoTracker
+    note: str
+    is_familiar: bool = False
+    """True if the frame that was tried has shown that already."""
+
+
+def at_scale(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> WholeVideoTracker:
+    """Return the network at the scale for a video; say so, once, if the choice may be wrong."""
+    choice = _choice(network, record, video)
+    if choice.note and not isinstance(video, StoredVideo) and choice.note not in network.noted:
+        network.noted.add(choice.note)
+        print(f"note: {choice.note}", file=sys.stderr)
+    return choice.scaled
+
+
+def is_familiar(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> bool:
+    """Whether any of three frames resembles a training frame; True while that is not known."""
+    if "footage" not in record:
+        return True
+    choice, footage = _choice(network, record, video), Footage(**record["footage"])
+    return choice.is_familiar or any(map(footage.has, _scenes(choice.scaled, video)))
+
+
+def _choice(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> _Choice:
+    measures = measures_of(video)
+    if _Choice not in measures or measures[_Choice].asked is not network:
+        measures[_Choice] = _choose(network, record, video)
+    return measures[_Choice]
+
+
+def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> _Choice:
+    if network.scale is not None:
+        return _Choice(network, network, "")
+    predictor, size = network.predictor, video.size
+    whole = whole_scale(size, predictor.input_size)
+    if not predictor.scales:
+        note = (
+            f"frames of {_px(size)} are shrunk {1 / whole:.1f} times, and this model does not "
+            "record how far its training frames were. If objects are missed, pass --scale 1 to "
+            "read them in tiles, or train it again"
+        )
+        return _Choice(network, network, note if whole < FAR else "")
+    options = [replace(network, scale=scale or "whole") for scale in predictor.likely_scales(size)]
+    if len(options) == 1 or "footage" not in record:
+        return _Choice(network, options[0], "")
+    footage = Footage(**record["footage"])
+    had = np.array([s or whole_scale((h, w), predictor.input_size) for h, w, s in predictor.scales])
+    options.sort(key=lambda one: abs(np.log(had / (one.tile_scale or whole))).min())
+    alike = likeness(np.array(footage.scenes), np.array([next(_scenes(x, video)) for x in options]))
+    best, other = options[::-1] if 1 - alike[1] < CLEARLY * (1 - alike[0]) else options
+    count = len(Tiling.of(size, predictor.input_size, best.tile_scale))
+    how = f"at scale {best.scale:.3g}, in {count} tile(s)" if best.tile_scale else "whole"
+    instead = f"{other.scale:.3g}" if other.tile_scale else "whole"
+    sides = sorted((one[:2] for one in predictor.scales), key=math.prod)
+    trained = " to ".join(dict.fromkeys(map(_px, (sides[0], sides[-1]))))
+    note = (
+        f"training had frames of {trained}. These of {_px(size)} are read {how}, as they then "
+        f"look most alike. If objects are missed or split, pass --scale {instead}"
+    )
+    return _Choice(network, best, note, bool(alike[int(best is options[1])] >= footage.least))
+
+
+def _scenes(network: WholeVideoTracker, video: Video) -> Iterator[np.ndarray]:
+    """Yield `scene_of` up to three frames."""
+    cache = network.cache_of(video)
+    for t in dict.fromkeys(video.count * part // 6 for part in (1, 3, 5)):
+        if cache and isinstance(video, StoredVideo):
+            yield scene_of(network.predictor, cache.window(video.name, [video.indices[t]])[0][0])
+        else:
+            image = next(frames_from(video, t)).image
+            yield scene_of(network.predictor, image, network.tile_scale or "whole")
+
+
+def _px(size: Size) -> str:
+    return f"{size[1]} x {size[0]} px"

@@ -1,0 +1,58 @@
+"""The training of `train.fallback`: a head on own clips, compared with the untrained model."""
+
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import torch
+
+from losh.core.media.stores import FrameStore
+from losh.core.params import Params
+from losh.core.runtime.distributed import Processes
+from losh.data.clips.batches import Batch
+from losh.data.clips.dataset import LoadedClip
+from losh.data.clips.scale import scale_note, video_scales
+from losh.data.clips.tiled import TiledClips, is_crowded
+from losh.networks.losh.checkpoint import save_model
+from losh.networks.losh.header import FALLBACK, SCALES
+from losh.train.clip_training import ClipTraining
+from losh.video_tool.trained_head.validation import Validation
+
+
+class OwnClipsTraining(ClipTraining):
+    """See ClipTraining. Its targets are whole subjects, and large frames are cut into tiles."""
+
+    def __init__(self, params: Params, root: Path) -> None:
+        super().__init__(params, root)
+        self.comparison = Validation(params, root)
+        self.samples = self.trained = self.comparison.targets.samples()
+        self._result: tuple[dict[str, Any], dict[str, float]] | None = None
+        scales, frame_scales = {}, set()
+        for name in params.train.datasets:
+            store = FrameStore(root / "frames" / name)
+            scales[name] = video_scales(store, self.size, params.train.scale)
+            if note := scale_note(store, self.size, scales[name]):
+                self.notes.append(f"train: {note}")
+            for video in {one.video for one in self.trained if one.dataset == name}:
+                row = store.videos[video]
+                frame_scales.add((row["height"], row["width"], scales[name].get(video)))
+        # Of two datasets with frames of one size, the finer one leads.
+        self.config[SCALES] = sorted(frame_scales, key=lambda one: (*one[:2], -(one[2] or 0)))
+        if any(scales.values()) or any(map(is_crowded, self.comparison.stores.values())):
+            self.make_clips = partial(TiledClips, scales=scales)
+
+    def parts(self, loaded: list[LoadedClip], device: torch.device) -> list[Batch]:
+        self._result = None  # a step changes the weights
+        return super().parts(loaded, device)
+
+    def validate(self, processes: Processes) -> dict[str, float]:
+        return processes.gather(self._compared()[1] if processes.is_main else {})[0]
+
+    def save(self, path: Path) -> None:
+        save_model(path, self.model, self.config | {FALLBACK: self._compared()[0]})
+
+    def _compared(self) -> tuple[dict[str, Any], dict[str, float]]:
+        if self._result is None:
+            self._result = self.comparison.run(replace(self.predictor, scales=self.config[SCALES]))
+        return self._result

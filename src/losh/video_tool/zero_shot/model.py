@@ -1,0 +1,156 @@
+"""From a sentence to masks in three steps: propose candidates, choose among them, follow them."""
+
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Generator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, ClassVar
+
+import torch
+
+from losh.bases.objects.inputs import MOST_WORDS, words_read
+from losh.core.media.videos import F, Video
+from losh.core.params import ZeroShotParams
+from losh.core.params.zero_shot_models import MODELS
+from losh.core.runtime.hub import model_size
+from losh.networks.pretrained.computing import autocast, precision_of
+from losh.networks.pretrained.weights import is_at_hand
+from losh.video_tool.candidates.candidate import (
+    Candidate,
+    Candidates,
+    Chooser,
+    Expressions,
+    FoundObject,
+    Ranking,
+    Target,
+)
+from losh.video_tool.candidates.key_frames import KeyFrames, read_key_frames
+from losh.video_tool.candidates.rules import ChoiceRule
+from losh.video_tool.candidates.trained import TrainedChooser
+from losh.video_tool.tracking.cuts import find_shots, measure_changes
+from losh.video_tool.tracking.follower import Follower
+from losh.video_tool.zero_shot.targets import follow_candidates, follow_targets
+
+
+@dataclass(frozen=True)
+class CandidateModel(ABC):
+    """A `Tracker` with candidates. Each network is loaded when it is first needed.
+
+    A model says how it proposes and what it can do. Choosing and following are the same for all.
+    """
+
+    params: ZeroShotParams
+    device: torch.device
+    chooser: Chooser | None = None
+    """None: the model's `own_chooser`."""
+    name: str = field(kw_only=True)
+    """Of `MODELS`."""
+
+    rules: ClassVar[tuple[ChoiceRule, ...]] = ("long_short", "best", "union")
+    """The values of evaluate.candidates that can choose among its stored candidates."""
+    needs_neighbours: ClassVar[bool] = True
+    """Whether a dataset's frames between the annotated ones must be searched too."""
+
+    def start(
+        self, video: Video[F], sentences: Expressions
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """See Tracker. A sentence that nothing fits gets a note and empty masks."""
+        rankings = self.propose(video, sentences)
+        for ranking in rankings:
+            if not ranking.fits:
+                how = "pass candidates(...).pick(1) to track() to take it"
+                print(f"note: {ranking.nothing_fits(how)}", file=sys.stderr)
+        yield from self.follow(video, [ranking.chosen for ranking in rankings])
+
+    def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
+        """Propose each sentence's candidates, and let the chooser rank them."""
+        chooser = self.chooser or self.own_chooser
+        with autocast(self.device, precision_of(self.params, self.device)):
+            proposed, frames = self.proposals(video, sentences)
+            return [chooser.choose(*pair, frames) for pair in zip(sentences, proposed, strict=True)]
+
+    def key_frames(self, video: Video) -> KeyFrames:
+        """Return the frames in which to look for objects; with `cuts`, each shot has one."""
+        changes = measure_changes(video)
+        shots = find_shots(video, changes) if self.params.cuts else []
+        return read_key_frames(video, self.params.key_frames, shots, changes)
+
+    def follow(
+        self, video: Video[F], targets: Sequence[Target]
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """Track one target per sentence, and yield as `start` does.
+
+        Raises:
+            UserError: a prompt lies outside the video, or a target's prompts all exclude.
+        """
+        groups = self.followed(video, targets)
+        for t, frame in enumerate(video.frames()):
+            yield frame, [FoundObject.in_frame(group, t) for group in groups]
+
+    def followed(self, video: Video, targets: Sequence[Target]) -> list[list[Candidate]]:
+        """Return the objects of each target with their masks in every frame; see `follow`."""
+        return follow_targets(Follower(video, self.params, self.device), targets)
+
+    def tracked(self, video: Video, candidates: Sequence[Candidate]) -> list[Candidate]:
+        """Return copies of candidates with their masks in every frame; all share one pass."""
+        return follow_candidates(Follower(video, self.params, self.device), candidates)
+
+    @abstractmethod
+    def proposals(
+        self, video: Video, sentences: Expressions
+    ) -> tuple[list[list[Candidate]], KeyFrames]:
+        """Return each sentence's candidates, and the key frames in which their regions lie."""
+
+    @abstractmethod
+    def find(self, video: Video, sentences: Expressions) -> Candidates:
+        """Return the candidates that the stage stores, for any of `rules` to choose from later."""
+
+    @property
+    @abstractmethod
+    def own_chooser(self) -> Chooser:
+        """Chooses unless `chooser` is given."""
+
+    @property
+    def index(self) -> dict[str, Any]:
+        """What index.json says of the candidates that `find` returns."""
+        return {"prompt": self.params.prompt}
+
+    @property
+    def reads_short(self) -> bool:
+        """Whether the short expression affects the masks."""
+        return self.params.prompt == "short"
+
+    @property
+    def weights(self) -> dict[str, str]:
+        """The names of its weights, by their parameters."""
+        return {key: getattr(self.params, key) for key in MODELS[self.name]}
+
+    @property
+    def description(self) -> str:
+        """One line about the weights."""
+        names = (name.partition("@")[0] for name in self.weights.values() if name)
+        return f"{self.name} ({', '.join(names)})"
+
+    def is_cut(self, sentence: str) -> bool:
+        """Whether its chooser silently reads only the beginning of the sentence."""
+        is_trained = isinstance(self.own_chooser, TrainedChooser)
+        return is_trained and len(words_read(sentence)) > MOST_WORDS
+
+    def download_size(self, search: bool = True) -> int:
+        """Return the bytes that the first video will download; without a search, SAM 2's."""
+        return download_size(self.name if search else "sam2", self.params)
+
+
+def missing_weights(model: str, params: ZeroShotParams) -> list[str]:
+    """Return the hub names that a model of `MODELS`, or `sam2` alone, has yet to download."""
+    names = [getattr(params, key) for key in MODELS.get(model, (model,))]
+    return [name for name in names if not is_at_hand(name)]
+
+
+def download_size(model: str, params: ZeroShotParams) -> int:
+    """Return the bytes of `missing_weights`; the hub is asked only if there are any.
+
+    Raises:
+        UserError: see `model_size`.
+    """
+    return sum(map(model_size, missing_weights(model, params)))

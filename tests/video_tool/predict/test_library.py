@@ -1,0 +1,76 @@
+"""Three lines: import, load, segment."""
+
+import runpy
+import sys
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+import losh
+from losh.core.runtime.tagger import NoTagger
+from losh.errors import UserError
+
+
+@pytest.fixture(scope="module")
+def model(place: Path) -> losh.Model:
+    return losh.load(place / "model.safetensors", device="cpu", settings=losh.Settings(chunk=4))
+
+
+@pytest.fixture(scope="module")
+def frames(place: Path) -> np.ndarray:
+    return np.stack(
+        [cv2.imread(str(path))[..., ::-1] for path in sorted((place / "clip").iterdir())]
+    )
+
+
+def test_arrays_tensors_and_paths_give_the_same_masks(model, frames, place):
+    masks = model.segment(frames, "the red car")
+    assert masks.shape == (6, 64, 80) and masks.dtype == bool
+    tensor = model.segment(torch.from_numpy(frames), "the red car")
+    assert isinstance(tensor, torch.Tensor) and np.array_equal(tensor.numpy(), masks)
+    assert np.array_equal(model.segment(place / "clip", "the red car"), masks)
+    assert np.array_equal(model.segment(str(place / "clip"), "the red car"), masks)
+    assert np.array_equal(model.segment(list(frames), "the red car"), masks)
+    both = model.segment(frames, ["the red car", "a disc"], short=["the car", "a disc"])
+    assert both.shape == (2, 6, 64, 80)
+
+
+def test_what_cannot_be_used_is_one_line(model, frames, tmp_path, monkeypatch):
+    for images in (frames.astype(np.float32), [frames[0], frames[1][:9]], []):
+        with pytest.raises(UserError):
+            model.segment(images, "the red car")
+    with pytest.raises(UserError):
+        model.segment(frames, "...")
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(UserError, match="data/model/"):
+        losh.load("data/model/model.safetensors")
+
+
+def test_the_example_prints_places_frame_by_frame(place, tmp_path, monkeypatch, capsys):
+    example = Path(__file__).parents[3] / "examples" / "predict.py"
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "argv", [str(example), str(place / "model.safetensors")])
+    runpy.run_path(str(example), run_name="__main__")
+    lines = capsys.readouterr().out.splitlines()
+    assert [line for line in lines if line.endswith("% of all pixels")] == lines[1:3]
+    assert lines[1].startswith("the large orange square: ")
+    assert [line.split(":")[0] for line in lines[3:]] == [f"frame {t}" for t in range(36)]
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_attributes_of_earlier_releases(model):
+    assert "MovingShapes" in model.knows and model.chunk == 4
+
+
+def test_without_a_tagger_the_whole_sentence_is_the_short_one(place, monkeypatch, capsys):
+    def refuse(*_):
+        raise NoTagger("no model")
+
+    monkeypatch.setattr("losh.short_text.shorten.shorten", refuse)
+    model = losh.load(place / "model.safetensors", device="cpu")
+    for sentence in ("a dog running", "a cat asleep"):
+        assert model.expressions(sentence) == [(sentence, sentence)]
+    assert capsys.readouterr().err.count("whole sentences") == 1
