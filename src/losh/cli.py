@@ -594,7 +594,7 @@ def summary(
 @app.command()
 def disk(
     free: Annotated[
-        bool, typer.Option("--free", help="remove outputs that no commit or experiment holds")
+        bool, typer.Option("--free", help="remove the outputs of removed experiments")
     ] = False,
     own_cache: Annotated[
         bool, typer.Option("--own-cache", help="also in a cache outside the project")

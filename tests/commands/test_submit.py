@@ -87,3 +87,17 @@ def test_a_job_scores_neither_an_old_model_nor_an_unknown_dataset():
         submit.check_job(1, "evaluate", "a")
     with one_line_error("(a, b)", "'c'"):
         submit.check_job(1, "evaluate", "c")
+
+
+def test_only_the_jobs_start_over(monkeypatch):
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    seen, dvc = {}, submit.dvc
+
+    def noting(*words, shown=False):
+        seen[words[0]] = os.environ.get("LOSH_REUSE")
+        return dvc(*words)
+
+    monkeypatch.setattr(submit, "dvc", noting)
+    Path("sbatch").write_text('#!/bin/bash\necho "$LOSH_REUSE" >> calls; echo 1')
+    submit.submit(SMALL)
+    assert seen["repro"] is None and calls() == ["0"] * 4

@@ -10,6 +10,7 @@ from fixtures.tiny_training import tiny_params
 
 from losh.core.runtime.files import write_json
 from losh.train.inputs import training_fingerprint
+from losh.train.stopped import Run
 from losh.train.trainer import Trainer
 from losh.train.training import train
 
@@ -78,3 +79,14 @@ def test_another_commit_of_a_model_on_the_hub_makes_another_training(copied_data
         write_json(copied_data / "inputs/train.json", {"models": {"model.text_encoder": name}})
         names.add(training_fingerprint(tiny_params(), copied_data, "code"))
     assert len(names) == 3
+
+
+@pytest.mark.parametrize(
+    ("section", "continues"), [("train", True), ("sgmg", True), ("mine", False), ("mttr", False)]
+)
+def test_only_our_own_epochs_may_continue_a_training(section, continues, tmp_path):
+    for epochs in (1, 50):
+        values = {"model": {"base": "sgmg"}, section: {"epochs": epochs}}
+        (run := Run(tmp_path / str(epochs), {"parameters": values, "code": "a"})).write()
+        (run.folder / "state.pt").touch()
+    assert bool(run.similar()) == continues

@@ -29,6 +29,7 @@ from losh.commands.run_cache import enter_equal_runs
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode
+from losh.core.runtime.cache_users import note_checkout, note_experiment
 from losh.core.runtime.files import (
     content_digest,
     fingerprint,
@@ -134,6 +135,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     write_json(NAMED_FILES, [str(p) for file in files + sources for p in (file, file.resolve())])
     check_disk(params, out.parent)
     enter_equal_runs(codes.values())
+    note_checkout()
+    note_experiment()
 
 
 def _require_tracked_code(stages: Iterable[StageCode]) -> None:

@@ -42,7 +42,7 @@ def enter_equal_runs(stages: Iterable[StageCode]) -> None:
         for run in [*runs, *(quick_yaml(text) for text in cached if program in text)]:
             then = {dep["path"]: dep.get("md5") for dep in run.get("deps", ())}
             is_edited = today.keys() <= then.keys() and not today.items() <= then.items()
-            if then.get(digest) == program and is_edited and _has_our_params(run):
+            if then.get(digest) == program and is_edited and has_params(run, project_params()):
                 deps = [
                     dep | {"md5": today[dep["path"]]} if dep["path"] in today else dep
                     for dep in run["deps"]
@@ -57,8 +57,9 @@ def cached_runs() -> list[Path]:
     return sorted(files, key=lambda path: path.stat().st_mtime_ns, reverse=True)
 
 
-def _has_our_params(run: Run) -> bool:
-    values, recorded = project_params(), run.get("params", {}).get("params.yaml", {})
+def has_params(run: Run, values: dict[str, Any]) -> bool:
+    """Whether a run agrees with these values of params.yaml."""
+    recorded = run.get("params", {}).get("params.yaml", {})
     return all(value_at(values, key) == value for key, value in recorded.items())
 
 

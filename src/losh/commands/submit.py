@@ -39,7 +39,11 @@ def submit(options: list[str]) -> None:
     params = load_params()
     _require_a_clip_each(params, _processes(options))
     _sbatch("--test-only", *options, str(SCRIPT), "train")  # the data may take hours
-    dvc("repro", "train_data", "find_candidates", shown=True)
+    reuse = os.environ.pop("LOSH_REUSE", None)  # it is for the jobs: frames and flow are kept
+    try:
+        dvc("repro", "train_data", "find_candidates", shown=True)
+    finally:
+        os.environ.update({} if reuse is None else {"LOSH_REUSE": reuse})
     changed = _changed("train", "evaluate")
     stages = ["train", *(f"evaluate@{name}" for name in params.datasets)]
     jobs: dict[str, str] = {}

@@ -13,7 +13,7 @@ from losh.core.runtime.git import text_at
 from losh.core.runtime.stage import RESUME
 from losh.core.runtime.way_back import edits
 from losh.errors import UserError
-from losh.train.stopped import BEST, MICRO_BATCH, SCHEDULE, STATE, Run, note_start, recently_stopped
+from losh.train.stopped import BEST, MICRO_BATCH, STATE, Run, note_start, recently_stopped
 from losh.train.trainer import rate_factor, warmup_steps
 
 
@@ -69,7 +69,7 @@ def _note_missing_checkpoint(run: Run) -> None:
     recorded = locked_stages(text_at(None, "dvc.lock")).get("train", {})
     then, now = recorded.get("params", {}).get("params.yaml", {}), project_params()
     changed = [key for key, _, _ in edits("", then, {key: value_at(now, key) for key in then})]
-    if changed and all(map(SCHEDULE.fullmatch, changed)):
+    if changed and all(map(run.is_schedule, changed)):
         print(
             f"train: starts over for the new {' and '.join(changed)}, because {run.folder.parent} "
             "has no checkpoint to continue: DVC stores a model, but not the optimiser's state",

@@ -9,6 +9,7 @@ from typing import Any
 
 from losh.core.params import Params
 from losh.core.runtime.cache_key import CacheKey, cache_key, may_reuse, must_recompute, say_reused
+from losh.core.runtime.cache_users import note_experiment
 from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import content_digest, fingerprint, link, read_json, resolve_in_repo
 from losh.core.runtime.stage import SCRATCH, keep_newest, locked, prune
@@ -77,6 +78,7 @@ class RunFolder:
         for part in self.path.glob(".part-*"):  # of a save that was killed
             part.unlink(missing_ok=True)
         run.write()
+        note_experiment(self.path.name)
 
     def find_checkpoint(self, steps_per_epoch: int) -> None:
         """Take the checkpoint of a shorter training, or of one before an accepted edit, if any."""

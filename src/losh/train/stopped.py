@@ -25,8 +25,8 @@ _RECORD = "run.json"
 SHOWN = 5
 """Differences that a note names."""
 _LIBRARIES = "versions of libraries"
-SCHEDULE = re.compile(r"\w+\.epochs|train\.(milestones|gamma)")
-"""The parameters that may leave the first steps as they are."""
+SCHEDULE = re.compile(r"train\.(epochs|milestones|gamma)")
+"""With the base's epochs, the parameters that may leave the first steps as they are."""
 
 
 @dataclass
@@ -80,9 +80,14 @@ class Run:
             return False
         is_edited = bool(self.edited_since(other))  # an edit may add or remove a parameter
         return all(
-            SCHEDULE.fullmatch(key) or (is_edited and ABSENT in values)
+            self.is_schedule(key) or (is_edited and ABSENT in values)
             for key, *values in self._changed_values(other, "parameters")
         )
+
+    def is_schedule(self, key: str) -> bool:
+        """Whether a dotted key is in `SCHEDULE`, or the epochs of this training's base."""
+        base = self.inputs["parameters"].get("model", {}).get("base")
+        return bool(SCHEDULE.fullmatch(key)) or key == f"{base}.epochs"
 
     def edited_since(self, other: "Run") -> list[str]:
         """Name the source files and libraries that differ from those of another training."""

@@ -11,11 +11,12 @@ from losh.core.runtime.files import project_folder
 from losh.errors import UserError
 
 
-def git(root: Path, *arguments: str) -> str | None:
-    """Return git's output; None where it fails or git is missing."""
+def git(root: Path, *arguments: str, given: str | None = None) -> str | None:
+    """Return git's output for the input `given`; None where it fails or git is missing."""
+    command = ["git", *arguments]
     try:
         done = subprocess.run(
-            ["git", *arguments], cwd=root, capture_output=True, encoding="utf-8", errors="replace"
+            command, cwd=root, input=given, capture_output=True, encoding="utf-8", errors="replace"
         )
     except OSError:
         return None
@@ -34,10 +35,16 @@ def text_at(commit: str | None, name: str, root: Path = Path()) -> str | None:
     return path.read_text(encoding="utf-8-sig", errors="replace") if path.is_file() else None
 
 
-def untracked_files(*paths: str, ignored: bool = False) -> list[str]:
-    """Return the project's untracked files below `paths`; with `ignored`, the ignored ones."""
+def untracked_files(*paths: str, ignored: bool = False, root: Path | None = None) -> list[str]:
+    """Return the untracked files below `paths`; with `ignored`, the ignored ones.
+
+    Args:
+        root: the checkout; None is the project, also in an experiment's copy.
+    """
     options = ["--others", "--exclude-standard", "-z", *(["--ignored"] if ignored else [])]
-    listed = git(project_folder(), "--literal-pathspecs", "ls-files", *options, "--", *paths)
+    listed = git(
+        root or project_folder(), "--literal-pathspecs", "ls-files", *options, "--", *paths
+    )
     return (listed or "").split("\0")[:-1]
 
 
@@ -61,15 +68,33 @@ def require_tracked(names: Iterable[str]) -> None:
     """
     if "DVC_EXP_BASELINE_REV" not in os.environ:
         return
-    project = project_folder()
-    inside = (name for name in set(names) if not name.startswith(("/", "..")))
-    names = [name for name in inside if os.path.exists(project / name)]
-    if not names:
-        return
-    ignored = [name for name in untracked_files(*names, ignored=True) if name.endswith(".py")]
-    if lacking := [*untracked_files(*names), *ignored]:
+    inside = {name for name in names if not name.startswith(("/", ".."))}
+    here = set(filter(os.path.exists, inside))
+    untracked, ignored = list[str](), list[str]()
+    # A copy's own index is the experiment's commit; the project's may have changed since.
+    for root, asked in ((Path(), here), (project_folder(), inside - here)):
+        if there := [name for name in asked if os.path.exists(root / name)]:
+            untracked += untracked_files(*there, root=root)
+            ignored += untracked_files(*there, ignored=True, root=root)
+    ignored = [name for name in ignored if name.endswith(".py")]
+    if lacking := [*untracked, *ignored]:
         command = shlex.join(["git", "add", *(["-f"] if ignored else []), *lacking])
         raise UserError(
             f"git does not track {', '.join(lacking)}, so this experiment would lose that code",
             f"Run `{command}`, then start the experiment again",
+        )
+
+
+def require_collectable() -> None:
+    """In a queued or temporary experiment, refuse one that DVC would lose at its end.
+
+    Raises:
+        UserError: the project is a shallow clone.
+    """
+    if (project := project_folder()) == Path.cwd():
+        return
+    if git(project, "rev-parse", "--is-shallow-repository") == "true\n":
+        raise UserError(
+            f"{project} is a shallow clone, where DVC loses queued and temporary experiments",
+            "Run `git fetch --unshallow` there, then start the experiment again",
         )

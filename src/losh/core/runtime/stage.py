@@ -24,6 +24,7 @@ from losh.core.configuration import check_params, read_yaml
 from losh.core.params import Params
 from losh.core.runtime import loaded_files
 from losh.core.runtime.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key
+from losh.core.runtime.cache_users import note_experiment
 from losh.core.runtime.code import HARMLESS
 from losh.core.runtime.dvc_files import (
     DATASET,
@@ -34,7 +35,7 @@ from losh.core.runtime.dvc_files import (
     written_entry,
 )
 from losh.core.runtime.files import fingerprint, project_folder, read_json, write_json
-from losh.core.runtime.git import require_tracked, show_edit_to_git
+from losh.core.runtime.git import require_collectable, require_tracked, show_edit_to_git
 from losh.core.runtime.layout import PARAMS, SCRATCH, SOURCE
 from losh.core.runtime.machine import core_count, keep_freed_memory
 from losh.core.runtime.progress import listening
@@ -79,6 +80,7 @@ def running_stage() -> Iterator[Params]:
     show_edit_to_git(PARAMS)
     try:
         with one_line_errors(), way_back(_stage_name()):
+            require_collectable()
             values = read_yaml(PARAMS)
             params = check_params(values)
             if params.trial:
@@ -129,6 +131,7 @@ def _watched(values: dict[str, Any]) -> Iterator[None]:
     if stage == "check" or stage not in stage_definitions():
         yield
         return
+    note_experiment()
     code, environment = StageCode.as_checked(stage, values), dict(os.environ)
     before, reporting = _inputs_of(code, dataset, values), code.reporting()
     deps = [dep.replace(DATASET, dataset) for dep in resolved_entry(stage, code.base, dataset).deps]

@@ -1,0 +1,75 @@
+"""Record who needs outputs in DVC's cache: the checkouts that share it, and running experiments.
+
+A failed experiment makes no commit, so only this record tells `losh disk --free` what it used.
+"""
+
+import json
+import os
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from losh.core.runtime.dvc_files import dvc_cache, locked_stages, project_params
+from losh.core.runtime.files import fingerprint, project_folder, quoted, write_json
+from losh.core.runtime.git import git, text_at
+from losh.core.runtime.layout import PARAMS
+
+_EXPERIMENTS = Path(".dvc/tmp/losh_experiments")
+
+
+@dataclass(frozen=True)
+class Experiment:
+    """An experiment of this checkout, when a stage last saw it."""
+
+    name: str
+    kind: str
+    """`workspace`, `temp` or `queued`."""
+    params: dict[str, Any]
+    params_blob: str
+    """Git's hash of its params.yaml."""
+    used: list[str]
+    """The hashes of the outputs in its dvc.lock, and the name of its folder in scratch/train."""
+
+
+def note_experiment(*trainings: str) -> None:
+    """In an experiment, record the outputs so far and these folders of scratch/train."""
+    if not (name := os.environ.get("DVC_EXP_NAME")) or os.environ.get("RANK", "0") != "0":
+        return
+    project = project_folder()
+    kind = "temp" if "/.dvc/tmp/exps/standalone/" in os.getcwd() else "queued"
+    blob = (git(Path(), "hash-object", str(PARAMS)) or "").strip()
+    file = project / _EXPERIMENTS / f"{quoted(name)}-{blob[:8]}.json"
+    stages = locked_stages(text_at(None, "dvc.lock")).values()
+    used = {*trainings, *(out.get("md5", "") for one in stages for out in one.get("outs", ()))}
+    used.update(earlier.used if (earlier := _read(file)) else ())
+    params = json.loads(json.dumps(project_params(), default=str))
+    now = Experiment(name, "workspace" if project == Path.cwd() else kind, params, blob, [*used])
+    write_json(file, asdict(now))
+
+
+def noted_experiments(checkout: Path = Path()) -> list[tuple[Path, Experiment]]:
+    """Return each record with its file."""
+    files = sorted((checkout / _EXPERIMENTS).glob("[!.]*"))
+    return [(file, one) for file in files if (one := _read(file))]
+
+
+def _read(file: Path) -> Experiment | None:
+    with suppress(OSError, ValueError, TypeError):
+        return Experiment(**json.loads(file.read_bytes()))
+    return None
+
+
+def note_checkout() -> None:
+    """Leave this checkout's path in DVC's cache, unless that is its own."""
+    cache, project = dvc_cache().resolve(), project_folder()
+    if cache not in (Path.cwd(), project / ".dvc/cache"):
+        path = os.path.relpath(project, cache)  # stays true if both are moved
+        with suppress(OSError):  # a cache that we may only read
+            write_json(cache / f".checkout-{fingerprint(path)}.json", path, if_changed=True)
+
+
+def noted_checkouts() -> set[Path]:
+    """Return the folders that `note_checkout` has recorded."""
+    cache = dvc_cache().resolve()
+    return {(cache / json.loads(f.read_bytes())).resolve() for f in cache.glob(".checkout-*.json")}
