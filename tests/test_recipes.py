@@ -9,12 +9,13 @@ from typing import Any
 
 import pytest
 from dvc.utils.hydra import apply_overrides
-from fixtures.repository import tracked
+from fixtures.repository import recipe_text, tracked
 from fixtures.tiny_training import changed
 
 from losh.cli import _recipe_names
 from losh.commands.recipe import DEFAULT, FIRST, list_recipes, read_recipe, use_recipe
 from losh.core.params import Params, check_params, load_params, parse_yaml
+from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.params.write import as_dvc_writes
 from losh.errors import UserError
 from losh.evaluate.report.scores import flat
@@ -89,6 +90,32 @@ def test_an_experiment_changes_only_the_line_of_its_parameter(name, tmp_path):
     apply_overrides(path, ["train.seed=7"])
     changed = {*before} ^ {*path.read_text().splitlines()}
     assert [line.split()[0] for line in changed] == ["seed:", "seed:"]
+
+
+@pytest.mark.parametrize(
+    ("name", "read"),
+    [
+        ("moving_shapes_shortcut", "sgmg train"),
+        ("losh_a2d_sentences", "mttr train"),
+        ("my_videos", "light train zero_shot"),
+        ("losh_objects", "objects train zero_shot"),
+        ("losh_sam2_videos", "train zero_shot"),
+    ],
+)
+def test_params_begin_with_what_the_recipe_reads(name, read):
+    above, below = map(parse_yaml, recipe_text(name).split(DIVIDER))
+    assert " ".join(above) == f"datasets frames flow short_text model {read} evaluate trial"
+    assert {*above, *below} == {*read_recipe(DEFAULT, RECIPES)}
+    assert [*above["train"]][-3:] == ["fallback", "fallback_clips", "scale"]
+    assert [*above["evaluate"]][-3:] == ["candidates", "chooser", "refine"]
+
+
+def test_sorting_keeps_a_users_section_with_its_comment_and_an_anchor_before_its_alias():
+    text = recipe_text("moving_shapes_shortcut")
+    params, mine = check_params(parse_yaml(text)), "# My notes\nmy_lab:\n  size: 3\n"
+    assert sort_sections(text + mine, params) == text.replace(DIVIDER, f"{mine}\n{DIVIDER}")
+    aliased = text.replace("\nmttr:", "\nmttr: &sizes") + "my_lab: *sizes\n"
+    assert sort_sections(aliased, params) == aliased
 
 
 def as_written(params: Params) -> dict[str, Any]:

@@ -13,6 +13,7 @@ from typing import Any
 
 from losh import legacy
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
+from losh.core.params.order import sort_sections
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.legacy.parameters import earlier_format, translate
@@ -37,7 +38,7 @@ UNPINNED = 3
 
 
 def list_recipes(folder: Path = RECIPES) -> None:
-    """Print each recipe with its folder and what it is: the first line of its comment."""
+    """Print each recipe's name, folder and description, which is the first line of its file."""
     paths = recipe_files(folder)
     width = max(map(len, paths), default=0)
     for name, path in paths.items():
@@ -63,13 +64,13 @@ def _places(folder: Path) -> list[Path]:
 def use_recipe(
     name: str, folder: Path = RECIPES, params: Path = PARAMS, previous: Path = PREVIOUS
 ) -> None:
-    """Write the recipe's values into params.yaml; its comments stay.
+    """Write a recipe's values into params.yaml, with comments and with the used sections first.
 
-    The file as it was is copied to params.previous.yaml, or where that exists to
-    params.previous.2.yaml and so on, unless a recipe wrote it.
+    A params.yaml that holds no recipe's values is first copied to params.previous.yaml, or to
+    params.previous.2.yaml and so on.
 
-    Values that a recipe does not name are frozen defaults, so that it means the same whatever
-    params.yaml held before and whatever is shipped as the default.
+    Keys that a recipe does not name get frozen defaults. So a recipe's values depend neither on the
+    earlier params.yaml nor on the shipped default.
 
     Raises:
         UserError: there is no such recipe, or it does not fit the schema.
@@ -85,7 +86,7 @@ def use_recipe(
     if name != DEFAULT:
         merge(document, values)
     text = as_dvc_writes(dumps_yaml(document))
-    check_params(parse_yaml(text), f"recipe {name}")
+    text = sort_sections(text, check_params(parse_yaml(text), f"recipe {name}"))
     saved = ""
     if params.exists() and not _is_a_recipe(params, folder):
         saved = f" (before: {keep_copy(params, previous)})"

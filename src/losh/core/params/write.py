@@ -1,7 +1,7 @@
 """`make params`: write what is generated from the schema.
 
-That is the comments of params.yaml, docs/reference/parameters.md, and recipes/moving_shapes.yaml:
-a copy of params.yaml but for the values that the default's recipe changes.
+That is the comments and the order of sections in params.yaml, docs/reference/parameters.md, and
+recipes/moving_shapes.yaml: a copy of params.yaml without the changes of the default's recipe.
 """
 
 import json
@@ -16,6 +16,7 @@ from pydantic.fields import FieldInfo
 
 from losh.core.configuration import check_params, read_text, read_yaml
 from losh.core.params import FolderParams, PairsParams, Params, PublishedParams, Section
+from losh.core.params.order import sort_sections
 from losh.core.runtime.layout import ROOT
 
 PARAMS = Path("params.yaml")
@@ -42,11 +43,12 @@ def generated(params_yaml: str) -> dict[Path, str]:
     params = check_params(document)
     written = params.train.model_copy(update={"epochs": document["train"]["epochs"]})  # null
     sections = list(_sections(params.model_copy(update={"train": written})))
-    text = _with_comments(document, sections)
+    text = sort_sections(_with_comments(document, sections), params)
     copy, quick = parse_yaml_for_update(text, "params.yaml"), read_yaml(ROOT / QUICK)
     del quick["base"]
     _restore(copy, parse_yaml_for_update(read_text(ROOT / COPY), str(COPY)), quick)
-    return {PARAMS: text, COPY: as_dvc_writes(dumps_yaml(copy)), TABLE: _table(sections)}
+    whole = sort_sections(as_dvc_writes(dumps_yaml(copy)), check_params(copy))
+    return {PARAMS: text, COPY: whole, TABLE: _table(sections)}
 
 
 def _restore(document: Any, earlier: Any, changes: dict[str, Any]) -> None:
