@@ -59,6 +59,11 @@ class Criterion:
         self.weights = losses
         self.consistency = consistency
 
+    @property
+    def neighbour_levels(self) -> int:
+        """How many backbone levels the losses read of frames without a target, from the finest."""
+        return max(self.consistency.levels) + 1 if self.weights.consistency else 0
+
     def count(self, targets: list[Targets], flow: ClipFlow | None) -> Counts:
         """Count what the losses of one (micro-)batch are divided by."""
         pairs = float(flow.valid.sum()) if flow is not None else 0.0
@@ -244,7 +249,8 @@ class TrainingStep(nn.Module):
         counts: Counts,
     ) -> dict[str, Tensor]:
         """Return the losses of a (micro-)batch, see `Criterion`; `counts` are the whole step's."""
-        return self.criterion(self.model(clips, long, short), targets, flow, counts)
+        output = self.model(clips, long, short, neighbour_levels=self.criterion.neighbour_levels)
+        return self.criterion(output, targets, flow, counts)
 
 
 def assign(costs: list[Tensor]) -> list[Indices]:

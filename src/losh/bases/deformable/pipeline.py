@@ -120,17 +120,21 @@ class DeformablePipeline(RVOSPipeline):
                 first.
         """
 
-    def encode_video(self, frames: Tensor, pad: Tensor) -> VideoFeats:
-        video = super().encode_video(frames, pad)
+    @property
+    def levels_read(self) -> int:
+        """See RVOSPipeline: the finest level, and those that the encoder takes."""
+        return 1 + self.input_projections.num_backbone_levels
+
+    def _video_feats(self, levels: list[Tensor], pad: Tensor) -> VideoFeats:
         # In one memory format: else convolutions would sum a repeated batch in another order than
         # one stream alone, and the two would differ in their last digits.
-        return replace(video, levels=[x.contiguous() for x in video.levels])
+        return super()._video_feats([x.contiguous() for x in levels], pad)
 
     def project(self, video: VideoFeats) -> VideoFeats:
         """Add the encoder's maps, before text fusion."""
         maps = self.input_projections([x.flatten(0, 1) for x in video.levels])
         clips = video.pad.shape[:2]
-        # In one memory format, see `encode_video`.
+        # In one memory format, see `_video_feats`.
         return replace(video, maps=[x.unflatten(0, clips).contiguous() for x in maps])
 
     def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:

@@ -140,8 +140,9 @@ class DeformableAttention(nn.Module):
         offsets = offsets.unflatten(-1, (self.heads, self.levels, self.points, 2))
         reference = reference[:, :, None, :, None]  # [M, N, 1, levels, 1, 2 or 4]
         if reference.shape[-1] == 2:
-            cells = tensor_like([[w, h] for h, w in shapes], offsets)[:, None]  # [levels, 1, 2]
-            return reference + offsets / cells
+            # Written out for each point: a CPU is slow to broadcast over rows of two numbers.
+            cells = tensor_like([[[w, h]] * self.points for h, w in shapes], offsets)
+            return reference.repeat(1, 1, 1, 1, self.points, 1) + offsets / cells
         return reference[..., :2] + offsets / self.points * reference[..., 2:] * 0.5
 
 

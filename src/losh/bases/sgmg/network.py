@@ -11,6 +11,8 @@ of a cell.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from typing import cast
 
 import torch
 import torch.nn.functional as F
@@ -71,17 +73,21 @@ class SgMg(DeformablePipeline):
         words = self.word_projection(text.words)
         return TextFeats(words, text.pad, self.sentence_projection(text.sentence))
 
-    def fused(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
-        """See DeformablePipeline.
+    def project(self, video: VideoFeats) -> VideoFeats:
+        """Also do what needs no words: the first modulation, and the refiner's view of the levels.
 
-        One Gaussian, made for the finest map, goes through all modulations.
+        All expressions of a frame and both streams then share this work.
         """
-        fused, damping = [], None
-        for x, before, after in zip(maps, self.before_words, self.after_words, strict=True):
-            x, damping = before(x, damping)
-            x, damping = after(self.fusion(x, text), damping)
-            fused.append(x)
-        return fused
+        video, clips = super().project(video), video.pad.shape[:2]
+        maps = _modulated(self.before_words, [x.flatten(0, 1) for x in video.maps])
+        with torch.autocast(video.pad.device.type, enabled=False):  # as the losses refine
+            terms = self.refiner.level_terms(*(x.flatten(0, 1).float() for x in video.levels[:2]))
+        maps, terms = ([x.unflatten(0, clips).contiguous() for x in xs] for xs in (maps, terms))
+        return replace(video, maps=maps, extra=terms)
+
+    def fused(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
+        """See DeformablePipeline: attention to the words, then the second modulation."""
+        return _modulated(self.after_words, [self.fusion(x, text) for x in maps])
 
     def mask_features(self, memory: list[Tensor], video: VideoFeats, text: TextFeats) -> Tensor:
         """See DeformablePipeline: the sum of the maps."""
@@ -90,8 +96,8 @@ class SgMg(DeformablePipeline):
     def refine(self, pred: LayerPred, rows: Tensor, queries: Tensor, video: VideoFeats) -> Tensor:
         """See RVOSPipeline: from stride 2 to the input's own size."""
         masks = pred.masks[rows, :, queries]  # [P, K, h, w]
-        fine, coarse = (level[rows].flatten(0, 1) for level in video.levels[:2])
-        refined = self.refiner(patches_of(masks.flatten(0, 1)), fine, coarse)
+        fine, coarse = (x[rows].flatten(0, 1) for x in video.extra or video.levels[:2])
+        refined = self.refiner(patches_of(masks.flatten(0, 1)), fine, coarse, bool(video.extra))
         return masks_of(refined).unflatten(0, masks.shape[:2]).float()
 
     def objective(self) -> SgMgObjective:
@@ -146,14 +152,34 @@ class MaskRefiner(nn.Module):
             nn.Conv2d(PATCH_CHANNELS, PATCH_CHANNELS, 3, padding=1),
         )
 
-    def forward(self, patches: Tensor, fine: Tensor, coarse: Tensor) -> Tensor:
+    def level_terms(self, fine: Tensor, coarse: Tensor) -> list[Tensor]:
+        """Convolve each level with its part of a block's first layer: [M, 16, ., .] each.
+
+        That layer reads patches and level concatenated, so it is a sum of one term for each.
+        """
+        firsts = (cast(nn.Conv2d, block[1]) for block in (self.fine, self.coarse))
+        return [
+            F.conv2d(x.relu(), first.weight[:, PATCH_CHANNELS:], first.bias, padding=1)
+            for x, first in zip((fine, coarse), firsts, strict=True)
+        ]
+
+    def forward(
+        self, patches: Tensor, fine: Tensor, coarse: Tensor, are_terms: bool = False
+    ) -> Tensor:
         """Refine patches [M, 16, h, w] with the backbone's levels -> [M, 16, h', w'].
 
-        The levels are [M, Cf, h', w'] and [M, Cc, h, w].
+        The levels are [M, Cf, h', w'] and [M, Cc, h, w], or with `are_terms` their `level_terms`.
         """
-        patches = patches + self.coarse(torch.cat([patches, coarse], 1))
+        if not are_terms:
+            fine, coarse = self.level_terms(fine, coarse)
+        patches = patches + self._change(self.coarse, patches, coarse)
         patches = F.interpolate(patches, size=fine.shape[-2:], mode="bilinear", align_corners=False)
-        return patches + self.fine(torch.cat([patches, fine], 1))
+        return patches + self._change(self.fine, patches, fine)
+
+    @staticmethod
+    def _change(block: nn.Sequential, patches: Tensor, level_term: Tensor) -> Tensor:
+        weight = cast(nn.Conv2d, block[1]).weight[:, :PATCH_CHANNELS]
+        return block[2:](F.conv2d(patches.relu(), weight, padding=1) + level_term)
 
 
 def summed(levels: Sequence[Tensor]) -> Tensor:
@@ -244,11 +270,28 @@ class LowFrequencyModulation(nn.Module):
             damping = F.interpolate(damping, size=shape, mode="bilinear", align_corners=False)
         with torch.autocast(x.device.type, enabled=False):
             x = x.float()
-            strength = self.strength(self.laplace(x).mean((2, 3)))[..., None, None]  # [M, 1, 1, 1]
+            # The mean of a convolution is the convolution of the means that its taps see.
+            edges = self.laplace(_tap_means(shape[0], x) @ (x @ _tap_means(shape[1], x).T))
+            strength = self.strength(edges.flatten(1))[..., None, None]  # [M, 1, 1, 1]
             spectrum = torch.fft.fft2(x) * (1 - strength * damping)
             mixed = self.mix(torch.cat([spectrum.real, spectrum.imag], 1))
             real, imaginary = mixed.chunk(2, 1)
             return x + torch.fft.ifft2(torch.complex(real, imaginary)).real, damping
+
+
+def _tap_means(side: int, like: Tensor) -> Tensor:
+    """Return the matrix [3, side] that averages what each tap of an unpadded convolution reads."""
+    cells = torch.arange(side, device=like.device) - torch.arange(3, device=like.device)[:, None]
+    return ((cells >= 0) & (cells < side - 2)).to(like.dtype) / (side - 2)
+
+
+def _modulated(modulations: nn.ModuleList, maps: list[Tensor]) -> list[Tensor]:
+    """Apply each map's modulation. One Gaussian, made for the finest map, goes through all."""
+    results, damping = [], None
+    for x, modulation in zip(maps, modulations, strict=True):
+        x, damping = modulation(x, damping)
+        results.append(x)
+    return results
 
 
 Pipeline = SgMg

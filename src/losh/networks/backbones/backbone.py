@@ -23,12 +23,18 @@ class Backbone(nn.Module):
     """Pixels that a cell of each level covers: 4, 8, 16, ..."""
     origin: str | None = None
     """`checkpoint_identity` of the pretrained weights that it had before any training of ours."""
+    runs_by_level: bool = False
+    """True if it sees every frame by itself, and `level` computes one level from the one before."""
 
     def forward(self, frames: Tensor) -> list[Tensor]:
         """Compute all levels of normalised frames [B, T, 3, H, W], of any size.
 
         Level i is [B, T, C_i, ceil(H / s_i), ceil(W / s_i)], not always contiguous.
         """
+        raise NotImplementedError
+
+    def level(self, index: int, x: Tensor) -> Tensor:
+        """Compute one level [B, T, C, h, w] from the level before it; level 0 from the frames."""
         raise NotImplementedError
 
     def stage_modules(self) -> list[list[nn.Module]]:
@@ -69,6 +75,8 @@ RESNETS = {"resnet50": resnet50, "resnet101": resnet101}
 class ResNet(Backbone):
     """The first stages of a ResNet, run on every frame by itself, batch norm frozen (DETR)."""
 
+    runs_by_level = True
+
     def __init__(self, name: str, stages: int = 3) -> None:
         """Draw random weights; `name` is resnet50 or resnet101, `stages` 1 to 4."""
         super().__init__()
@@ -86,14 +94,18 @@ class ResNet(Backbone):
         self.strides = [4, 8, 16, 32][:stages]
 
     def forward(self, frames: Tensor) -> list[Tensor]:
-        x = frames.flatten(0, 1)  # [B, T, 3, H, W] -> [B * T, 3, H, W]
-        x = self.maxpool(self.relu(self.bn1(self.conv1(x))))
-        levels = []
-        for stage in self.stages:
-            for block in getattr(self, stage):
-                x = block(x)
-            levels.append(x.unflatten(0, frames.shape[:2]))
-        return levels
+        levels = [frames]
+        for index in range(len(self.stages)):
+            levels.append(self.level(index, levels[-1]))
+        return levels[1:]
+
+    def level(self, index: int, x: Tensor) -> Tensor:
+        maps = x.flatten(0, 1)  # [B, T, C, h, w] -> [B * T, C, h, w]
+        if index == 0:
+            maps = self.maxpool(self.relu(self.bn1(self.conv1(maps))))
+        for block in getattr(self, self.stages[index]):
+            maps = block(maps)
+        return maps.unflatten(0, x.shape[:2])
 
     def checkpoint_blocks(self) -> None:
         recompute(block for stage in self.stages for block in getattr(self, stage))
@@ -126,6 +138,7 @@ class TimmBackbone(Backbone):
         """
         import timm  # slow to import
         from timm.layers import freeze_batch_norm_2d
+        from timm.models import FeatureListNet
 
         super().__init__()
         architecture = name.partition(".")[0]
@@ -156,6 +169,9 @@ class TimmBackbone(Backbone):
         self.ends = [module.replace(".", "_") for module in info.module_name()]
         self.channels_last = getattr(net, "output_fmt", "NCHW") == "NHWC"
         self.net: Any = freeze_batch_norm_2d(net)
+        # Such a model runs its children one after the other.
+        is_chain = isinstance(net, FeatureListNet) and not self.channels_last
+        self.runs_by_level = is_chain and len(self.stage_modules()) == len(self.channels)
         # Frames come normalised for ImageNet; some weights take another mean and deviation.
         given = torch.tensor([IMAGENET.mean, IMAGENET.std]).view(2, 3, 1, 1)
         taken = torch.tensor([net.pretrained_cfg[key] for key in ("mean", "std")]).view(2, 3, 1, 1)
@@ -168,9 +184,20 @@ class TimmBackbone(Backbone):
             levels = [level.permute(0, 3, 1, 2) for level in levels]
         return [level.unflatten(0, frames.shape[:2]) for level in levels]
 
+    def level(self, index: int, x: Tensor) -> Tensor:
+        maps = x.flatten(0, 1)
+        if index == 0:
+            maps = maps * self.scale + self.shift
+        # In the other memory format, a CPU reorders the input and output of every convolution.
+        maps = maps.contiguous(memory_format=torch.channels_last)
+        for module in self.stage_modules()[index]:
+            maps = module(maps)
+        return maps.unflatten(0, x.shape[:2])
+
     def checkpoint_blocks(self) -> None:
         """See Backbone; nothing changes where timm does not offer it."""
         if hasattr(self.net, "set_grad_checkpointing"):
+            self.runs_by_level = False  # timm checkpoints only in its own forward pass
             self.net.set_grad_checkpointing()
 
     def stage_modules(self) -> list[list[nn.Module]]:

@@ -24,6 +24,7 @@ from losh.networks.losh.layers import recompute
 from losh.networks.losh.losses import Loss, resized
 from losh.networks.losh.structures import (
     IMAGENET,
+    Clips,
     FrameSizes,
     Indices,
     InputFormat,
@@ -190,11 +191,54 @@ class RVOSPipeline(nn.Module, ABC):
     def encode_video(self, frames: Tensor, pad: Tensor) -> VideoFeats:
         """Encode frames [B, T, 3, H, W] with pad [B, T, H, W] -> features of all T frames.
 
-        The backbone does not mask padding (released behaviour).
+        The backbone does not mask padding (released behaviour). `encode_clips` is a shortcut past
+        this method and `select_frames`, unless a subclass overrides one of them.
         """
         if isinstance(self.backbone, FrozenBackbone):
             return self.adapt(self.backbone.frozen_features(frames, pad), frames, pad)
         return self._video_feats(self.backbone(frames), pad)
+
+    @property
+    def levels_read(self) -> int:
+        """How many of the backbone's levels the pipeline reads, from the finest; by default all."""
+        return len(self.backbone.channels)
+
+    def encode_clips(
+        self, clips: Clips, neighbour_levels: int | None = None
+    ) -> tuple[VideoFeats, VideoFeats]:
+        """Return the results of `encode_video` and of `select_frames`.
+
+        Args:
+            neighbour_levels: how many levels of all T frames the caller reads, from the finest;
+                None: all. A 2-D backbone computes the others for the annotated frames alone, and
+                only up to `levels_read`.
+        """
+        if clips.features:
+            video = self.adapt(clips.features, clips.frames, clips.pad)
+        elif neighbour_levels is not None and self._may_skip_frames():
+            return self._encode_by_level(clips, neighbour_levels)
+        else:
+            video = self.encode_video(clips.frames, clips.pad)
+        return video, self.select_frames(video, clips.annotated, clips.rows)
+
+    def _may_skip_frames(self) -> bool:
+        # An override may mix the frames.
+        steps = ("encode_video", "select_frames")
+        is_plain = all(getattr(type(self), name) is getattr(RVOSPipeline, name) for name in steps)
+        return is_plain and self.backbone.runs_by_level
+
+    def _encode_by_level(self, clips: Clips, of_all: int) -> tuple[VideoFeats, VideoFeats]:
+        """Compute the first `of_all` levels of all frames, and the rest of the annotated ones."""
+        maps = [clips.frames]  # the input, then the levels
+        for index in range(min(of_all, len(self.backbone.channels))):
+            maps.append(self.backbone.level(index, maps[-1]))
+        video = self._video_feats(maps[1:], clips.pad)
+        rows = torch.arange(len(clips.frames), device=clips.frames.device)[:, None]
+        maps = [x[rows, clips.annotated] for x in maps]
+        for index in range(len(video.levels), self.levels_read):
+            maps.append(self.backbone.level(index, maps[-1]))
+        selected = self.project(self._video_feats(maps[1:], clips.pad[rows, clips.annotated]))
+        return video, selected if clips.rows is None else selected.pick(clips.rows)
 
     def adapt(self, features: tuple[Tensor, ...], frames: Tensor, pad: Tensor) -> VideoFeats:
         """Finish `encode_video` from a frozen backbone's features, see `Clips.features`."""

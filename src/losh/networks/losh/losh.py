@@ -61,6 +61,7 @@ class LoSh(TwoStreams):
         *,
         joint: bool = True,
         last_only: bool = False,
+        neighbour_levels: int | None = None,
     ) -> LoShOutput:
         """Segment what the expressions refer to.
 
@@ -75,6 +76,8 @@ class LoSh(TwoStreams):
             joint: False: no predictions of the short stream. It then runs only as far as the long
                 stream depends on it.
             last_only: only the last decoder layer's predictions.
+            neighbour_levels: how many levels of the output's `video` the caller reads, from the
+                finest; None: all. A 2-D backbone then skips work, see `base.encode_clips`.
 
         Returns:
             Predictions of both streams in the K annotated frames, and the visual encoder's features
@@ -90,11 +93,10 @@ class LoSh(TwoStreams):
                 f"least {self.base.min_side}",
                 "Raise train.short_side, and train.long_side for wide clips",
             )
-        if video is None and clips.features:
-            video = self.base.adapt(clips.features, clips.frames, clips.pad)
         if video is None:
-            video = self.base.encode_video(clips.frames, clips.pad)
-        selected = self.base.select_frames(video, clips.annotated, clips.rows)
+            video, selected = self.base.encode_clips(clips, neighbour_levels)
+        else:
+            selected = self.base.select_frames(video, clips.annotated, clips.rows)
         texts = [self._text(long)]
         if self.short_stream and short is None:
             raise ValueError("the short stream is on: LoSh needs short expressions")

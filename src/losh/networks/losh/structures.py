@@ -103,6 +103,8 @@ class VideoFeats(Tensors):
     """Each [B, T, C, h, w], finest first: projected levels, still without words, where a pipeline
     makes them in `select_frames` and needs the raw levels too.
     """
+    extra: list[Tensor] = field(default_factory=list)
+    """More results of a pipeline's `project`, each [B, T, ...]."""
 
     @property
     def size(self) -> tuple[int, int]:
