@@ -14,5 +14,3 @@ datasets:
     misleading: 0.0
     training_actions: 0.6
     colour_words: false
-sgmg:
-  epochs: 3
