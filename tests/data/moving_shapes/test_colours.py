@@ -1,0 +1,49 @@
+"""Sentences without colour words, and objects that differ in colour alone."""
+
+import hashlib
+from dataclasses import replace
+from itertools import combinations
+
+from losh.core.params import MovingShapesParams
+from losh.data.moving_shapes.generate import mix_of
+from losh.data.moving_shapes.language import describe_scene
+from losh.data.moving_shapes.scene import COLOURS
+from losh.data.moving_shapes.truth import referents
+
+SIZES = {"train_videos": 1, "test_videos": 1, "num_frames": 16, "height": 96, "width": 128}
+
+
+def scenes(**changes):
+    params = MovingShapesParams(kind="moving_shapes", seed=1, **SIZES, **changes)
+    mixes = [mix_of(params, split, 0) for split in ("train", "test")]
+    return [describe_scene(seed, 16, 96, 128, mixes[seed % 2]) for seed in range(20)]
+
+
+def texts(found):
+    return [one.text for _, described in found for one in described]
+
+
+def test_earlier_parameters_give_the_sentences_of_earlier_releases():
+    digest = hashlib.sha256("\n".join(texts(scenes())).encode()).hexdigest()
+    assert digest[:12] == "b242b7a96ffb"
+
+
+def test_without_colour_words_a_sentence_still_names_one_object():
+    found = scenes(colour_words=False)
+    assert all(COLOURS.keys().isdisjoint(text.split()) for text in texts(found))
+    for scene, described in found:
+        for one in described:
+            assert [shape.instance for shape in referents(scene, one.meaning)] == [one.instance]
+
+
+def test_recoloured_objects_differ_in_colour_alone():
+    def share(found):
+        return sum(
+            any(
+                a.look != b.look and replace(a.look, colour=b.look.colour) == b.look
+                for a, b in combinations(scene.shapes, 2)
+            )
+            for scene, _ in found
+        ) / len(found)
+
+    assert share(scenes()) < 0.3 and share(scenes(recoloured=0.8)) > 0.7
