@@ -50,6 +50,7 @@ FREE = (
     "train.keep_every",  # only keeps more files
     "evaluate.write_masks",  # only writes another file
     *("evaluate.epoch", "evaluate.short_side", "evaluate.long_side"),  # null: as trained
+    "train.augmentation.pairs.",  # off unless a recipe of JHMDB's halves sets it
     "train.scale",  # null: whole frames, as published
     "trial",  # null: the whole run
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),

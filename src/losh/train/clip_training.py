@@ -12,6 +12,7 @@ from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
+from losh.data.clips.pairs import PairedClips
 from losh.data.clips.samples import Sample, group_samples, read_expressions, without_copies
 from losh.data.validation import valid_videos
 from losh.inference.cached import open_features
@@ -70,7 +71,9 @@ class ClipTraining(ClipTask, TrainingTask):
             **asdict(self.size),
             **({FINE_TUNED: True} if start_file(params) else {}),
         }
-        self.make_clips: Callable[..., AugmentedClips] = AugmentedClips
+        self.make_clips: Callable[..., AugmentedClips] = (
+            PairedClips if options.augmentation.pairs.probability else AugmentedClips
+        )
         self.sources = [group[0].dataset for group in self._windows()]
         super().__init__(self.model, text_cache(self.model, params, root), options)
 

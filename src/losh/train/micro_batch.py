@@ -254,7 +254,8 @@ def _kept_bytes(
 
 def _largest_sizes(dataset: AugmentedClips) -> tuple[_Size, _Size]:
     """Return (height, width) of the largest clip, and of the tallest padded to the widest."""
-    sizes = list(_sizes(dataset))
+    clips = 2 if dataset.params.pairs.probability else 1
+    sizes = [(height, clips * width) for height, width in _sizes(dataset)]
     heights, widths = zip(*sizes, strict=True)
     return max(sizes, key=math.prod), (max(heights), max(widths))
 

@@ -166,6 +166,18 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
+    def _clips_can_be_paired(self) -> Params:
+        if not (self.train.augmentation.pairs.probability and self.train.epochs):
+            return self
+        kinds = {self.datasets[name].kind for name in self.train.datasets}
+        if "jhmdb_sentences" not in kinds or self.caches_frames or self.pipeline.is_dense:
+            raise ValueError(
+                "train.augmentation.pairs needs a training dataset of the kind jhmdb_sentences, "
+                "and neither cached features nor a dense head. Set its probability to 0"
+            )
+        return self
+
+    @model_validator(mode="after")
     def sizes_fit_the_base(self) -> Params:
         base, pipeline = self.model.base, self.pipeline
         if self.model.blocks_inside > pipeline.encoder_layers:

@@ -113,6 +113,15 @@ class CropParams(Section):
         return self
 
 
+class PairingParams(Section):
+    """Two clips of JHMDB-Sentences, joined as they are loaded (losh.data.clips.pairs)."""
+
+    probability: Fraction = 0.0
+    """Probability that a clip gets a second one beside it."""
+    same_action: Fraction = 0.5
+    """Probability that the second clip shows the same action, if such a clip looks different."""
+
+
 class AugmentationParams(Section):
     """What training changes in a clip besides `flip`; all off unless switched on."""
 
@@ -138,6 +147,16 @@ class AugmentationParams(Section):
     """A resize, a crop and a resize, drawn once per clip."""
     colour: ColourParams = ColourParams()
     """Photometric distortion."""
+    pairs: PairingParams = PairingParams()
+    """JHMDB-Sentences: two clips side by side, so that the sentence decides (ours)."""
+
+    @model_validator(mode="after")
+    def _pairs_share_their_annotated_frame(self) -> AugmentationParams:
+        if self.pairs.probability and (self.clips != "windows" or self.reverse):
+            raise ValueError(
+                "pairs joins clips frame by frame. Set clips to windows and reverse to 0"
+            )
+        return self
 
     @model_validator(mode="after")
     def sides_agree(self) -> AugmentationParams:
@@ -155,10 +174,10 @@ class TrainParams(Section):
     """The training."""
 
     start_from: str | None = None
-    """Initial weights, or a model or masks to score. A model file or checkpoint; embedded: our
-    small SgMg, if the model has its sizes; null: none. A zero-shot name (losh_sam2, grounded_sam2,
-    sam3, clipseg) skips training, and so do another method's masks. Published: a pretraining
-    (ReferFormer, SgMg)"""
+    """Initial weights, or a model or masks to score. A model file or checkpoint; embedded or
+    embedded_no_colours: our small SgMg, if the model has its sizes; null: none. A zero-shot name
+    (losh_sam2, grounded_sam2, sam3, clipseg) skips training, and so do another method's masks.
+    Published: a pretraining (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
     """Layers that take no weights from start_from. Give prefixes of their names. Published:
     [base.class_heads] (ReferFormer, SgMg)"""

@@ -210,7 +210,9 @@ def micro_batches(loaded: list[LoadedClip], limit: int | None = None) -> list[li
     for clip in loaded:
         # Cached clips have few sizes, and padding would be much of a light head's work.
         size = clip.frames.shape[1:3] if clip.features else ()
-        groups.setdefault((clip.frames.shape[0], clip.masks.shape[1], *size), []).append(clip)
+        videos = len({sample.video for sample in clip.samples})  # a pair is twice as wide
+        key = clip.frames.shape[0], clip.masks.shape[1], videos, *size
+        groups.setdefault(key, []).append(clip)
     return [group[i : i + limit] for group in groups.values() for i in range(0, len(group), limit)]
 
 

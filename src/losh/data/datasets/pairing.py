@@ -64,6 +64,11 @@ class Clip:
         return frozenset(found)
 
     @cached_property
+    def names_a_side(self) -> bool:
+        """Whether its sentence has a word of `SIDES`, which rules out every pair."""
+        return not SIDES.isdisjoint(_words(self.text))
+
+    @cached_property
     def doing(self) -> frozenset[str]:
         """Stems of the words that are not about appearance."""
         rest = _words(self.text) - PEOPLE - COLOURS - TOPS - OTHER_CLOTHES - FILLERS
@@ -96,7 +101,7 @@ def draw_pairs(clips: Sequence[Clip], kind: str, seed: int) -> Iterator[tuple[Cl
     def chance(*of: Clip) -> bytes:
         return hashlib.sha256(" ".join([str(seed), kind, *(c.video for c in of)]).encode()).digest()
 
-    usable = sorted((clip for clip in clips if SIDES.isdisjoint(_words(clip.text))), key=chance)
+    usable = sorted((clip for clip in clips if not clip.names_a_side), key=chance)
     partners = {a: [b for b in usable if kind_of(a, b) == kind] for a in usable}
     uses: Counter[Clip] = Counter()
     while waiting := [clip for clip in usable if partners[clip]]:

@@ -58,6 +58,12 @@ def source_of(video: str) -> str:
     return (found[1] if found else video).lower()
 
 
+def action_of(video: str) -> str:
+    """Return a clip's class of action, from its name as in `source_of`; empty without one."""
+    found = re.match(f".*_({ACTIONS})_", video)
+    return found[1] if found else ""
+
+
 def part_of(source: str) -> str:
     """Return `test` for half of the source videos; the dev half is `fit` or `validation` (ours)."""
     digest = hashlib.sha256(source.encode()).digest()
