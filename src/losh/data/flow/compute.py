@@ -10,8 +10,7 @@ from __future__ import annotations
 import importlib.metadata
 import io
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, suppress
-from dataclasses import dataclass, field, replace
+from contextlib import closing
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,27 +19,22 @@ import h5py
 import numpy as np
 
 from losh.core.media.resizing import resize_frame
-from losh.core.media.stores import UNREADABLE, FrameStore
+from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
-from losh.core.runtime.cache_key import say_reused
 from losh.core.runtime.files import (
     atomic_write,
-    quoted,
     read_ahead,
-    read_json,
     sha256_of,
     write_json,
 )
 from losh.core.runtime.items import (
     gather_output,
-    link_item,
-    prune_items,
-    settings_mark,
     shared_items,
 )
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint
+from losh.core.runtime.stage import SCRATCH
+from losh.data.flow.cache import FlowCache, Pair, Task
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -52,27 +46,6 @@ more.
 """
 QUANTUM = 1 / 64
 """px of the stored grid."""
-Pair = tuple[int, int]
-"""(source, target): 0-based frame indices; the field is defined on the source's pixels."""
-
-
-@dataclass(frozen=True)
-class Task:
-    """A video whose flow is missing."""
-
-    video: str
-    pairs: list[Pair]
-    target: Path
-    """The .h5 in scratch. The .json next to it, written last, says that the video is finished."""
-    marks: dict[Pair, str] = field(default_factory=dict)
-    """Each pair's fingerprint: of its two frames, the recipe and the code."""
-    kept: dict[Pair, Path] = field(default_factory=dict)
-    """The pairs that another .h5 of this video in scratch has already, each with that file."""
-
-    @property
-    def lacking(self) -> list[Pair]:
-        """The pairs that RAFT must compute."""
-        return [pair for pair in self.pairs if pair not in self.kept]
 
 
 def compute_flow(
@@ -87,150 +60,47 @@ def compute_flow(
     `frames_root` is data/frames/<name>. Each video has one .h5; index.json comes last.
 
     Finished videos are kept in scratch/compute_flow/<name>/, where a killed run continues. A pair
-    is computed again only if one of its two frames, the recipe or the stage's code changes. A
-    dataset without training videos, or of pictures, gets an empty index, without importing torch
-    or ptlflow; so does any where flow is not `wanted`.
+    is computed again only if one of its two frames, RAFT's settings or the stage's code changes.
+    Unless flow is `wanted` and the dataset has training videos, the index is empty, and neither
+    torch nor ptlflow is imported.
 
     Raises:
         UserError: a frame or checkpoint that cannot be read; a flow that cannot be stored, unless
             params.on_error is `skip`: then the pair is left out, in both directions, and listed in
             the index's `skipped`.
     """
-    with shared_items(scratch / "compute_flow" / frames_root.name) as items:
-        return _compute(frames_root, out, params, items, wanted)
+    name = frames_root.name
+    with shared_items(scratch / "compute_flow" / name) as items:
+        frames = FrameStore(frames_root)
+        pairs_of = _pairs_by_video(frames, params) if wanted else {}
+        recipe = _recipe(params) if pairs_of else {}
+        cache = FlowCache(items, frames, pairs_of, params, recipe)
 
+        # RAFT runs on the pairs that no earlier run has computed, in one process or several.
+        work = partial(_compute_videos, frames_root.absolute(), params, recipe.get("weights", ""))
+        count = sum(len(task.lacking) for task in cache.missing)
+        with (
+            Progress(desc=f"flow {name}", total=count, unit="pair", disable=not count) as bar,
+            map_parts(work, cache.missing, REQUIREMENTS) as computed,
+        ):
+            for task, row in zip(cache.missing, computed, strict=True):
+                cache.rows[task.video] = row
+                bar.update(len(task.lacking))
 
-def _compute(
-    frames_root: Path, out: Path, params: FlowParams, items: Path, wanted: bool
-) -> dict[str, Any]:
-    frames = FrameStore(frames_root)
-    wanted = wanted and frames.index["protocol"] != "refcoco"  # pictures
-    pairs_of = {
-        video: neighbour_pairs(row["annotated"], row["stored"], params.neighbours)
-        for video, row in frames.videos.items()
-        if row["split"] == "train" and wanted
-    }
-    if (frames.index["protocol"], frames.index.get("window")) == ("a2d", 2):
-        # Such a window ends with its annotated frame.
-        for video, pairs in pairs_of.items():
-            pairs[:] = [pair for pair in pairs if pair[1] in frames.videos[video]["annotated"]]
-    recipe = _recipe(params) if pairs_of else {}
-    settings, tasks = settings_mark("compute_flow", params, frames_root.name), []
-    shared = fingerprint(settings, recipe)
-    for video, pairs in pairs_of.items():
-        sums = frames.frame_checksums(video)
-        marks = {pair: fingerprint(shared, pair, [sums.get(t) for t in pair]) for pair in pairs}
-        target = items / f"{quoted(video)}.{settings}.{fingerprint([*marks.values()])}.h5"
-        tasks.append(Task(video, pairs, target, marks))
-    rows = _finished(items, tasks, params)
-    missing = _with_kept(items, [task for task in tasks if task.video not in rows])
-    work = partial(_compute_videos, frames_root.absolute(), params, recipe.get("weights", ""))
-    name, count = f"flow {frames_root.name}", sum(len(task.lacking) for task in missing)
-    if not tasks:
-        print(f"compute_flow: nothing to do, as no loss reads the flow of {frames_root.name}")
-    if reused := sum(len(task.pairs) for task in tasks) - count:
-        say_reused(f"compute_flow@{frames_root.name}", f"{reused} of {reused + count} frame pairs")
-    with (
-        Progress(desc=name, total=count, unit="pair", disable=not count) as bar,
-        map_parts(work, missing, REQUIREMENTS) as computed,
-    ):
-        for task, row in zip(missing, computed, strict=True):
-            rows[task.video] = row
-            bar.update(len(task.lacking))
-    out.mkdir(parents=True, exist_ok=True)
-    for stale in [out / "index.json", *out.glob("*.h5")]:
-        # The index goes first and comes last: without it the folder is incomplete.
-        stale.unlink(missing_ok=True)
-    for task in tasks:
-        link_item(task.target, out / f"{quoted(task.video)}.h5")
-        del rows[task.video]["marks"]
-    if tasks:  # finished flow outlives runs that want none
-        kept = {p.name for t in tasks for p in (t.target, t.target.with_suffix(".json"))}
-        prune_items(items, kept)
-    skipped = [
-        {"file": task.video, "pair": pair, "why": why}
-        for task in tasks
-        for pair, why in rows[task.video].pop("skipped")
-    ]
-    index = {
-        "name": frames_root.name,
-        "recipe": recipe,
-        "quantum": QUANTUM,
-        "videos": rows,
-        "skipped": skipped,
-    }
-    if params.neighbours > 1:  # else the index stays that of earlier releases, and its trainings
-        index["neighbours"] = params.neighbours
-    write_json(out / "index.json", index)
-    gather_output(out, items)
-    if tasks:
-        print(f"compute_flow: wrote the optical flow of {len(tasks)} training videos to {out}")
+        cache.link_into(out)
+        write_json(out / "index.json", index := _index(name, cache, params, recipe))
+        gather_output(out, items)
+    if pairs_of:
+        print(f"compute_flow: wrote the optical flow of {len(pairs_of)} training videos to {out}")
+    else:
+        print(f"compute_flow: nothing to do, as no loss reads the flow of {name}")
     return index
-
-
-def neighbour_pairs(annotated: list[int], stored: list[int], neighbours: int = 1) -> list[Pair]:
-    """Return the pairs of stored frames at most `neighbours` apart with one annotated, in order."""
-    frames, gaps = set(stored), range(1, neighbours + 1)
-    pairs = {(t, t + gap) for a in annotated for gap in gaps for t in (a - gap, a)}
-    return sorted(pair for pair in pairs if frames.issuperset(pair))
-
-
-def _recipe(params: FlowParams) -> dict[str, Any]:
-    """Return all that decides the flow in addition to frames and code."""
-    from losh.data.flow.raft import weights_digest
-
-    return {
-        **params.model_dump(exclude={"batch_size", "on_error", "checkpoint", "neighbours"}),
-        "weights": weights_digest(params.model, params.checkpoint),
-        "ptlflow": importlib.metadata.version("ptlflow"),
-    }
-
-
-def _finished(items: Path, tasks: list[Task], params: FlowParams) -> dict[str, dict[str, Any]]:
-    """Return the rows of the finished videos; those with skipped pairs only under `skip`."""
-    # One listing instead of many exists(): a network file system may cache that a file is absent.
-    present = {path.name for path in items.iterdir()}
-    rows = {
-        task.video: read_json(task.target.with_suffix(".json"), "dvc repro")
-        for task in tasks
-        if {task.target.name, task.target.with_suffix(".json").name} <= present
-    }
-    return {v: row for v, row in rows.items() if params.on_error == "skip" or not row["skipped"]}
-
-
-def _with_kept(items: Path, tasks: list[Task]) -> list[Task]:
-    """Tell each task which of its pairs an earlier run has, as one of another `frames.window`."""
-    earlier: dict[str, list[Path]] = {}
-    for path in sorted(items.glob("*.h5")):
-        earlier.setdefault(path.stem.rpartition(".")[0], []).append(path)
-    told = []
-    for task in tasks:
-        files: dict[str, Path] = {}
-        for path in earlier.get(task.target.stem.rpartition(".")[0], ()):
-            with suppress(UserError, *UNREADABLE):  # then they are computed
-                row = read_json(path.with_suffix(".json"), "dvc repro")
-                if sha256_of(path) == row["sha256"]:
-                    files |= dict.fromkeys(row["marks"], path)
-        kept = {pair: files[mark] for pair, mark in task.marks.items() if mark in files}
-        told.append(replace(task, kept=kept))
-    return told
-
-
-def _kept_fields(task: Task) -> dict[Pair, np.ndarray]:
-    """Read a task's kept pairs in both directions, as `quantise` gave them."""
-    fields = {}
-    for path in set(task.kept.values()):
-        with h5py.File(io.BytesIO(path.read_bytes())) as file:
-            for i, (a, b) in enumerate(file["pairs"][:].tolist()):
-                if task.kept.get((min(a, b), max(a, b))) == path:
-                    fields[a, b] = file["flow"][i]
-    return fields
 
 
 def _compute_videos(
     frames_root: Path, params: FlowParams, weights: str, tasks: Sequence[Task]
 ) -> list[dict[str, Any]]:
-    """Write each video's flow; return its row of the index, with skipped pairs and marks."""
+    """Write each video's flow; return its row of the index, as in `FlowCache.rows`."""
     rows = []
     # The next batch is decoded while RAFT runs.
     with closing(read_ahead(_batches(FrameStore(frames_root), params, tasks), 1)) as batches:
@@ -254,8 +124,8 @@ def _compute_videos(
 def _estimate(
     task: Task, params: FlowParams, weights: str, batches: Iterator[tuple[np.ndarray, list[Pair]]]
 ) -> tuple[dict[Pair, np.ndarray], list[tuple[Pair, str]]]:
-    """Return a video's flow in both directions, from `quantise`, and the skipped pairs."""
-    fields = _kept_fields(task)
+    """Run RAFT on a video's pairs; return their quantised flow, both ways, and the skipped ones."""
+    fields = task.kept_fields()
     skipped: list[tuple[Pair, str]] = []
     for pairs in _cut(task.lacking, params):
         both = _new_estimator(params, weights).estimate_both(*next(batches))
@@ -273,6 +143,18 @@ def _estimate(
     return fields, skipped
 
 
+@lru_cache(maxsize=1)
+def _new_estimator(params: FlowParams, weights: str) -> FlowEstimator:
+    """Load RAFT, once per process: loading takes seconds.
+
+    `weights` is the checkpoint's digest, so that a cluster's worker loads a changed file again.
+    """
+    from losh.core.runtime.machine import pick_device
+    from losh.data.flow.raft import FlowEstimator
+
+    return FlowEstimator(params, pick_device())
+
+
 def _cut(pairs: Sequence[Pair], params: FlowParams) -> list[Sequence[Pair]]:
     """Cut a video's pairs into batches."""
     size = params.batch_size
@@ -284,7 +166,7 @@ def _batches(
 ) -> Iterator[tuple[np.ndarray, list[Pair]]]:
     """Decode the batches of all videos, in order.
 
-    Each is uint8 [N, H, W, 3] RGB at RAFT's size, and the two indices in it of each pair.
+    A batch is its frames, uint8 [N, H, W, 3] RGB at RAFT's size, and each pair's indices in them.
     """
     for task in tasks:
         for pairs in _cut(task.lacking, params):
@@ -296,16 +178,60 @@ def _batches(
             yield np.stack([resize_frame(image, size) for image in images]), indices
 
 
-@lru_cache(maxsize=1)
-def _new_estimator(params: FlowParams, weights: str) -> FlowEstimator:
-    """Build the estimator, once per process: it takes seconds.
+def _pairs_by_video(frames: FrameStore, params: FlowParams) -> dict[str, list[Pair]]:
+    """Return the frame pairs of each training video that the consistency loss compares."""
+    if frames.index["protocol"] == "refcoco":  # pictures
+        return {}
+    pairs_of = {
+        video: neighbour_pairs(row["annotated"], row["stored"], params.neighbours)
+        for video, row in frames.videos.items()
+        if row["split"] == "train"
+    }
+    if (frames.index["protocol"], frames.index.get("window")) == ("a2d", 2):
+        # Such a window ends with its annotated frame.
+        for video, pairs in pairs_of.items():
+            pairs[:] = [pair for pair in pairs if pair[1] in frames.videos[video]["annotated"]]
+    return pairs_of
 
-    `weights` is their digest: a cluster's worker may outlive the file that it has read.
-    """
-    from losh.core.runtime.machine import pick_device
-    from losh.data.flow.raft import FlowEstimator
 
-    return FlowEstimator(params, pick_device())
+def neighbour_pairs(annotated: list[int], stored: list[int], neighbours: int = 1) -> list[Pair]:
+    """Return the pairs of stored frames at most `neighbours` apart with one annotated, in order."""
+    frames, gaps = set(stored), range(1, neighbours + 1)
+    pairs = {(t, t + gap) for a in annotated for gap in gaps for t in (a - gap, a)}
+    return sorted(pair for pair in pairs if frames.issuperset(pair))
+
+
+def _recipe(params: FlowParams) -> dict[str, Any]:
+    """Return RAFT's settings, the digest of its weights, and ptlflow's version."""
+    from losh.data.flow.raft import weights_digest
+
+    return {
+        **params.model_dump(exclude={"batch_size", "on_error", "checkpoint", "neighbours"}),
+        "weights": weights_digest(params.model, params.checkpoint),
+        "ptlflow": importlib.metadata.version("ptlflow"),
+    }
+
+
+def _index(
+    name: str, cache: FlowCache, params: FlowParams, recipe: dict[str, Any]
+) -> dict[str, Any]:
+    """Return the contents of index.json."""
+    index = {
+        "name": name,
+        "recipe": recipe,
+        "quantum": QUANTUM,
+        "videos": {
+            video: {key: value for key, value in row.items() if key not in ("marks", "skipped")}
+            for video, row in cache.rows.items()
+        },
+        "skipped": [
+            {"file": task.video, "pair": pair, "why": why}
+            for task in cache.tasks
+            for pair, why in cache.rows[task.video]["skipped"]
+        ],
+    }
+    # With one neighbour the index is that of earlier releases, whose trainings depend on it.
+    return index | ({"neighbours": params.neighbours} if params.neighbours > 1 else {})
 
 
 def running_size(height: int, width: int, params: FlowParams) -> tuple[int, int]:
