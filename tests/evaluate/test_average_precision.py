@@ -9,7 +9,7 @@ from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
 from losh.errors import UserError
-from losh.evaluate.annotated_frames import average_precision, queries_of
+from losh.evaluate.average_precision import average_precision, queries_of
 from losh.evaluate.setup import encode
 
 Sample = tuple[np.ndarray, list[float], np.ndarray]

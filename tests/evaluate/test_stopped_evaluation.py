@@ -8,7 +8,7 @@ import torch
 from fixtures.scored_datasets import OUT, outputs, score, take_dataset
 
 from losh.core.runtime import cache_key
-from losh.evaluate import evaluation
+from losh.evaluate import shards
 from losh.evaluate.finished import FinishedParts
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import load_model, save_model
@@ -92,7 +92,7 @@ def test_nothing_of_other_inputs_is_reused(change, untrained, passes, monkeypatc
 def test_the_work_outlives_an_edit_during_the_run(untrained, passes, monkeypatch):
     take_dataset("folder")
     digests = iter(["first", "edited", "first", "first"])
-    monkeypatch.setattr(evaluation, "code_identity", lambda *_: next(digests))
+    monkeypatch.setattr(shards, "code_identity", lambda *_: next(digests))
     assert score(untrained) == score(untrained) and len(passes) == 2
 
 

@@ -1,7 +1,10 @@
-"""Stage evaluate: score the trained model on one dataset by its published protocol."""
+"""Stage evaluate: score the trained model on one dataset by its published protocol.
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+`protocols` chooses the samples. `annotated_frames` (IoU, mAP) or `videos` (J and F) scores the
+masks, which `losh.inference` predicts.
+"""
+
+from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
 from functools import partial
 from pathlib import Path
@@ -14,21 +17,15 @@ from losh.core.params import EvaluateParams, Params, ZeroShotParams
 from losh.core.runtime.distributed import require_shared_folder, stop
 from losh.core.runtime.distributed import start as start_processes
 from losh.core.runtime.files import content_digest, resolve_in_repo
-from losh.core.runtime.git import text_at
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.stage import (
-    PARAMS,
     SCRATCH,
-    fingerprint,
-    keep_newest,
     scratch_of,
 )
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
-from losh.evaluate.finished import FinishedParts, finished_parts
 from losh.evaluate.given_masks import GivenMasks
-from losh.evaluate.identity import code_identity, input_identity
 from losh.evaluate.main_scores import GIVEN
 from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
 from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
@@ -39,7 +36,8 @@ from losh.evaluate.result_files import write_result
 from losh.evaluate.result_files import write_rows as write_rows
 from losh.evaluate.setup import DIGITS as DIGITS
 from losh.evaluate.setup import EvaluationSetup, Result
-from losh.evaluate.subset import marked
+from losh.evaluate.shards import resumable
+from losh.evaluate.subset import mark_trial
 from losh.evaluate.untrained import score_untrained
 from losh.inference.factory import Options, make_segmenter
 from losh.inference.segmenter import Segmenter
@@ -52,7 +50,7 @@ _Scored = tuple[EvaluationSetup, Result]
 
 @dataclass(frozen=True)
 class _Request:
-    """What is to be scored; see the arguments of `evaluate`."""
+    """The dataset's name and the model to score; see the arguments of `evaluate`."""
 
     name: str
     model: Path
@@ -65,15 +63,14 @@ class _Request:
 
     @property
     def masks(self) -> Path | None:
-        """The given masks that the model file stands for, if any."""
+        """The path of another method's masks, if the model file names these instead of weights."""
         given = self.config.get(GIVEN_MASKS)
         return resolve_in_repo(Path(given["path"])) if given else None
 
 
 def evaluate_dataset(params: Params, name: str) -> None:
     """Run the stage in one of its processes."""
-    work = partial(
-        evaluate,
+    scores = evaluate(
         name,
         params.evaluate,
         zero_shot=params.zero_shot,
@@ -81,7 +78,7 @@ def evaluate_dataset(params: Params, name: str) -> None:
         scratch=scratch_of(params),
         has_others=len(params.datasets) > 1,
     )
-    marked(work, name, params.trial)
+    mark_trial(scores, name, params.trial)
 
 
 def evaluate(
@@ -115,28 +112,42 @@ def evaluate(
     """
     processes = start_processes()
     try:
+        # The dataset's frames and the model file.
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
         store = FrameStore(root / "frames" / name)
+        data = EvaluationSetup(None, store, root, params, processes, out)
         path = model_file(Path(model or root / "model" / "model.safetensors"))
         config = read_model_file(path, weights=False)[0] if path.is_file() else {}
         if GIVEN_MASKS not in config:
             path = _file_of_epoch(path, params.epoch)
         zero_shot = zero_shot or ZeroShotParams()
         request = _Request(name, path, config, zero_shot, start, scratch, has_others)
-        data = EvaluationSetup(None, store, root, params, processes, out)
-        score = _kind_of_evaluation(config, data.protocol)
-        with _resumable(data, request) as finished:
-            setup, result = score(replace(data, finished=finished), request)
-            parts = [file for files in processes.gather(setup.finished.files) for file in files]
-            if not processes.is_main:
-                return {}
-            (out / MASKS_ZIP).unlink(missing_ok=True)  # DVC removes it, torchrun does not
-            if params.write_masks and parts:
-                merge_submissions(parts, out / MASKS_ZIP)
-            return write_result(setup, result, name, metrics)
+
+        with resumable(data, path, request.masks, zero_shot, scratch) as data:
+            # Prediction and scores: `_score_network`, except for given masks and the tool's models.
+            score = _kind_of_evaluation(config, data.protocol)
+            setup, result = score(data, request)
+
+            _write_masks(setup)
+            return write_result(setup, result, name, metrics) if processes.is_main else {}
     finally:
         stop()
+
+
+def _score_network(data: EvaluationSetup, request: _Request) -> _Scored:
+    """Score a network or a zero-shot model and, if asked, the weights before training."""
+    setup = replace(data, model=_segmenter(data, request, request.model))
+    protocol, expressions = protocol_of(data.store.index), _expressions(data, request)
+    is_fine_tuned = setup.segmenter.network and request.config.get(FINE_TUNED)
+    with tf32_products(data.params.tf32):
+        result = protocol.evaluate(setup, expressions, request.name)
+        if data.params.untrained and request.start and is_fine_tuned:
+            make = partial(_segmenter, data, request, request.start)
+            identity = content_digest(request.start), request.zero_shot.model_dump()
+            before = score_untrained(setup, protocol, expressions, make, identity, request.scratch)
+            before.add_to(result)
+    return setup, result
 
 
 def _kind_of_evaluation(
@@ -150,21 +161,6 @@ def _kind_of_evaluation(
     if FALLBACK in config:
         return _score_with_fallback
     return _score_network
-
-
-def _score_network(data: EvaluationSetup, request: _Request) -> _Scored:
-    """Score a network or a zero-shot model and, if asked, the start of its training."""
-    setup = replace(data, model=_segmenter(data, request, request.model))
-    protocol, expressions = protocol_of(data.store.index), _expressions(data, request)
-    is_fine_tuned = setup.segmenter.network and request.config.get(FINE_TUNED)
-    with tf32_products(data.params.tf32):
-        result = protocol.evaluate(setup, expressions, request.name)
-        if data.params.untrained and request.start and is_fine_tuned:
-            make = partial(_segmenter, data, request, request.start)
-            identity = content_digest(request.start), request.zero_shot.model_dump()
-            before = score_untrained(setup, protocol, expressions, make, identity, request.scratch)
-            before.add_to(result)
-    return setup, result
 
 
 def _score_given_masks(data: EvaluationSetup, request: _Request) -> _Scored:
@@ -196,7 +192,7 @@ def _score_boxes(data: EvaluationSetup, request: _Request) -> _Scored:
 
 
 def _score_with_fallback(data: EvaluationSetup, request: _Request) -> _Scored:
-    """Score a model of `train.fallback` and, if asked, its fallback alone."""
+    """Score a model of `train.fallback` and, if asked, the untrained model alone."""
     from losh.video_tool.evaluate.subjects import evaluate_with_fallback  # imports the chooser
 
     setup = replace(data, model=_segmenter(data, request, request.model))
@@ -221,6 +217,15 @@ def _expressions(data: EvaluationSetup, request: _Request) -> pd.DataFrame:
     return read_expressions(data.root / "short_text" / f"{request.name}.csv")
 
 
+def _write_masks(setup: EvaluationSetup) -> None:
+    """Join the masks of all processes' finished batches and videos in masks.zip, if asked."""
+    parts = [file for files in setup.processes.gather(setup.finished.files) for file in files]
+    if setup.processes.is_main:
+        (setup.out / MASKS_ZIP).unlink(missing_ok=True)  # DVC removes it, torchrun does not
+        if setup.params.write_masks and parts:
+            merge_submissions(parts, setup.out / MASKS_ZIP)
+
+
 def _file_of_epoch(best: Path, epoch: int | str | None) -> Path:
     """Return the model file that `evaluate.epoch` names."""
     if epoch is None:
@@ -234,21 +239,3 @@ def _file_of_epoch(best: Path, epoch: int | str | None) -> Path:
             f"Take one of {choices}. train.keep_every keeps more epochs of a training",
         )
     return path
-
-
-@contextmanager
-def _resumable(data: EvaluationSetup, request: _Request) -> Iterator[FinishedParts]:
-    """Keep the videos that the block finishes, until the block has ended without an error."""
-    processes, model, key = data.processes, request.model, ""
-    if processes.is_main:
-        code, values = code_identity(data, model), text_at(None, str(PARAMS))
-        inputs = input_identity(data, model, request.masks)
-        key = fingerprint(code, inputs, request.zero_shot.model_dump())
-    folder = resolve_in_repo(request.scratch / "evaluate") / "unfinished" / processes.gather(key)[0]
-    with finished_parts(folder, processes) as finished:
-        yield finished
-        if not processes.is_main:
-            return
-        # After an edit meanwhile the stage fails, and undoing the edit must find the work.
-        if code == code_identity(data, model) and values == text_at(None, str(PARAMS)):
-            keep_newest([folder], 0)

@@ -1,4 +1,4 @@
-"""What a protocol's evaluation works with and what it returns: the setup and the result."""
+"""The inputs and outputs of an evaluation protocol: `EvaluationSetup`, scored rows, `Result`."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ import cv2
 import numpy as np
 from pycocotools import mask as coco_mask
 
+from losh.core.media.masks import Areas
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.distributed import Processes
 from losh.data.clips.samples import Sample
+from losh.evaluate.average_precision import Queries
 from losh.evaluate.finished import FinishedParts
 from losh.evaluate.given_masks import GivenMasks
 from losh.inference.interface import Tracker
@@ -30,21 +32,21 @@ DIGITS = 4
 
 
 def encode(masks: np.ndarray) -> list[Rle]:
-    """Masks `[N, H, W]` (bool) as N run-length codes."""
+    """Encode masks, bool `[N, H, W]`, as N COCO run-length codes."""
     # pycocotools reads columns; OpenCV transposes faster than NumPy.
     return [coco_mask.encode(cv2.transpose(np.ascontiguousarray(m, np.uint8)).T) for m in masks]
 
 
 @dataclass(frozen=True)
 class ShownMask:
-    """The masks of the one frame of a row that pictures show."""
+    """A sample's predicted masks in the frame that the report shows."""
 
     frame: int
-    """Its 0-based index."""
+    """0-based."""
     scored: Rle
     """The mask that is scored."""
     streams: dict[str, Rle]
-    """Those of `long` and `short` alone; empty where there is one stream."""
+    """The masks of the streams `long` and `short` alone; empty where there is one stream."""
     sample: Sample | None = None
     """The predicted sample; None where the whole video was predicted."""
 
@@ -88,7 +90,7 @@ class ExpressionRow:
     """How many objects of a whole video have sentences."""
     first_iou: float | None = field(default=None, kw_only=True)
     best_iou: float | None = field(default=None, kw_only=True)
-    """Both of `outcomes.FirstOutlines`, where candidates are stored."""
+    """Zero-shot models: IoU of the chosen and of the best candidate where their tracks start."""
     lowered_to: int | None = field(default=None, kw_only=True)
     """Frames per chunk or samples per batch, where memory ran out for the asked number."""
     missing_masks: int | None = field(default=None, kw_only=True)
@@ -99,11 +101,11 @@ class ExpressionRow:
     t_iou: float = 0.0
     """Frames with a mask and the object, over frames with one of the two (Long-RVOS)."""
     v_iou: float = 0.0
-    """The sum of J in the former, over the number of the latter."""
+    """The sum of J in frames with a mask and the object, over frames with one of the two."""
     shown: ShownMask | None = None
-    """For pictures."""
+    """The masks that the report shows."""
     telling: ShownMask | None = None
-    """For the pictures of its outcome: the first outline if that failed, else the worst frame."""
+    """The masks that explain `kind`: the first outline if that failed, else the worst frame."""
 
     @property
     def overlap(self) -> float | None:
@@ -112,17 +114,17 @@ class ExpressionRow:
 
     @property
     def quality(self) -> float:
-        """What cases are ranked by: J&F where the protocol has it, else IoU."""
+        """J&F, or IoU where the protocol has no J&F; the report ranks cases by this."""
         return (self.iou if self.j_and_f is None else self.j_and_f) or 0.0
 
     @property
     def key(self) -> tuple[str, str, str, int]:
-        """What identifies the sample; rows are sorted by it."""
+        """The sample's identity, by which rows are sorted."""
         frame = -1 if self.frame is None else self.frame
         return self.video, self.expression_set, self.expression_id, frame
 
     def as_json(self) -> dict[str, Any]:
-        """Return all fields for `FinishedParts`, but for the shown sample."""
+        """Return the fields as JSON values for `FinishedParts`, without `ShownMask.sample`."""
         masks = {"shown": self.shown, "telling": self.telling}
         return vars(self) | {k: [m.frame, m.scored, m.streams] for k, m in masks.items() if m}
 
@@ -136,9 +138,32 @@ class ExpressionRow:
         return cls(**values)
 
 
+@dataclass(frozen=True)
+class ScoredSample:
+    """The scores of one annotated frame, from which the dataset's scores are computed."""
+
+    row: ExpressionRow
+    queries: Queries
+    areas: dict[str, Areas]
+    """The model or a trivial baseline -> intersection and union of its mask with the true one."""
+    single_frame: float | None
+    """Expected IoU of the best single-frame guess; None if unknown."""
+
+    def as_json(self) -> list[Any]:
+        """Return all fields for `FinishedParts`."""
+        queries = self.queries.scores, self.queries.ious
+        return [self.row.as_json(), queries, self.areas, self.single_frame]
+
+    @classmethod
+    def from_json(cls, values: list[Any], sample: Sample) -> ScoredSample:
+        """Undo `as_json`."""
+        row, queries, *others = values
+        return cls(ExpressionRow.from_json(row, sample), Queries(*np.array(queries)), *others)
+
+
 @dataclass
 class Result:
-    """What a protocol's evaluation returns."""
+    """A dataset's scores, and one row for each scored sample."""
 
     metrics: dict[str, Any] = field(default_factory=dict)
     rows: list[ExpressionRow] = field(default_factory=list)
@@ -197,13 +222,13 @@ class EvaluationSetup:
 
     @property
     def tracker(self) -> Tracker:
-        """What follows objects through whole videos."""
+        """The model's tracker, which masks whole videos."""
         return self.segmenter.tracker
 
     def encoded_streams(self, masks: np.ndarray) -> dict[str, Rle]:
         """Encode the streams' masks for pictures, bool [S, H, W]: stream -> RLE.
 
-        Empty without pictures, and where one stream decides alone: its mask is the scored one.
+        The result is empty without pictures, and where the scored mask is one stream's.
         """
         if not self.params.pictures or len(masks) < len(STREAMS):
             return {}

@@ -1,6 +1,5 @@
 """Mark a trial's scores, so that nobody takes them for a dataset's."""
 
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -8,18 +7,14 @@ from losh.core.runtime.files import write_json
 from losh.evaluate.main_scores import SUBSET, main_scores
 
 
-def marked(
-    evaluate: Callable[[], dict[str, Any]],
-    name: str,
-    trial: int | None,
-    metrics: Path = Path("metrics"),
+def mark_trial(
+    scores: dict[str, Any], name: str, trial: int | None, metrics: Path = Path("metrics")
 ) -> None:
-    """Score a dataset; in a trial, add the mark to its metrics.
+    """After a trial, write a dataset's scores again with a note on the number of videos.
 
     Args:
-        evaluate: writes the metrics and returns them, in the main process alone.
+        scores: as `evaluate` returns them: empty in all processes but the main one.
     """
-    scores = evaluate()
     if scores and trial:
         parts = f"a trial on {trial} videos of each split", scores.get(SUBSET)
         scores = scores | {SUBSET: ", ".join(filter(None, parts))}

@@ -1,4 +1,4 @@
-"""Score expressions over whole videos, frame by frame, and keep each finished video."""
+"""Score expressions over whole videos, frame by frame, by J and F."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ import pandas as pd
 
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo
-from losh.core.runtime.progress import Progress
-from losh.errors import UserError
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
 from losh.evaluate.finished import Part
 from losh.evaluate.given_masks import MOST_PROPOSALS
@@ -26,6 +24,7 @@ from losh.evaluate.setup import (
     ShownMask,
     encode,
 )
+from losh.evaluate.shards import VideoShard
 from losh.inference.interface import TrackedObject, Tracker
 from losh.inference.overlap import Overlap
 from losh.inference.shorter_chunks import within_memory
@@ -37,7 +36,7 @@ if TYPE_CHECKING:
 
 @runtime_checkable
 class _Choosing(Protocol):
-    """A tracker of stored candidates, which can tell what it chose among."""
+    """A tracker of stored candidates, which also returns the candidates of each sentence."""
 
     def choices(self, video: StoredVideo, sentences: list[tuple[str, str]]) -> list[Any]: ...
 
@@ -57,13 +56,13 @@ class _Track:
     """An expression and its scores in the frames so far."""
 
     row: Any
-    """Of the table of expressions."""
+    """A row of the table of expressions."""
     scores: list[float] = field(default_factory=list)
-    """The model's, of every frame."""
+    """The model's confidence in every frame."""
     jfs: list[JF] = field(default_factory=list)
-    """Of the annotated frames."""
+    """J and F in each annotated frame."""
     moments: list[tuple[bool, bool]] = field(default_factory=list)
-    """Of these: (the object is visible, a mask is predicted)."""
+    """In each annotated frame: (the object is visible, a mask is predicted)."""
     shown: ShownMask | None = None
     outlines: FirstOutlines | None = None
     first: ShownMask | None = None
@@ -73,53 +72,37 @@ class _Track:
 
 @dataclass
 class VideoScorer:
-    """Scores expressions over whole videos by J and F, and collects what else is set."""
+    """Scores expressions over whole videos by J and F, and fills the collectors that are given."""
 
     setup: EvaluationSetup
     submission: Submission | None = None
     """Gets the masks of every frame for the expressions that are `submitted`."""
     overlap: Overlap | None = None
-    """Gets each frame that shows the object."""
+    """Gets the intersection and union of each frame that shows the object."""
     objects: list[tuple[str, JF]] | None = None
     """Gets the scores of DAVIS's objects, each with its expression set."""
     explains: bool = False
     """Whether rows get their video's number of objects and, from stored candidates, their kind."""
     instances: InstanceCounts | None = None
-    """Gets each annotated frame."""
+    """Counts the matched, missed and false objects of each annotated frame."""
 
     def score(self, expressions: pd.DataFrame) -> Result:
-        """Score videos, shared out over the processes; without metrics yet.
+        """Predict and score each video; return a row per expression, without the dataset's scores.
 
-        A video whose stored frames or masks cannot be read is an error. With on_error `skip` each
-        of its expressions is counted in `skipped`, and neither scored nor submitted.
+        Raises:
+            UserError: a video's stored frames or masks cannot be read. With on_error `skip`, its
+                expressions are listed in `skipped` instead, and neither scored nor submitted.
         """
-        store, processes, result = self.setup.store, self.setup.processes, Result()
-        skips = self.setup.params.on_error == "skip"
         if given := self.setup.given:
             given.expect_videos(expressions, is_davis=self.objects is not None)
-        groups = list(expressions.groupby(["expression_set", "video"]))
-        mine = groups[processes.rank :: processes.world]
         objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
-        title, hidden = f"evaluate {store.index['name']}", not processes.is_main
-        for (_, video), table in Progress(mine, desc=title, unit="video", disable=hidden):
-            rows = list(table.itertuples())
-            try:
-                scored = self._collect(self._part(video, rows), rows)
-                result.rows += [replace(row, objects=objects.get(video)) for row in scored]
-            except UserError as error:
-                if not skips:
-                    raise
-                result.skipped += [
-                    f"{video}, expression {row.expression_set} {row.expression_id}: {error}"
-                    for row in rows
-                ]
-        return Result.joined(processes.gather(result))
+        shard, scored = VideoShard(self.setup, expressions), list[ExpressionRow]()
+        for rows, part in shard.scored(self._score_video):
+            scored += [replace(x, objects=objects.get(x.video)) for x in self._collect(part, rows)]
+        return shard.gather(scored)
 
-    def _part(self, video: str, rows: list[Any]) -> Part:
-        """Score the expressions of one set on a video, unless a stopped run has."""
-        key = video, rows[0].expression_set, [(row.split, row.expression_id) for row in rows]
-        if kept := self.setup.finished.read(key):
-            return kept
+    def _score_video(self, video: str, rows: list[Any]) -> Part:
+        """Score one set's expressions on a video, in shorter chunks if memory runs out."""
         frames = len(self.setup.store.videos[video]["stored"])
         part, chunk = within_memory(
             lambda tracker: _OneVideo(self, video, rows).score(tracker), self.setup.tracker, frames
@@ -130,11 +113,10 @@ class VideoScorer:
                 "time. That can change its scores; evaluate.chunk sets one length for all videos"
             )
             part.scores["rows"] = [row | {"lowered_to": chunk} for row in part.scores["rows"]]
-        self.setup.finished.write(key, part)
         return part
 
     def _collect(self, part: Part, rows: list[Any]) -> list[ExpressionRow]:
-        """Add a video to all that is collected; return its scored rows."""
+        """Add a video's result to the collectors; return its scored rows."""
         if self.submission is not None:
             names = MaskNames(self.setup.store.index)
             submitted = {names.folder + names.expression(row) for row in rows if row.submitted}
@@ -151,7 +133,7 @@ class VideoScorer:
 
 
 class _OneVideo:
-    """One try at a video. It collects by itself, so a try that fails adds nothing to the scores."""
+    """One attempt at a video, with its own collectors: a failed attempt changes no score."""
 
     def __init__(self, scorer: VideoScorer, video: str, rows: list[Any]) -> None:
         self.scorer, self.setup, self.video, self.rows = scorer, scorer.setup, video, rows
@@ -197,7 +179,7 @@ class _OneVideo:
         return replace(row, missing_masks=len(given.gaps(track.row)) or None)
 
     def _labels(self, t: int, found: list[TrackedObject], size: tuple[int, int]) -> np.ndarray:
-        """Return DAVIS's label map of a frame, and write it if masks are wanted."""
+        """Return DAVIS's label map of a frame, and keep the PNG if masks are wanted."""
         if given := self.setup.given:
             labels = given.labels(self.rows, t, size)
         else:
@@ -209,7 +191,7 @@ class _OneVideo:
         return labels
 
     def _start(self, tracker: Any, video: StoredVideo, tracks: list[_Track]) -> Generator:
-        """Start the tracker; one of stored candidates also tells the tracks what it chose among."""
+        """Start the prediction. With stored candidates, also give each track its `outlines`."""
         if given := self.setup.given:
             return given.objects(video, self.rows)
         sentences = [(track.row.text, track.row.short_text) for track in tracks]

@@ -1,6 +1,6 @@
-"""Make any model from its name or its file.
+"""Load a `Segmenter` from a model file, or by the name of a zero-shot model.
 
-Each kind but the trained network is imported where it is made: scoring a network loads no other.
+The video tool's models are imported inside functions, so a trained network runs without the tool.
 """
 
 from collections.abc import Callable
@@ -36,9 +36,9 @@ class Options:
     """
 
     protocol: str = "youtube_vos"
-    """Selects the base pipeline's published mask rule and text folding."""
+    """Selects the base pipeline's published mask rule and lower-casing."""
     own_text: bool = True
-    """Read sentences as in training: no publication says how to read a user's own."""
+    """Lower-case sentences as in training: no publication has a rule for a user's own."""
     rule: Rule = "long"
     threshold: float = 0.5
     chunk: int | None = None
@@ -49,7 +49,7 @@ class Options:
     chooser: str | None = None
     refine: str | None = None
     stored: Path | None = None
-    """data/candidates/D. If a zero-shot model has left candidates there, they are the model."""
+    """data/candidates/D. If a zero-shot model has stored candidates there, these are scored."""
     zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
     """Returns the section `zero_shot`; called only if the model needs it."""
     scale: float | Literal["whole"] | None = None
@@ -59,7 +59,7 @@ class Options:
 
 
 def make_segmenter(model: str | Path, device: torch.device, options: Options) -> Segmenter:
-    """Make a model.
+    """Load a model onto a device.
 
     Args:
         model: a model file, hf://owner/name, or the name of a zero-shot model.

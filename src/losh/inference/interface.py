@@ -28,15 +28,15 @@ class TrackedObject(Protocol):
 class Tracker(Protocol):
     """Finds one object per sentence in a video and yields its masks frame by frame.
 
-    Some can do more. Callers ask for that by name, so that they import no kind of model: `is_cut`,
-    `download_size` and `weights` (`CandidateModel`), `choices` (`CandidateTracker`), and
-    `untrained` (`TrainedFirst`).
+    The video tool's trackers have further members. Callers test for these by name, and so need not
+    import the tool: `is_cut`, `download_size` and `weights` (`CandidateModel`), `choices`
+    (`CandidateTracker`), and `untrained` (`TrainedFirst`).
     """
 
     def start(
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
-        """Read what must be known before the first mask, then yield each frame with its objects.
+        """Yield each frame with its objects; the video may be read once before the first.
 
         Args:
             sentences: (long, short) expressions.

@@ -22,7 +22,7 @@ class NetworkSegmenter(Segmenter):
     """Tracks through whole videos, and predicts annotated frames from their windows in batches.
 
     Attributes:
-        config: as in the model file; empty for a network that comes from none.
+        config: the model file's configuration; empty for a network without a file.
         protocol: selects the base pipeline's mask rule.
         chunk: frames of a whole video at once; None: all.
     """
@@ -91,8 +91,8 @@ class NetworkSegmenter(Segmenter):
 def describe_training(config: dict[str, Any]) -> str:
     """Return one line about what the weights were trained on, from a model file's configuration.
 
-    Older files and released checkpoints do not name their datasets. Then the embedded text encoder,
-    which was made for MovingShapes, tells.
+    Older files and released checkpoints do not name their datasets. Among these, the embedded text
+    encoder implies MovingShapes.
     """
     model = config["model"]
     kinds = config.get("datasets") or {}

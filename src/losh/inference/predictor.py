@@ -57,7 +57,7 @@ class Prediction:
 
 @dataclass(frozen=True)
 class Predictor:
-    """A model and everything that decides its masks."""
+    """A network with its settings for inference: input size, precision, rule and threshold."""
 
     model: LoSh
     texts: TextCache
@@ -137,7 +137,7 @@ class Predictor:
         return [Prediction(scores[e], [x[e] for x in logits]) for e in range(len(scores))]
 
     def batches(self, samples: list[Sample]) -> list[list[Sample]]:
-        """Return the batches of `windows`, as they are while memory suffices."""
+        """Return the batches of `windows`, before any is halved for lack of memory."""
         return [[one for clip in batch for one in clip] for batch in self._plan(samples)]
 
     def _plan(self, samples: list[Sample]) -> list[list[list[Sample]]]:
@@ -164,8 +164,8 @@ class Predictor:
             best_only: refine the masks of the best query alone.
             skipped: collects one line for each sample that cannot be read. None: the first such
                 sample is an error.
-            share: the batches of this process: all batches are the same for any number of them.
-            halved: collects each smaller batch size that memory has forced.
+            share: this process's batches. The batches do not depend on the number of processes.
+            halved: collects each smaller batch size after running out of memory.
         """
         device, texts = self.texts.device, self.texts
         cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
@@ -201,7 +201,7 @@ class Predictor:
         return batch, self.predictions(self.run(batch.clips, batch.long, batch.short), best_only)
 
     def _halved(self, plan: list[list[list[Sample]]]) -> list[list[list[Sample]]]:
-        """Cut the batches to half the size of the first, which did not fit, and say so."""
+        """Cut all batches to half the size of the one that ran out of memory; print a note."""
         size = sum(map(len, plan[0]))
         smaller = replace(self, batch_size=math.ceil(size / 2))
         print(
@@ -269,7 +269,7 @@ def best_query(scores: Tensor) -> int:
 
 
 def _batches(groups: list[list[Sample]], size: int) -> list[list[int]]:
-    """Put groups together in order, as many as hold at most `size` samples.
+    """Pack consecutive groups into batches of at most `size` samples; return their indices.
 
     The groups of a batch have the same numbers of frames and of annotated frames.
     """

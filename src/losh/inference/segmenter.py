@@ -19,14 +19,14 @@ from losh.inference.predictor import Predictor
 
 @dataclass(frozen=True)
 class SamplePrediction:
-    """What is predicted for a sample, at the size of its annotation."""
+    """The scores and masks of a sample's queries, at the size of its annotation."""
 
     scores: np.ndarray
     """float64 `[N]`, of all queries."""
     masks: np.ndarray
     """bool `[N, H, W]`."""
     best: int
-    """The query that counts."""
+    """Index of the query whose mask is scored."""
     streams: np.ndarray
     """bool `[S, H, W]`: the best query's mask by each stream alone."""
 
@@ -50,9 +50,9 @@ class SampleSet:
     share: slice = field(default_factory=lambda: slice(None))
     """This process's part of the batches or videos."""
     skipped: list[str] | None = None
-    """Collects a line for each sample that cannot be read. None: the first one is an error."""
+    """Collects a line for each sample that cannot be read. None: such a sample is an error."""
     halved: list[int] = field(default_factory=list)
-    """Collects each smaller batch size that memory has forced."""
+    """Collects each smaller batch size after running out of memory."""
     _last: tuple[tuple[str, int], dict[str, np.ndarray]] | None = field(default=None, init=False)
 
     def truths(self, sample: Sample) -> dict[str, np.ndarray]:
@@ -83,9 +83,9 @@ class Network(Protocol):
 
 
 class Segmenter:
-    """A model, as evaluation, `losh predict`, the demo and the library see it.
+    """The interface by which evaluation, `losh predict`, the demo and the library run a model.
 
-    A tracker is all that a model needs. Subclasses override what they can do faster or know better.
+    A model needs only a tracker. A trained network has a subclass, `NetworkSegmenter`.
 
     Attributes:
         tracker: masks whole videos.
@@ -132,7 +132,7 @@ class Segmenter:
                     yield sample, SamplePrediction(np.array([tracked.score]), mask, 0, mask)
 
     def with_both_streams(self) -> Segmenter | None:
-        """Return this model with its idle short stream switched on; None if it has none."""
+        """Return a copy that also runs the short stream; None if there is no unused one."""
         return None
 
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:

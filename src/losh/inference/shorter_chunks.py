@@ -18,7 +18,7 @@ T = TypeVar("T")
 def within_memory(
     work: Callable[[Tracker], T], tracker: Tracker, frames: int
 ) -> tuple[T, int | None]:
-    """Do work on one video; whenever memory runs out, start it again with half the chunk.
+    """Call `work` on one video; whenever memory runs out, call it again with half the chunk.
 
     Each video starts with the tracker's own chunk, so its masks do not depend on other videos.
 
@@ -42,7 +42,7 @@ def within_memory(
 
 
 def _halved(tracker: Any, frames: int) -> tuple[Tracker, int] | None:
-    """Return the tracker with half its chunk, and that; None if it cannot read fewer frames."""
+    """Return a tracker with half the chunk, and that chunk; None at a chunk of one frame."""
     if isinstance(tracker, WholeVideoTracker):
         longest = max(map(len, chunks(frames, tracker.chunk or frames)))
         half = (longest + 1) // 2

@@ -1,7 +1,7 @@
 """The tracker: one object per sentence through a whole video, in memory that does not grow.
 
-`interface.Tracker` is the role. `WholeVideoTracker` is LoSh's. Another model,
-such as one that carries a state from frame to frame, becomes a class with the same `start`.
+`WholeVideoTracker` implements `interface.Tracker` for LoSh's networks. Another model, such as one
+that carries a state from frame to frame, becomes a class with the same `start`.
 """
 
 from collections.abc import Generator, Iterator, Sequence
@@ -42,9 +42,9 @@ class PredictedObject:
     predictor: Predictor
     protocol: str
     padded: Size
-    """Of the network's input."""
+    """Size of the network's input."""
     clip: Size
-    """Of the video in it, without padding."""
+    """Size of the video in that input, without padding."""
 
     def mask(self, size: Size) -> np.ndarray:
         """See TrackedObject."""
@@ -67,8 +67,8 @@ class WholeVideoTracker:
     """The published choice: per sentence the one query with the highest mean score over the video.
 
     A video that does not fit into one chunk is read twice: first for the scores of all queries,
-    which are few numbers, then for the masks of the chosen query. Nothing waits on disk. A
-    base without `stable_queries` chooses in each chunk, in one pass.
+    which are few numbers, then for the masks of the chosen query.
+    A base without `stable_queries` chooses in each chunk, in one pass.
     """
 
     predictor: Predictor
@@ -82,11 +82,11 @@ class WholeVideoTracker:
     """A number reads frames in tiles (`losh.core.media.tiles`), which only a dense head can. None
     reads them whole, unless `losh.video_tool.trained_head.scaling` chooses."""
     noted: set[str] = field(default_factory=set, compare=False, repr=False)
-    """What the user has been told of scales: a folder of pictures is many videos."""
+    """The notes on scales that were printed, so that a folder of pictures gets each once."""
 
     @property
     def tile_scale(self) -> float | None:
-        """`scale`, if it is a number."""
+        """The scale of the tiles; None where frames are read whole."""
         return None if isinstance(self.scale, str) else self.scale
 
     def cache_of(self, video: Video) -> FeatureStore | None:
@@ -150,7 +150,7 @@ class WholeVideoTracker:
     def _choose(
         self, video: Video[F], lengths: list[int], sentences: Sequence[tuple[str, str]]
     ) -> list[int]:
-        """Return each sentence's query: the first pass."""
+        """Run the first pass: return each sentence's query with the highest mean score."""
         scores: list[list[Tensor]] = [[] for _ in sentences]
         parts = self._chunks(video, lengths)
         bar = Progress(parts, "find objects", len(lengths), unit="chunk", leave=False)

@@ -1,0 +1,98 @@
+"""Mean average precision (mAP) of the queries' masks, by pycocotools."""
+
+import contextlib
+import io
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+from pycocotools import mask as coco_mask
+from pycocotools.coco import COCO
+from pycocotools.cocoeval import COCOeval
+
+from losh.core.media.masks import Rle
+from losh.errors import UserError
+
+MAX_DETECTIONS = 100  # per image; pycocotools' own limit for AP
+
+
+@dataclass(frozen=True)
+class Queries:
+    """All queries of a sample, by descending score; ties keep their order."""
+
+    scores: np.ndarray
+    """float64 `[N]`."""
+    ious: np.ndarray
+    """float64 `[N]`: of each mask with the true one."""
+
+
+def queries_of(truth: Rle, scores: np.ndarray, masks: list[Rle]) -> Queries:
+    """Compare a sample's N masks with the true one, as pycocotools does.
+
+    An empty predicted mask is a false positive, and an empty true mask is an object that nothing
+    finds (IoU 0).
+
+    Raises:
+        UserError: a score is not finite.
+    """
+    if not np.isfinite(scores).all():
+        raise UserError(
+            "the model's scores are not finite numbers", "Its training failed: train again"
+        )
+    order = np.argsort(-scores, kind="stable")
+    ious = coco_mask.iou([masks[i] for i in order], [truth], [0])
+    return Queries(scores[order], np.asarray(ious)[:, 0])
+
+
+def average_precision(samples: Sequence[Queries]) -> dict[str, float]:
+    """Return AP with all queries' masks (as published), and with the best query's alone (ours).
+
+    Returns:
+        `map_all_queries` (mean over IoU 0.5:0.95), `ap50_all_queries`, `ap75_all_queries`, and the
+        same `..._best_query`. The samples' order decides between equal scores.
+    """
+    best = [Queries(sample.scores[:1], sample.ious[:1]) for sample in samples]
+    scores = {}
+    for name, part in (("all_queries", samples), ("best_query", best)):
+        precision = _precision(part)
+        scores[f"map_{name}"] = float(precision.mean())
+        scores[f"ap50_{name}"], scores[f"ap75_{name}"] = float(precision[0]), float(precision[5])
+    return scores
+
+
+def _precision(samples: Sequence[Queries]) -> np.ndarray:
+    """Return pycocotools' AP at the 10 IoU thresholds from 0.5 by 0.05.
+
+    Each sample is an image with one true object of one category, so its IoUs are enough: masks need
+    not be kept.
+    """
+    truths, detections = list[dict[str, Any]](), list[dict[str, Any]]()
+    for image, sample in enumerate(samples, start=1):
+        common = {"image_id": image, "category_id": 1, "iscrowd": 0, "area": 1}
+        truths.append(common | {"id": image})
+        for score in sample.scores.tolist():
+            # An id of 0 would mean "no match".
+            detections.append(common | {"id": len(detections) + 1, "score": score})
+    with contextlib.redirect_stdout(io.StringIO()):
+        coco = [_coco(len(samples), annotations) for annotations in (truths, detections)]
+        evaluation = COCOeval(*coco, iouType="bbox")  # "segm" would look for the masks
+        evaluation.computeIoU = lambda image, _: samples[image - 1].ious[:MAX_DETECTIONS, None]
+        evaluation.params.maxDets = [MAX_DETECTIONS]
+        # The split by size is not part of the protocol.
+        evaluation.params.areaRng, evaluation.params.areaRngLbl = [[0, 1e10]], ["all"]
+        evaluation.evaluate()
+        evaluation.accumulate()
+    # [thresholds, recalls, 1, 1, 1]: one category, all sizes, one limit of detections.
+    return evaluation.eval["precision"][..., 0, 0, 0].mean(axis=1)
+
+
+def _coco(images: int, annotations: list[dict[str, Any]]) -> COCO:
+    coco = COCO()
+    coco.dataset = {
+        "images": [{"id": i} for i in range(1, images + 1)],
+        "categories": [{"id": 1}],
+        "annotations": annotations,
+    }
+    coco.createIndex()
+    return coco
