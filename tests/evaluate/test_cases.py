@@ -3,10 +3,14 @@
 import json
 
 import cv2
+import numpy as np
+import pytest
 from fixtures.tiny_training import tiny_params
 
+from losh.core.media.drawing import COLOUR
 from losh.evaluate.cases import choose
 from losh.evaluate.evaluation import evaluate
+from losh.evaluate.overlays import TRUTH, draw_masks, enlarged
 from losh.evaluate.report.dataset import read_cases
 from losh.evaluate.setup import ExpressionRow
 
@@ -54,6 +58,16 @@ def test_a_strip_shows_frames_truth_and_each_stream(copied_data, tmp_path, untra
     }
     qualities = sorted(path.name[:5] for path in (out / "pictures").glob("*.jpg"))
     assert qualities == sorted(f"{case['quality']:.3f}" for case in written)
+
+
+@pytest.mark.parametrize("colour", [TRUTH, COLOUR, (0, 0, 0), (255, 255, 255)])
+def test_equal_masks_show_both_outlines_on_a_small_frame_of_any_colour(colour):
+    frame, mask = np.full((90, 120, 3), colour, np.uint8), np.zeros((90, 120), bool)
+    mask[30:60, 40:80] = True
+    picture = draw_masks(enlarged(frame), mask, mask)
+    assert picture.shape == (360, 480, 3)
+    black, across_the_left_edge = (0, 0, 0), [tuple(pixel) for pixel in picture[180, 157:167]]
+    assert across_the_left_edge == [black, *[TRUTH] * 4, black, *[COLOUR] * 3, black]
 
 
 def test_the_groups_are_in_order_with_few_videos():

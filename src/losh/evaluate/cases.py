@@ -15,13 +15,14 @@ from typing import Any
 import cv2
 import numpy as np
 
-from losh.core.media.drawing import caption, outline, overlay
+from losh.core.media.drawing import caption, overlay
 from losh.core.media.masks import decode
 from losh.core.media.resizing import resize_frame, resize_mask
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.oracles import OUTCOMES
+from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, TRUTH, draw_masks, enlarged, grey
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
 from losh.inference.interface import Tracker
 from losh.inference.network import JOINT as JOINT
@@ -34,12 +35,6 @@ STRIPS = 9
 """Strips at most: three of each group fit a page that people still scroll through."""
 LONG_SIDE = 320
 """Of a picture in a strip, in pixels."""
-CAPTION_HEIGHT = 360
-"""Pixels; smaller frames are enlarged for pictures/, so that captions are legible."""
-TRUTH = (64, 255, 64)
-"""Green: the true mask. The prediction is tinted red."""
-TINT = 0.6
-"""Opacity of a mask in a strip, over a grey frame: objects have every colour."""
 MASKS = {"long": "long stream", "short": "short stream", "joint": "joint mask"}
 """Mask -> its label on the page."""
 
@@ -106,11 +101,9 @@ def write_comparison(
     for number, (group, row, quality, untrained) in enumerate(cases):
         assert row.shown is not None
         frame = _small(setup.store.frame(row.video, row.shown.frame))
-        size = size_of(frame.shape[:2])
-        grey = np.repeat(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)[:, :, None], 3, axis=2)
         truth = setup.store.annotation(row.video, row.shown.frame).get(row.instance)
         pictures = {f"frame {row.shown.frame}": frame} | {
-            label: _outline_truth(overlay(grey, resize_mask(mask, size), opacity=TINT), truth)
+            label: draw_masks(grey(frame), mask, truth, TINT)
             for label, mask in (
                 (f"untrained: J&F {quality:.2f}", untrained),
                 (f"trained: J&F {row.quality:.2f}", decode(row.shown.scored)),
@@ -155,12 +148,9 @@ def _of_many_videos(rows: list[ExpressionRow], count: int) -> list[ExpressionRow
 
 def draw_overlay(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> np.ndarray:
     """Draw the scored mask and the true outline on the frame, captioned: uint8 [h, w, 3] RGB."""
-    frame = store.frame(row.video, shown.frame)
-    height, width = frame.shape[:2]
-    picture = overlay(frame, resize_mask(decode(shown.scored), (height, width)))
-    picture = _outline_truth(picture, store.annotation(row.video, shown.frame).get(row.instance))
-    scale = max(1, round(CAPTION_HEIGHT / height))
-    picture = cv2.resize(picture, (width * scale, height * scale), interpolation=cv2.INTER_CUBIC)
+    frame = enlarged(store.frame(row.video, shown.frame))
+    truth = store.annotation(row.video, shown.frame).get(row.instance)
+    picture = draw_masks(frame, decode(shown.scored), truth)
     return caption(picture, f"{row.quality:.2f}  {row.text}")
 
 
@@ -179,12 +169,10 @@ def draw_strip(
     for i, moment in enumerate(sorted(moments), 1):
         frame = _small(store.frame(row.video, moment))
         yield {"name": f"frame-{i}", "label": f"frame {moment}"}, frame
-    frame = _small(store.frame(row.video, t))
-    size = size_of(frame.shape[:2])
-    grey = np.repeat(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)[:, :, None], 3, axis=2)
+    frame = grey(_small(store.frame(row.video, t)))
     truth = store.annotation(row.video, t).get(row.instance)
     if truth is not None:
-        picture = overlay(grey, resize_mask(truth, size), TRUTH, TINT)
+        picture = overlay(frame, resize_mask(truth, size_of(frame.shape[:2])), TRUTH, TINT)
         yield {"name": "truth", "label": "truth"}, picture
     masks, scored = _masks_of(setup, row, shown)
     for name in (name for name in MASKS if name in masks):
@@ -193,14 +181,7 @@ def draw_strip(
             entry["label"] = f"{MASKS[name]}, scored" if len(masks) > 1 else "mask"
         if truth is not None:
             entry["iou"] = round(float(iou(*areas_of(masks[name], truth))), DIGITS)
-        picture = overlay(grey, resize_mask(masks[name], size), opacity=TINT)
-        yield entry, _outline_truth(picture, truth)
-
-
-def _outline_truth(picture: np.ndarray, truth: np.ndarray | None) -> np.ndarray:
-    if truth is None:
-        return picture
-    return outline(picture, resize_mask(truth, size_of(picture.shape[:2])), TRUTH)
+        yield entry, draw_masks(frame, masks[name], truth, TINT)
 
 
 def _masks_of(
@@ -235,7 +216,8 @@ def _masks_of(
 
 def _write_picture(path: Path, picture: np.ndarray, quality: int) -> None:
     # Not cv2.imwrite, which raises nothing on a full disk.
-    _, data = cv2.imencode(path.suffix, picture[:, :, ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])
+    options = [cv2.IMWRITE_JPEG_QUALITY, quality, *JPEG_FULL_COLOUR]
+    _, data = cv2.imencode(path.suffix, picture[:, :, ::-1], options)
     with atomic_write(path) as part:
         part.write_bytes(data.tobytes())
 

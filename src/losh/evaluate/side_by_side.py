@@ -9,20 +9,18 @@ import cv2
 import numpy as np
 import pandas as pd
 
-from losh.core.media.drawing import outline, overlay
 from losh.core.media.masks import areas_of, iou
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.evaluate.bootstrap import SAMPLE
 from losh.evaluate.mask_files import MaskFiles, MaskNames
+from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, draw_masks, enlarged, grey
 from losh.evaluate.report.dataset import Case
 
 EXTREMES = 3
 """Samples of each run's largest lead that are shown where none is chosen."""
 FRAMES = 3
 """Most frames shown of an expression that is chosen without a frame."""
-_TRUTH = (64, 255, 64)
-_TINT = 0.6
 
 Shown = tuple[Any, int]
 """A row of the table of samples, and the index of a frame."""
@@ -86,15 +84,15 @@ class SideBySide:
         row, t = shown
         annotation = self.store.annotation(row.video, t)
         truth, counted = annotation.mask(row.instance), ~annotation.void()
-        frame = resize_frame(self.store.frame(row.video, t), annotation.size)
-        # Grey, because objects have every colour, also that of the tint.
-        grey = cv2.cvtColor(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY), cv2.COLOR_GRAY2RGB)
-        pictures: list[tuple[dict[str, Any], np.ndarray]] = [({"label": "truth"}, frame)]
+        frame = enlarged(resize_frame(self.store.frame(row.video, t), annotation.size))
+        tiles: list[tuple[dict[str, Any], str]] = [
+            ({"label": "truth"}, _data_uri(draw_masks(frame, None, truth)))
+        ]
         for label, files in runs.items():
             mask = files.mask(self.names.mask(row, t), annotation.size)
             overlap = float(iou(*areas_of(mask & counted, truth & counted)))
-            pictures.append(({"label": label, "iou": overlap}, overlay(grey, mask, opacity=_TINT)))
-        tiles = [(tile, _data_uri(outline(picture, truth, _TRUTH))) for tile, picture in pictures]
+            picture = draw_masks(grey(frame), mask, truth, TINT)
+            tiles.append(({"label": label, "iou": overlap}, _data_uri(picture)))
         return Case({"name": self.name_of(shown), "text": row.text}, tiles)
 
     def _frames(self, row: Any) -> list[int]:
@@ -102,7 +100,6 @@ class SideBySide:
 
 
 def _data_uri(picture: np.ndarray) -> str:
-    options = [cv2.IMWRITE_JPEG_QUALITY, 92]
-    options += [cv2.IMWRITE_JPEG_SAMPLING_FACTOR, cv2.IMWRITE_JPEG_SAMPLING_FACTOR_444]  # outlines
+    options = [cv2.IMWRITE_JPEG_QUALITY, 92, *JPEG_FULL_COLOUR]
     data = cv2.imencode(".jpg", picture[:, :, ::-1], options)[1]
     return f"data:image/jpeg;base64,{base64.b64encode(data.tobytes()).decode()}"

@@ -1,0 +1,65 @@
+"""Draw a predicted and a true mask so that both are visible on a frame of any size and colour."""
+
+import cv2
+import numpy as np
+
+from losh.core.media.drawing import COLOUR, OPACITY, overlay
+from losh.core.media.resizing import resize_mask
+
+TRUTH = (128, 255, 128)
+"""Light green in RGB: the true mask. The prediction is red."""
+TINT = 0.6
+"""Opacity of a mask on a grey frame."""
+JPEG_FULL_COLOUR = (cv2.IMWRITE_JPEG_SAMPLING_FACTOR, cv2.IMWRITE_JPEG_SAMPLING_FACTOR_444)
+"""Options of `cv2.imencode`: chroma subsampling would fade the outlines."""
+_HEIGHT = 360
+"""Pixels; smaller frames are enlarged to about this height."""
+
+
+def enlarged(frame: np.ndarray) -> np.ndarray:
+    """Enlarge a small frame by a whole factor, so that outlines and captions do not cover it."""
+    scale = max(1, round(_HEIGHT / len(frame)))
+    return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_CUBIC)
+
+
+def grey(frame: np.ndarray) -> np.ndarray:
+    """Remove a frame's colours, so that a tint shows on any object: uint8 [H, W, 3]."""
+    return cv2.cvtColor(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY), cv2.COLOR_GRAY2RGB)
+
+
+def draw_masks(
+    frame: np.ndarray,
+    predicted: np.ndarray | None,
+    truth: np.ndarray | None,
+    opacity: float = OPACITY,
+) -> np.ndarray:
+    """Tint and outline the predicted mask in red, and outline the true mask in green.
+
+    Args:
+        frame: uint8 [H, W, 3] RGB, at the size at which it is shown.
+        predicted: bool, of any size; None draws nothing. The same holds for `truth`.
+    """
+    picture, size = frame.copy(), (frame.shape[0], frame.shape[1])
+    if predicted is not None:
+        picture = overlay(frame, mask := resize_mask(predicted, size), opacity=opacity)
+        # This line lies inside the mask, and reaches further than a true outline on top of it.
+        _outline(picture, mask, COLOUR, outside=0, inside=6)
+    if truth is not None:
+        _outline(picture, resize_mask(truth, size), TRUTH, outside=2, inside=2)
+    return picture
+
+
+def _outline(
+    picture: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int], outside: int, inside: int
+) -> None:
+    """Draw a line with black edges in place, so many px outside and inside a mask's boundary."""
+    pixels = mask.astype(np.uint8)
+    # Large frames are shown smaller, but a small object must not become all outline.
+    unit = max(1, min(min(mask.shape) // _HEIGHT, max(cv2.boundingRect(pixels)[2:]) // 60))
+
+    def disc(radius: int) -> np.ndarray:
+        return cv2.getStructuringElement(cv2.MORPH_ELLIPSE, (2 * radius * unit + 1,) * 2)
+
+    for edge, paint in ((1, (0, 0, 0)), (0, colour)):
+        grown = cv2.dilate(pixels, disc(outside + edge))
+        picture[grown > cv2.erode(pixels, disc(inside + edge), borderValue=(0,))] = paint
