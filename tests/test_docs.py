@@ -137,7 +137,7 @@ def test_generated_tables_are_those_of_the_code_and_of_metrics():
     assert not stale, "run `make reference`"
 
 
-def test_the_readme_quotes_the_recorded_scores():
+def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     def recorded(name):
         return (ROOT / "metrics" / name).read_text("utf-8")
 
@@ -156,6 +156,7 @@ def test_the_readme_quotes_the_recorded_scores():
     assert f"gains {mean(losh) - mean(base):.2f} mean IoU" in text
     best_base = max(column("ablation.csv", "mean_iou", row="base", seed="0"))
     assert f"only {losh[0] - best_base:.2f} behind" in text
+    text = " ".join((ROOT / "docs/video_tool.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
     absent, there = (
         masked(nouns="COCO's classes", there="no"),
