@@ -8,8 +8,8 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.repository import WHOLE_PARAMS, default_params, git
-from fixtures.tiny_training import shipped, tiny_params
+from fixtures.repository import WHOLE_PARAMS, default_params, git, recipe_text
+from fixtures.tiny_training import changed, shipped, tiny_params
 
 from losh.commands.ablation.results import params_digest, runs_of
 from losh.commands.ablation.rows import BASE, RULE, SEED, SWITCHES, plan, run_here
@@ -24,7 +24,7 @@ from losh.commands.ablation.show import (
     summarise,
 )
 from losh.commands.experiments import Experiment, Reference
-from losh.core.params import check_params
+from losh.core.params import check_params, parse_yaml
 from losh.evaluate.report.scores import flat
 
 PARAMS = check_params(shipped(evaluate__rule="mean"))
@@ -56,6 +56,43 @@ def test_every_row_sets_every_switch_whatever_the_file_holds():
     }
     assert next(iter(rows)) == "ablation-sgmg-all-7"  # the rows about the rule score its model
     assert all(values[SEED] == 7 and values[BASE] == "sgmg" for values in rows.values())
+
+
+def values_of(recipe, **changes):
+    return changed(parse_yaml(recipe_text(recipe)), **changes)
+
+
+@pytest.mark.parametrize(
+    ("start", "base", "recipe"),
+    [
+        ("mttr_a2d_sentences", None, "losh_a2d_sentences"),
+        ("released_refer_youtube_vos", None, "losh_refer_youtube_vos"),
+        ("sgmg_a2d_to_jhmdb", None, "losh_sgmg_a2d_to_jhmdb"),
+        ("referformer_joint", None, "losh_referformer_joint"),
+        ("sgmg_a2d_sentences", "mttr", "losh_a2d_sentences"),
+    ],
+)
+def test_a_bases_recipe_is_ablated_with_the_settings_of_losh(start, base, recipe, capsys):
+    rows = plan(check_params(values_of(start)), [0], [], base)
+    full, *_ = (flat(check_params(values_of(start, **row)).by_section()) for row in rows.values())
+    wanted = flat(check_params(values_of(recipe)).by_section())
+    parts = ("flow.", "model.cross_attention", "train.consistency", "train.losses")
+    assert not [key for key in wanted if key.startswith(parts) and full[key] != wanted[key]]
+    assert "recipe losh_" in capsys.readouterr().err
+
+
+def test_the_users_settings_stay_but_for_a_loss_that_is_off():
+    def row(recipe, **changes):
+        return plan(check_params(values_of(recipe, **changes)), [0], [])["ablation-mttr-all-0"]
+
+    control = row("losh_a2d_sentences", flow__iterations=5, train__losses__consistency=0.0)
+    assert control == row("losh_a2d_sentences") and "flow.iterations" not in control
+    own = row("mttr_a2d_sentences", flow__iterations=5, train__losses__consistency=3.0)
+    assert own[CONSISTENCY] == 3.0 and "flow.iterations" not in own and "flow.model" in own
+
+
+def test_fine_tuning_starts_from_the_bases_results():
+    assert values_of("fine_tune_my_clips")["model"]["cross_attention_start"] == "zero"
 
 
 def test_other_changes_give_other_names():

@@ -8,14 +8,16 @@ from pathlib import Path
 from typing import Any
 
 from losh import bases
+from losh.commands.ablation.settings import OF_LOSH, settings_of_losh
 from losh.commands.experiments import dvc, references
 from losh.core.params import Params, load_params, parse_yaml
 from losh.core.params.start import Start
+from losh.core.runtime.dvc_files import project_params
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.git import git
 from losh.core.runtime.stage import fingerprint
 from losh.errors import UserError
-from losh.evaluate.report.scores import as_text
+from losh.evaluate.report.scores import as_text, flat
 
 BASE, SEED, RULE = "model.base", "train.seed", "evaluate.rule"
 SWITCHES = {
@@ -26,7 +28,7 @@ SWITCHES = {
 }
 """Part of the method -> the parameter that switches it; a loss is off at weight 0."""
 WEIGHTS = {"intersection": 0.8, "consistency": 0.5}
-"""Weights of the losses where params.yaml has switched them off."""
+"""Weights of the losses where params.yaml has switched them off, and no `losh_` recipe fits it."""
 SHORT, ALL = frozenset({"short_stream"}), frozenset(SWITCHES)
 PARTS = ("cross_attention", "intersection", "consistency")
 RULES = ("long", "product", "intersection", "mean")
@@ -85,7 +87,9 @@ def run_here(
 
 
 def _options(values: dict[str, Any]) -> list[str]:
-    return [part for key in values for part in ("-S", f"{key}={as_text(values[key])}")]
+    present = flat(project_params())  # an earlier params.yaml may leave a key to its default
+    keys = {key: "+" * (key.startswith(OF_LOSH) and key not in present) + key for key in values}
+    return [part for key in values for part in ("-S", f"{keys[key]}={as_text(values[key])}")]
 
 
 def plan(
@@ -101,7 +105,8 @@ def plan(
     takes from that run if it has ended, and would otherwise train again.
 
     Args:
-        params: give the base pipeline, the rule and the weights unless `changes` do.
+        params: give the base pipeline, the rule and the weights unless `changes` do. A base's
+            recipe gets `settings_of_losh`.
         seeds: of training.
         changes: `KEY=VALUE` for every row. A loss's weight applies where the loss is on, the rule
             to the rows that are not about the rule.
@@ -121,6 +126,18 @@ def plan(
     for key in (SWITCHES["short_stream"], SWITCHES["cross_attention"], SEED):
         if key in given:
             raise UserError(f"-S {key}: the rows set it themselves", "Leave it out")
+    usual_rule = given.pop(RULE, params.evaluate.rule)
+    base = base or str(given.pop(BASE, params.model.base))
+    if base not in bases.names():
+        raise UserError(f"there is no base pipeline {base}", f"Use {' or '.join(bases.names())}")
+    recipe, settings = settings_of_losh(params, base)
+    if taken := [key for key in settings if key not in given]:
+        print(
+            f"note: params.yaml lacks the settings of LoSh's parts, so the rows take those of the "
+            f"recipe {recipe}: {', '.join(f'{key}={as_text(settings[key])}' for key in taken)}",
+            file=sys.stderr,
+        )
+    given = settings | given
     weights = {
         part: given.pop(SWITCHES[part], getattr(params.train.losses, part) or usual)
         for part, usual in WEIGHTS.items()
@@ -128,10 +145,6 @@ def plan(
     for part, weight in weights.items():
         if not isinstance(weight, int | float) or weight <= 0:
             raise UserError(f"-S {SWITCHES[part]} is {weight!r}", "Give a number above 0")
-    usual_rule = given.pop(RULE, params.evaluate.rule)
-    base = base or str(given.pop(BASE, params.model.base))
-    if base not in bases.names():
-        raise UserError(f"there is no base pipeline {base}", f"Use {' or '.join(bases.names())}")
     rows = [row for row in ROWS if row != f"all:{usual_rule}"]  # that is the row `all`
     if not params.train.consistency_has_weights:
         weights["consistency"] = 0.0
