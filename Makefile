@@ -10,15 +10,20 @@ COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version 3.1
 PYTEST := python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder
 
 .DEFAULT_GOAL := help
-.PHONY: help run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock
+.PHONY: help in-git run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-run: install ## install what is missing and run the whole workflow on the embedded default
+run: in-git install ## install what is missing and run the whole workflow on the embedded default
 	@[ -s .dvc/tmp/rwlock ] || rm -f .dvc/tmp/rwlock # a kill can leave it empty, which stops DVC
 	dvc repro
 	@python -m losh.cli summary --brief
+
+in-git: # a ZIP download is no repository
+	@[ -e .git ] || git rev-parse 2>/dev/null || grep -qs no_scm .dvc/config .dvc/config.local || { \
+		echo "error: DVC needs a git repository. Use git clone, or run: git init && git add -A && git commit -m Start" >&2; exit 1; }
+	@[ -n "$$(git rev-list -n1 --all 2>&1)" ] || echo "note: experiments need a first commit: git add -A && git commit -m Start"
 
 test: $(VENV)/.for-tests ## run the quick tests; they need no network
 	$(PYTEST) -m "not integration and not slow"

@@ -4,8 +4,15 @@ As a library: `losh.load(FILE).segment(frames, "the red car")` (docs/own_video.m
 is imported when it is first asked for, so that `import losh` takes no time.
 """
 
+import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
+
+if sys.version_info < (3, 11):  # noqa: UP036  (DVC starts a stage with any `python` on PATH)
+    sys.exit(
+        f"error: {sys.executable} is older than Python 3.11. Put LoSh's environment first on PATH, "
+        "as `source .venv/bin/activate` does (docs/install.md)"
+    )
 
 from losh.legacy.imports import keep_old_paths
 

@@ -599,12 +599,13 @@ def disk(
     own_cache: Annotated[
         bool, typer.Option("--own-cache", help="also in a cache outside the project")
     ] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="do not ask on a terminal")] = False,
 ) -> None:
     """Show the space that DVC's cache and scratch/ take."""
     require_repository("losh disk")
     from losh.commands.space import show_space
 
-    show_space(free, own_cache)
+    show_space(free, own_cache, yes)
 
 
 @app.command()

@@ -100,3 +100,20 @@ def test_an_empty_lock_of_dvc_is_named(tmp_path):
     assert "rwlock" not in next_command(tmp_path, [])
     lock.write_text("")
     assert next_command(tmp_path, []).startswith("rm .dvc/tmp/rwlock")
+
+
+def test_a_zip_download_is_told_to_make_a_commit(tmp_path):
+    def run(*command):
+        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+
+    (tmp_path / ".dvc").mkdir()
+    make = "make", "-f", ROOT / "Makefile"
+    assert next_command(tmp_path, []).startswith("git init && git add")
+    assert "git init && git add" in run(*make, "run").stderr
+    run("git", "init")
+    assert next_command(tmp_path, []).startswith("git add -A && git commit")
+    assert "git commit" in run(*make, "in-git").stdout
+    run(
+        "git", "-c", "user.name=t", "-c", "user.email=t@x.invalid", "commit", "--allow-empty", "-mA"
+    )
+    assert "git" not in next_command(tmp_path, []) and "note" not in run(*make, "in-git").stdout

@@ -6,7 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
-from contextlib import chdir, contextmanager
+from contextlib import chdir, contextmanager, nullcontext
 from pathlib import Path
 
 import pytest
@@ -160,6 +160,19 @@ def test_a_shallow_clone_refuses_an_experiment_in_a_copy(project, monkeypatch):
     git("fetch", "-q", "--unshallow")
     with experiment("tmp1", monkeypatch):
         require_collectable()
+
+
+@pytest.mark.parametrize("is_later", [False, True])
+def test_a_name_that_was_taken_after_queueing_is_refused(is_later, monkeypatch):
+    git("update-ref", "refs/exps/ab/cd/s3", "HEAD")
+    with experiment("tmp1", monkeypatch):
+        monkeypatch.setenv("DVC_EXP_BASELINE_REV", "abcd")
+        monkeypatch.setenv("GIT_COMMITTER_DATE", f"{2001 if is_later else 2090}-01-01T00:00:00")
+        git("init", "-q")
+        git("commit", "-qm", "queued", "--allow-empty")
+        git("update-ref", "refs/exps/exec/EXEC_MERGE", "HEAD")
+        with one_line_error("named s3") if is_later else nullcontext():
+            require_collectable()
 
 
 def test_a_queued_experiment_is_judged_by_its_own_index(monkeypatch):

@@ -11,6 +11,7 @@ import yaml
 
 from losh import __version__
 from losh.commands import is_repository
+from losh.core.runtime.git import git
 from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.machine import (
@@ -107,6 +108,8 @@ def next_command(here: Path, missing: list[str]) -> str:
         return "git checkout --theirs dvc.lock, then dvc repro (it holds marks of a merge conflict)"
     if (here / RWLOCK).is_file() and not (here / RWLOCK).stat().st_size:
         return f"rm {RWLOCK} (a kill left it empty, and DVC cannot start)"
+    if (here / ".dvc").is_dir() and (commands := _for_a_first_commit(here)):
+        return f"{commands} (DVC needs a git repository with a commit; or use `git clone`)"
     if (here / DEFAULT_MODEL).is_file():
         return 'losh predict VIDEO "the red circle" -o overlay.mp4'
     if not is_repository(here):
@@ -118,6 +121,14 @@ def next_command(here: Path, missing: list[str]) -> str:
         run = "make run" if is_clone else "dvc repro"
         return f"{run} (generates the data, trains, evaluates)"
     return "dvc repro (runs params.yaml as it stands; says which files a dataset needs)"
+
+
+def _for_a_first_commit(here: Path) -> str:
+    """Return what a ZIP download has yet to run; "" in a git repository with a commit."""
+    commit = "git add -A && git commit -m Start"
+    if not any((folder / ".git").exists() for folder in (here, *here.resolve().parents)):
+        return "" if "no_scm" in _text(here / ".dvc/config") else f"git init && {commit}"
+    return commit if git(here, "rev-list", "-n1", "--all") == "" else ""
 
 
 def _text(path: Path) -> str:

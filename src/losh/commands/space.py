@@ -18,12 +18,13 @@ from losh.errors import UserError
 from losh.train.stopped import LAST
 
 
-def show_space(free: bool = False, own_cache: bool = False) -> None:
+def show_space(free: bool = False, own_cache: bool = False, yes: bool = False) -> None:
     """Print the sizes of DVC's cache and of scratch/.
 
     Args:
-        free: first list what `find_unused` finds, and remove it. A terminal is asked before.
+        free: first list what `find_unused` finds, and remove it.
         own_cache: no other project uses DVC's cache, although it lies outside this one.
+        yes: do not ask first, as is done on a terminal.
 
     Raises:
         UserError: something else may still need those outputs.
@@ -31,7 +32,9 @@ def show_space(free: bool = False, own_cache: bool = False) -> None:
     sizes = _sizes()
     if free:
         _require_sole_use(own_cache)
-        _free(own_cache)
+        # A notebook's cell has a terminal, into which nobody can type.
+        can_ask = sys.stdin.isatty() and sys.stdout.isatty() and "JPY_PARENT_PID" not in os.environ
+        _free(own_cache, ask=can_ask and not yes)
         before, sizes = sum(sizes.values()), _sizes()
         print(f"freed {as_size(before - sum(sizes.values()))}\n")
     rows = [(as_size(size), name) for name, size in sizes.items() if size >= 50_000]
@@ -72,10 +75,10 @@ def _require_sole_use(own_cache: bool) -> None:
             raise UserError("DVC is running a stage", f"Wait for it, or after a kill delete {lock}")
 
 
-def _free(own_cache: bool) -> None:
+def _free(own_cache: bool, ask: bool) -> None:
     unused = find_unused()
     _list(unused)
-    if unused.outputs and sys.stdin.isatty() and sys.stdout.isatty():
+    if unused.outputs and ask:
         if not typer.confirm("Remove these?"):
             return
         # A run may have begun, or ended, while the question was open.

@@ -5,6 +5,7 @@ A failed experiment makes no commit, so only this record tells `losh disk --free
 
 import json
 import os
+import shlex
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -14,6 +15,7 @@ from losh.core.runtime.dvc_files import dvc_cache, locked_stages, project_params
 from losh.core.runtime.files import fingerprint, project_folder, quoted, write_json
 from losh.core.runtime.git import git, text_at
 from losh.core.runtime.layout import PARAMS
+from losh.errors import UserError
 
 _EXPERIMENTS = Path(".dvc/tmp/losh_experiments")
 
@@ -73,3 +75,21 @@ def noted_checkouts() -> set[Path]:
     """Return the folders that `note_checkout` has recorded."""
     cache = dvc_cache().resolve()
     return {(cache / json.loads(f.read_bytes())).resolve() for f in cache.glob(".checkout-*.json")}
+
+
+def require_writable_cache() -> None:
+    """Refuse a shared cache with another user's folders, at which DVC would fail after a stage.
+
+    Raises:
+        UserError: names one, and what its owner has to run.
+    """
+    cache = dvc_cache()
+    patterns = ("files", "files/md5", "files/md5/*", "runs", "runs/*", "runs/*/*")
+    folders = (folder for pattern in patterns for folder in cache.glob(f"{pattern}/"))
+    closed = (folder for folder in folders if not os.access(folder, os.W_OK))
+    if os.access(cache, os.W_OK) and (folder := next(closed, None)):
+        raise UserError(
+            f"you may not write to {folder}, so DVC could not store a stage's outputs",
+            f"Its owner runs `find {shlex.quote(str(cache))} -type d -user $USER -exec chmod g+ws "
+            "{} +`, and each user `dvc config --local cache.shared group`",
+        )

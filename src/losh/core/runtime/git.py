@@ -89,7 +89,7 @@ def require_collectable() -> None:
     """In a queued or temporary experiment, refuse one that DVC would lose at its end.
 
     Raises:
-        UserError: the project is a shallow clone.
+        UserError: the project is a shallow clone, or another experiment has taken this one's name.
     """
     if (project := project_folder()) == Path.cwd():
         return
@@ -97,4 +97,13 @@ def require_collectable() -> None:
         raise UserError(
             f"{project} is a shallow clone, where DVC loses queued and temporary experiments",
             "Run `git fetch --unshallow` there, then start the experiment again",
+        )
+    name, start = (os.environ.get(f"DVC_EXP_{part}", "") for part in ("NAME", "BASELINE_REV"))
+    other = git(project, "log", "-1", "--format=%ct", f"refs/exps/{start[:2]}/{start[2:]}/{name}")
+    queued = git(Path(), "log", "-1", "--format=%ct", "refs/exps/exec/EXEC_MERGE")
+    if other and queued and int(other) > int(queued):  # DVC has asked about an earlier one
+        raise UserError(
+            f"another experiment named {name} has finished since this one was queued, and DVC "
+            "would keep only that",
+            "Queue it again with another name",
         )

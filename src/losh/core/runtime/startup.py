@@ -2,10 +2,28 @@
 
 import gc
 import os
+import sys
+from importlib.util import find_spec
+
+_NEEDED = ("yaml", "pydantic", "safetensors", "torch", "dvc", "ptlflow")
+
+
+def require_libraries() -> None:
+    """End the process with one line if this Python is not the project's.
+
+    DVC starts a stage with the first `python` on PATH, which need not be its own.
+    """
+    if missing := [name for name in _NEEDED if name not in sys.modules and not find_spec(name)]:
+        raise SystemExit(
+            f"error: {sys.executable} lacks {', '.join(missing)}. Put LoSh's environment first on "
+            "PATH, as `source .venv/bin/activate` does (docs/install.md)"
+        )
 
 
 def tune_process() -> None:
     """Let waiting threads sleep, and collect all garbage less often. Results do not change."""
+    # We only draw into files, and a notebook's kernel names a backend of its own environment.
+    os.environ.pop("MPLBACKEND", None)
     # OpenMP's threads spin for milliseconds after each operation. Beside other programs, that takes
     # the core from the very thread that they wait for.
     if not {"OMP_WAIT_POLICY", "GOMP_SPINCOUNT"} & os.environ.keys():

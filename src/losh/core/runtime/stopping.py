@@ -6,7 +6,7 @@ import sys
 from typing import Any
 
 from losh.core.runtime.loaded_files import listen
-from losh.core.runtime.startup import tune_process
+from losh.core.runtime.startup import require_libraries, tune_process
 
 LINE = "stopped by Ctrl-C; finished work is kept, and the same command goes on"
 
@@ -20,7 +20,8 @@ class Stopped(SystemExit):
 
 def stop_quietly() -> None:
     """From now on let Ctrl-C print LINE and raise `Stopped`; a second one kills the process."""
-    tune_process()  # here, since the scripts of earlier projects call only this early enough
+    require_libraries()  # here, since the scripts of earlier projects call only this early enough
+    tune_process()
     listen()
     # A worker imports the stage's script too.
     main = None if "--multiprocessing-fork" in sys.orig_argv else os.getpid()
