@@ -29,7 +29,7 @@ from losh.commands.run_cache import enter_equal_runs
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode
-from losh.core.runtime.cache_users import note_checkout, note_experiment
+from losh.core.runtime.cache_users import note_checkout, note_experiment, require_writable_cache
 from losh.core.runtime.files import (
     content_digest,
     fingerprint,
@@ -84,6 +84,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     if problem:
         raise UserError(f"OpenCV {problem}")
     refuse_links(out.parent)
+    require_writable_cache()
     if trained_chooser(params) or params.caches_scenes:
         from losh.video_tool.zero_shot.find import refuse_part_of_text  # imports OpenCV
 
@@ -129,10 +130,13 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     watch_sources(params, out)
     for code in codes.values():
         code.write_digest(out.with_name("code"))
-    files = [*(file.path for file in named), *_further_files(params)]
-    require_stored(files)
-    sources = [Path("data/sources", name) for name in params.datasets]  # download may fill them
-    write_json(NAMED_FILES, [str(p) for file in files + sources for p in (file, file.resolve())])
+    files = [*(file.path for file in named), *filter(None, [params.train.start.file])]
+    watched = {"files": files, "datasets": list(_dataset_folders(params))}
+    require_stored([*files, *watched["datasets"]])
+    write_json(
+        NAMED_FILES,
+        {k: [str(p) for path in v for p in (path, path.resolve())] for k, v in watched.items()},
+    )
     check_disk(params, out.parent)
     enter_equal_runs(codes.values())
     note_checkout()
@@ -206,9 +210,8 @@ def _prepare_trial(params: Params, script: Path = Path("stages/download.py")) ->
     shutil.rmtree(TRIAL, ignore_errors=True)
 
 
-def _further_files(params: Params) -> Iterator[Path]:
-    """Yield what a run reads besides the `named_files`: a conversion, and datasets' own files."""
-    yield from filter(None, [params.train.start.file])
+def _dataset_folders(params: Params) -> Iterator[Path]:
+    """Yield the folders or archives of the datasets' own files."""
     for name, dataset in params.datasets.items():
         if not isinstance(dataset, MovingShapesParams):
             from losh.data.download.versions import place_of  # imports OpenCV

@@ -8,6 +8,7 @@ entry that it cannot use only means that the stage runs.
 
 import hashlib
 import json
+import os
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -21,8 +22,8 @@ from losh.core.runtime.dvc_files import (
     project_params,
     quick_yaml,
     value_at,
+    write_to_cache,
 )
-from losh.core.runtime.files import atomic_write
 from losh.core.runtime.git import text_at
 
 Run = dict[str, Any]
@@ -67,7 +68,9 @@ def _md5_of(dep: str) -> str:
     """Hash a file or folder as DVC does."""
     if Path(dep).is_file():
         return _md5(Path(dep).read_bytes())
-    files = sorted((n[1:], path) for n, path in watched_files("", Path(dep)) if "/." not in n)
+    files = sorted(
+        (os.path.relpath(name, dep), path) for name, path in watched_files(dep, Path(dep))
+    )
     listing = [{"md5": _md5(path.read_bytes()), "relpath": name} for name, path in files]
     return f"{_md5(json.dumps(listing).encode())}.dir"
 
@@ -87,19 +90,7 @@ def _enter(run: Run) -> None:
         if out["path"].endswith(".json") and not cached_file(out["md5"]).exists():
             for commit in (None, "HEAD"):
                 if _md5(content := (text_at(commit, out["path"]) or "").encode()) == out["md5"]:
-                    _write(cached_file(out["md5"]), content)
+                    write_to_cache(cached_file(out["md5"]), content)
     folder = dvc_cache() / "runs" / key[:2] / key
     if not folder.exists() and all(cached_file(out["md5"]).exists() for out in run["outs"]):
-        _write(folder / value, json.dumps(run).encode())
-
-
-def _write(path: Path, content: bytes) -> None:
-    """Write a file of the cache, whose folders a group may share."""
-    # Beside the others: DVC fails at a run's folder that is empty, or holds a temporary file.
-    with atomic_write(whole := dvc_cache() / f".{path.name}") as part:
-        part.write_bytes(content)
-    for folder in (path.parents[2], path.parents[1], path.parent):
-        if not folder.exists():
-            folder.mkdir()
-            folder.chmod(folder.parent.stat().st_mode)
-    whole.replace(path)
+        write_to_cache(folder / value, json.dumps(run).encode())

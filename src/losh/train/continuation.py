@@ -13,7 +13,7 @@ from losh.core.runtime.git import text_at
 from losh.core.runtime.stage import RESUME
 from losh.core.runtime.way_back import edits
 from losh.errors import UserError
-from losh.train.stopped import BEST, MICRO_BATCH, STATE, Run, note_start, recently_stopped
+from losh.train.stopped import BEST, MICRO_BATCH, SCHEDULE, STATE, Run, note_start, recently_stopped
 from losh.train.trainer import rate_factor, warmup_steps
 
 
@@ -87,7 +87,9 @@ def _steps_done(run: Run, steps: int) -> int:
 def _obstacle(other: Run, done: int, new: TrainParams, steps: int) -> str:
     """Say why a similar training's `done` steps are not the first of `new`; "" if they are."""
     values = other.inputs["parameters"]["train"]
-    old = new.model_copy(update={key: values[key] for key in ("epochs", "milestones", "gamma")})
+    old = new.model_copy(
+        update={k: v for k, v in values.items() if SCHEDULE.fullmatch(f"train.{k}")}
+    )
     if old.epochs != new.epochs:
         if done >= new.epochs * steps:
             return f"that training has already reached the end of epoch {new.epochs}"

@@ -7,6 +7,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.loaded_files import unrecorded
 
 if TYPE_CHECKING:
     from dvclive import Live
@@ -73,6 +74,7 @@ def write_empty_curves(out: Path) -> None:
                 part.write_text(f"step\t{path.stem}\n", encoding="utf-8")
 
 
+@unrecorded()
 def draw_curves(history: list[dict[str, float]], out: Path, by_step: Curves | None = None) -> None:
     """Draw each loss term, the validation scores and the rates, by epoch unless `by_step` has them.
 

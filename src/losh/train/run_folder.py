@@ -18,12 +18,13 @@ from losh.train.continuation import continue_earlier
 from losh.train.start_weights import start_file
 from losh.train.stopped import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
 from losh.train.trainer import TrainingState
+from losh.train.unread import as_stored, without_unread
 
 KEPT = 4
 """Folders of finished trainings that stay in scratch/train: those that changed last."""
-_FREE = {"checkpoint_blocks", "on_error", "keep_every"}
+_FREE = {"checkpoint_blocks", "on_error", "keep_every", "cache_precision"}
 """Keys of `train` that change no finished step. A training that ran out of memory, or met a loss
-that is not finite, resumes with another value."""
+that is not finite, resumes with another value. Cached features count among the data."""
 
 
 class RunFolder:
@@ -149,7 +150,7 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
 
 def _inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     """Return the cache key with the data and the initial weights, by names that a user knows."""
-    sections = params.by_section()
+    sections = as_stored(params).by_section()
     ours = {name: sections[name] for name in ("model", params.model.base)}
     ours["train"] = {name: value for name, value in sections["train"].items() if name not in _FREE}
     named = (params.model.backbone.checkpoint, params.model.text_encoder)
@@ -160,7 +161,7 @@ def _inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     checked = read_json(inputs, "dvc repro check") if inputs.is_file() else {}
     files += [digest for part in ("files", "models") for digest in checked.get(part, {}).values()]
     return {
-        "parameters": key.params | ours,
+        "parameters": key.params | without_unread(ours, params),
         "data": read_json(root / "train_data.json", "dvc repro train_data"),
         "weights to start from": sorted(set(files)),
         "code": fingerprint(key.files),

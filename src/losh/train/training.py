@@ -28,6 +28,7 @@ from losh.train.inputs import take_model
 from losh.train.run_folder import RunFolder
 from losh.train.start_weights import embedded_misfit
 from losh.train.trainer import Trainer, warmup_steps
+from losh.train.unread import as_stored
 
 _LESS_MEMORY = (
     "End other programs on the GPU, or take one with more memory. The same command resumes",
@@ -79,7 +80,7 @@ def _run_training(
     # Data and model. The task holds the samples, the network and the criterion.
     make_task = _training_class(params)
     torch.manual_seed(options.seed)
-    task = make_task(params, root)
+    task = make_task(as_stored(params), root)
     if is_main:
         print(f"train: {task.summary}, {processes.world} process(es) on {processes.device.type}")
     dataset = task.prepare_items(folder.path, processes)

@@ -1,20 +1,23 @@
 """After any changes, comments and undos, work is reused exactly if its inputs are the same."""
 
+import glob
 import random
 import runpy
+import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 import yaml
 from dvc.repo import Repo
-from fixtures.repository import WHOLE_PARAMS
+from fixtures.repository import ROOT, WHOLE_PARAMS
 
 from losh.commands.project import project_graph
-from losh.core.runtime import loaded_files
+from losh.core.configuration import base_names
+from losh.core.runtime import code, loaded_files
 from losh.core.runtime.cache_key import cache_key
-from losh.core.runtime.files import content_digest, write_json
-from losh.core.runtime.stage import NAMED_FILES, running_stage
+from losh.core.runtime.files import content_digest
+from losh.core.runtime.stage import running_stage
 
 KEEPING = [
     "extract_frames",
@@ -34,10 +37,19 @@ FILES = {
     "tools/listed.py": "import beside\nX = {}",
     "tools/beside.py": "X = {}",
     "opened.txt": "{}",
+    "tables/a.txt": "{}",
+    "tables/for_a_c_library.h5": "{}",
     "plugins/found_at_run_time.py": "X = {}",
 }
-INPUTS = [*FILES, "script", "command", "parameter"]
-IDLE = ["comment", "unread file", "other stage"]
+STRAY = [
+    *("data/mine/.DS_Store", "data/mine/.deep/weights.txt~", "data/mine/old/ignored.txt"),
+    *("src/mylab/inner.py.orig", "src/mylab/.ipynb_checkpoints/inner-checkpoint.py"),
+    *("data/sources/shapes/.ipynb_checkpoints/a.txt", "tables/a.txt.bak", "tables/Thumbs.db"),
+    *("src/losh/bases/sgmg/network_old.py", "src/losh/bases/sgmg/Untitled.ipynb"),
+]
+"""They come and go."""
+INPUTS = [*FILES, "script", "command", "parameter", "new table"]
+IDLE = ["comment", "unread file", "other stage", "plot style", *STRAY]
 
 
 def write_project(stage, state):
@@ -45,7 +57,8 @@ def write_project(stage, state):
     entry = graph.get("do", graph)
     entry["cmd"] = f"RATE={state['command']} {entry['cmd']}"
     entry["params"] = [*entry.get("params", []), "mine.weight"]
-    entry["deps"] += ["configs/${key}.txt", "data/mine", "tools/listed.py"]
+    entry["deps"] += ["configs/${key}.txt", "data/mine", "tools/listed.py", "src/losh/bases/sgmg"]
+    entry["outs"] += ["tables/listed.out"]
     texts = {name: text.format(state[name]) for name, text in FILES.items()}
     texts[f"stages/{stage}.py"] = f"import mylab\nX = {state['script']}"
     texts["src/mylab/unread.py"] = f"X = {state['unread file']}"
@@ -53,6 +66,14 @@ def write_project(stage, state):
         {"stages": {stage: graph, "x": {"cmd": state["other stage"]}}}
     )
     texts["params.yaml"] = f"{WHOLE_PARAMS.read_text()}mine: {{weight: {state['parameter']}}}\n"
+    texts[".dvcignore"] = ".DS_Store\nThumbs.db\nold/\n"
+    texts["matplotlibrc"] = f"font.size: {state['plot style']}"
+    texts["src/losh/bases/sgmg/__init__.py"] = ""
+    for name, file in {"new table": "tables/b.txt", **{name: name for name in STRAY}}.items():
+        Path(file).unlink(missing_ok=True)
+        texts |= {file: "X = 1"} if state[name] else {}
+    for name in ("tables/listed.out", "tables/unlisted.out"):
+        Path(name).unlink(missing_ok=True)
     for name, text in texts.items():
         Path(name).parent.mkdir(parents=True, exist_ok=True)
         remark = f"\nprint('{state['comment']}')  # {state['comment']}"
@@ -64,7 +85,6 @@ def write_project(stage, state):
 def test_work_is_reused_exactly_for_the_same_inputs(stage, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "argv", [f"stages/{stage}.py", "shapes"])
-    write_json(NAMED_FILES, [])
     rng, kept, history = random.Random(stage), {}, [dict.fromkeys(INPUTS + IDLE, 0)]
     changes = [*INPUTS, *IDLE, *["undo"] * 5, *rng.choices(INPUTS + IDLE, k=6)]
     for change in ["undo", *rng.sample(changes, len(changes))]:
@@ -79,10 +99,20 @@ def test_work_is_reused_exactly_for_the_same_inputs(stage, tmp_path, monkeypatch
             key = cache_key(stage, "shapes").digest()
             assert (key in kept) == (inputs in kept.values()), change
             if key not in kept:
-                Path("opened.txt").read_text()
+                for path in (
+                    Path("opened.txt"),
+                    Path("matplotlibrc"),
+                    *Path("tables").glob("*.txt"),
+                ):
+                    path.read_text()
+                Path("tables/unlisted.out").write_text(str(len(history)))
+                subprocess.run(f"echo {len(history)} > tables/listed.out", shell=True, check=True)
+                loaded_files.listen()  # as another process of the stage
+                assert len({path.read_text().strip() for path in Path("tables").glob("*.out")}) == 1
                 runpy.run_path("plugins/found_at_run_time.py")
             assert kept.setdefault(key, inputs) == inputs, change
-        assert "`- opened.txt`, `- plugins/found_at_run_time.py`\n" in capsys.readouterr().out
+        said = capsys.readouterr().out
+        assert "`- opened.txt`, `- plugins/found_at_run_time.py`, `- tables`\n" in said
 
 
 def test_a_file_that_is_only_hashed_is_not_recorded_as_loaded(tmp_path):
@@ -109,3 +139,33 @@ def test_other_parameter_files_and_variables_count_as_dvc_reads_them(tmp_path, m
 
     assert key() == key(unlisted=2)
     assert len({key(), key(rate=2), key(option=2), key(table=2)}) == 4
+
+
+def test_a_copy_of_a_module_in_the_package_changes_no_key(tmp_path, monkeypatch):
+    monkeypatch.setattr(code, "PACKAGE", tmp_path)
+    files = {"train.py": "import losh.data.datasets.reader", "bases/toy/network.py": "X = 1"}
+    files |= dict.fromkeys([code.READER, "data/datasets/published/kind.py"], "X = 1")
+    copies = ["bases/toy/network_old.py", "bases/toy/.ipynb_checkpoints/network-checkpoint.py"]
+    copies += ["data/datasets/published/kind copy.py", "data/datasets/.ipynb_checkpoints/reader.py"]
+    for name in [*files, *copies]:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(files.get(name, "X = 1"))
+    assert files.keys() == {
+        n for n in code.stage_code(tmp_path / "train.py", ["toy"]) if "core/" not in n
+    }
+
+
+def test_workers_start_whatever_the_number_of_known_files(tmp_path):
+    (tmp_path / "read.txt").touch()
+    known = [tmp_path / f"{number:060}" for number in range(3000)]
+    worker = "from losh.core.runtime.loaded_files import listen; listen(); open('read.txt')"
+    with loaded_files.recording(tmp_path / "record", [tmp_path], known):
+        subprocess.run([sys.executable, "-c", worker], cwd=tmp_path, check=True)
+    assert "read.txt" in loaded_files.read_record(tmp_path / "record")
+
+
+def test_a_search_for_modules_or_libraries_records_no_folder(tmp_path):
+    loaded_files.listen()
+    with loaded_files.recording(tmp_path / "record", [tmp_path, ROOT], []):
+        assert base_names() and not glob.glob(f"{tmp_path}/cublas/lib/*")
+    assert not [name for name in loaded_files.read_record(tmp_path / "record") if name[-1] == "/"]

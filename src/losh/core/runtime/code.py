@@ -5,13 +5,16 @@ the source does not show.
 """
 
 import os
+import re
 from collections.abc import Collection, Iterable, Iterator
 from functools import cache
 from os.path import dirname, isfile
 from pathlib import Path
+from typing import Any
 
-from losh.core.runtime.layout import EARLIER_READERS, PACKAGE
-from losh.core.runtime.program import summary_of
+from losh.core.runtime.files import project_folder
+from losh.core.runtime.layout import EARLIER_READERS, PACKAGE, SOURCE
+from losh.core.runtime.program import code_digest, summary_of
 from losh.legacy.imports import current_name, successors
 
 HARMLESS = {
@@ -28,12 +31,17 @@ HARMLESS = {
 """They decide no result. A name that one of them only passes on counts where it is defined."""
 OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
+_OF_EACH_BASE = ("__init__.py", "parameters.py", "network.py", "task.py")
 TOOL = "tool"
 """Among the bases, this name says that those stages may run `OF_THE_TOOL`."""
 OF_THE_TOOL = ("video_tool/", "bases/objects/", "core/media/tiles.py")
 """Imports of these inside functions are not followed for a network that reads frames."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""
+_STRAY = re.compile(
+    r"__pycache__|\.git|\.ipynb_checkpoints|#.*#|\.#.*|.*(~|\.(bak|orig|rej|sw[op]))"
+)
+"""Names of bytecode and of editors' copies. An earlier project's .dvcignore lacks some."""
 
 
 class Imports:
@@ -58,7 +66,7 @@ class Imports:
         if script.stem not in OF_A_BASE:
             return self.follow([script])
         for name in filter(None, base_names):
-            self.follow((PACKAGE / "bases" / name).rglob("[!.]*.py"))
+            self.follow(PACKAGE / "bases" / name / file for file in _OF_EACH_BASE)
         if script.stem == "train":  # these derive train.epochs and the kind of training
             self.found |= {f"{PACKAGE}/core/{n}.py" for n in ("configuration", "params/__init__")}
         return self.follow([script], () if TOOL in base_names else OF_THE_TOOL)
@@ -86,8 +94,9 @@ class Imports:
                         if not (is_lazy and other[len(self._package) :].startswith(unless_lazy)):
                             waiting.append((other, member))
             if name == READER:
-                readers = [*Path(file).parent.rglob("*.py"), *EARLIER_READERS.rglob("*.py")]
-                waiting += [(str(reader), "") for reader in readers if reader.is_file()]
+                folders = Path(file).parent, Path(file).with_name("published"), EARLIER_READERS
+                readers = (one for folder in folders for one in folder.glob("*.py"))
+                waiting += [(str(one), "") for one in readers if one.stem.isidentifier()]
             if not is_harmless and has_code(Path(file)):
                 self.found.update([file], self._data_of(file))
         return self
@@ -156,3 +165,39 @@ def imported_code(files: Iterable[Path], without: Iterable[str] = ()) -> set[str
 def has_code(file: Path) -> bool:
     """Whether a module holds more than a docstring."""
     return file.name != "__init__.py" or summary_of(file).has_code
+
+
+def watched_files(name: str, path: Path) -> Iterator[tuple[str, Path]]:
+    """Yield the name and path of a file, or of those in a folder that are not ignored."""
+    if path.is_file():
+        yield name, path
+    for folder, _, files in _walk(name, path):
+        for file in files:
+            yield f"{name.rstrip('/')}{folder.removeprefix(str(path))}/{file}", Path(folder, file)
+
+
+def version_of(name: str, path: Path) -> Any:
+    """Return a file's `code_digest`; for a name with a final slash, that of each of its entries.
+
+    All files of a folder count, since a C library may open those that the code has found there.
+    """
+    if not name.endswith("/"):
+        return code_digest(path)
+    _, folders, files = next(_walk(name, path), ("", [], []))
+    return dict.fromkeys(folders, "") | {file: code_digest(path / file) for file in files}
+
+
+def _walk(name: str, path: Path) -> Iterator[tuple[str, list[str], list[str]]]:
+    """As `os.walk`, without `_STRAY` and what DVC ignores; in our package, without hidden files."""
+    walk, hidden = os.walk(path), (".",) * name.startswith(SOURCE)
+    if path.is_dir() and not hidden:
+        from dvc.fs import localfs  # slow, and the shipped stages list no such folder
+        from dvc.ignore import DvcIgnoreFilter
+
+        root = Path.cwd() if path.absolute().is_relative_to(Path.cwd()) else project_folder()
+        if not (ignore := DvcIgnoreFilter(localfs, str(root))).is_ignored_dir(str(path.absolute())):
+            walk = ignore.walk(localfs, str(path))
+    for folder, below, files in walk:
+        for names in (below, files):
+            names[:] = [n for n in names if not (n.startswith(hidden) or _STRAY.fullmatch(n))]
+        yield folder, below, files

@@ -11,6 +11,7 @@ import yaml
 
 from losh.core.configuration import read_text, read_yaml
 from losh.core.runtime import layout
+from losh.core.runtime.files import atomic_write
 from losh.core.runtime.layout import PARAMS
 from losh.core.runtime.way_back import ABSENT
 from losh.errors import UserError, first_line
@@ -33,6 +34,8 @@ class StageEntry:
     """Dotted keys of params.yaml."""
     others: dict[str, Any] = field(default_factory=dict)
     """Values of other parameter files, and DVC's hashes of remote deps, by their paths."""
+    outs: list[str] = field(default_factory=list)
+    """With metrics and plots."""
 
 
 def workflow_folder() -> Path:
@@ -50,15 +53,19 @@ def stage_definitions() -> dict[str, Any]:
     return {name: stage.get("do", stage) for name, stage in stages.items()}
 
 
-def written_entry(stage: str, base: str) -> StageEntry:
-    """Return a stage as dvc.yaml has it, with only `${model.base}` filled in."""
+def written_entry(stage: str, base: str, dataset: str = DATASET) -> StageEntry:
+    """Return a stage as dvc.yaml has it, with only `${model.base}` and `DATASET` filled in."""
     written = stage_definitions().get(stage, {})
     keys: list[str] = []
     for item in written.get("params", []):
         keys += [item] if isinstance(item, str) else item.get(PARAMS.name) or []
     deps = [dep for dep in written.get("deps", []) if isinstance(dep, str)]
-    deps, keys = ([text.replace("${model.base}", base) for text in x] for x in (deps, keys))
-    return StageEntry(written.get("cmd"), deps, keys)
+    outs = [one for kind in ("outs", "metrics", "plots") for one in written.get(kind, [])]
+    deps, keys, outs = (
+        [text.replace("${model.base}", base).replace(DATASET, dataset) for text in texts]
+        for texts in (deps, keys, [one if isinstance(one, str) else min(one) for one in outs])
+    )
+    return StageEntry(written.get("cmd"), deps, keys, outs=outs)
 
 
 def resolved_entry(stage: str, base: str, dataset: str) -> StageEntry:
@@ -67,7 +74,7 @@ def resolved_entry(stage: str, base: str, dataset: str) -> StageEntry:
     Raises:
         UserError: DVC cannot read it.
     """
-    written, entry = stage_definitions().get(stage, {}), written_entry(stage, base)
+    written, entry = stage_definitions().get(stage, {}), written_entry(stage, base, dataset)
     items = [*written.get("params", []), *written.get("deps", [])]
     is_plain = "wdir" not in written and all(isinstance(item, str) for item in items)
     if is_plain and not re.search(r"\$\{(?!key\})|://", str(entry)):
@@ -81,7 +88,7 @@ def resolved_entry(stage: str, base: str, dataset: str) -> StageEntry:
         with Repo(str(folder)) as repo:
             stages = repo.stage.load_all(str(folder / "dvc.yaml"), stage)
             found = next((one for one in stages if one.name == f"{stage}@{dataset}"), stages[0])
-            entry = StageEntry(found.cmd, [], [])
+            entry = StageEntry(found.cmd, [], [], outs=[str(out) for out in found.outs])
             for dep in found.deps:
                 if dep.protocol != "local":
                     entry.others[dep.def_path] = str(dep.get_hash())
@@ -148,6 +155,18 @@ def dvc_cache() -> Path:
 def cached_file(md5: str) -> Path:
     """Return where DVC's cache has a file, or the listing of a folder."""
     return dvc_cache() / "files" / "md5" / md5[:2] / md5[2:]
+
+
+def write_to_cache(path: Path, content: bytes) -> None:
+    """Write a file of DVC's cache, whose folders a group may share."""
+    # Beside the others: DVC fails at a run's folder that is empty, or holds a temporary file.
+    with atomic_write(whole := dvc_cache() / f".{path.name}") as part:
+        part.write_bytes(content)
+    for folder in (path.parents[2], path.parents[1], path.parent):
+        if not folder.exists():
+            folder.mkdir()
+            folder.chmod(folder.parent.stat().st_mode)
+    whole.replace(path)
 
 
 @cache

@@ -20,6 +20,7 @@ from urllib.parse import quote
 
 from safetensors import SafetensorError
 
+from losh.core.runtime.loaded_files import unrecorded
 from losh.errors import UserError, full_disk_error
 
 ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
@@ -131,7 +132,7 @@ def fingerprint(*parts: Any) -> str:
 
 def sha256_of(path: Path) -> str:
     """Hex SHA-256 of a file's contents."""
-    with path.open("rb") as file:
+    with unrecorded(), path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 

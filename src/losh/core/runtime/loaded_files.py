@@ -1,4 +1,4 @@
-"""Record the project's files that a stage imports or opens, and that nothing watches yet.
+"""Record the project's files and folders that a stage reads, and that nothing watches yet.
 
 An audit hook (PEP 578) sees them in the stage's own process and in its workers on this machine. It
 does not see a file that only a C library opens. Each is recorded at once, so that the work of a
@@ -11,20 +11,25 @@ import re
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from functools import cache, lru_cache
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 from typing import Any
 
+from losh.core.runtime.layout import PACKAGE
+
 _VARIABLE = "_LOSH_LOADED_FILES"
-"""Hands the arguments of `recording` to worker processes."""
-_OF_TOOLS = re.compile(
+"""Tells worker processes the file that holds the arguments of `recording`."""
+_NO_INPUT = re.compile(
     r"(^|/)(\.(git|dvc|venv|cache|config|local)|__pycache__|site-packages|[^/]*\.egg-info)/"
+    r"|(^|/)matplotlibrc$|\.mplstyle$|^(data|src)/$"
     # Every stage checks the whole of params.yaml; a section counts where its class is imported.
-    r"|^src/losh/(core/params/|legacy/|bases/\w+/parameters\.py)"
-    r"|^src/losh/core/runtime/precision\.py"
+    r"|^src/losh/(core/params/|legacy/|bases/\w+/parameters\.py|core/runtime/precision\.py)"
 )
 _seen: dict[str, bool] = {}
-"""Absolute path -> whether this process read it before it wrote it."""
+"""Absolute path, of a folder with a final slash -> whether it was read before it was written."""
+_is_paused = ContextVar("is_paused", default=False)
 
 
 def listen() -> None:
@@ -35,6 +40,16 @@ def listen() -> None:
     _add_hook()
 
 
+@contextmanager
+def unrecorded() -> Iterator[None]:
+    """Leave out what this thread reads in the block, which only digests files or draws."""
+    token = _is_paused.set(True)
+    try:
+        yield
+    finally:
+        _is_paused.reset(token)
+
+
 @cache
 def _add_hook() -> None:
     sys.addaudithook(_on_event)
@@ -42,25 +57,28 @@ def _add_hook() -> None:
 
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
     if event == "exec":
-        path, is_read = getattr(arguments[0], "co_filename", "<"), True
-    elif event == "open" and isinstance(arguments[0], str | os.PathLike):
-        path, is_read = os.fsdecode(arguments[0]), not arguments[2] & os.O_CREAT
-        if path.endswith((".py", ".pyc")) or _is_digested():  # a module counts when it runs
-            return
-    else:
-        return
-    with suppress(FileNotFoundError):  # the working folder is gone
-        if not path.startswith("<") and (path := os.path.abspath(path)) not in _seen:
-            _seen[path] = is_read
-            if is_read and _VARIABLE in os.environ:
-                _record(path)
+        _note(getattr(arguments[0], "co_filename", None))
+    elif event == "open" and not str(arguments[0]).endswith((".py", ".pyc")):  # these when they run
+        _note(arguments[0], is_read=not arguments[2] & os.O_CREAT)
+    elif event == "os.rename":
+        _note(arguments[1], is_read=False)
+    elif event == "os.scandir" or (event == "os.listdir" and not _is_for_import(arguments[0])):
+        _note(arguments[0], end="/")
 
 
-def _is_digested() -> bool:
-    """Whether the file is opened by `sha256_of`, which has no use for what it holds."""
-    with suppress(ValueError):  # the stack is not so deep
-        return sys._getframe(3).f_code.co_name == "sha256_of"  # above `_on_event` and `Path.open`
-    return False
+def _is_for_import(folder: object) -> bool:
+    """Whether Python's import system or `pkgutil` is likely to be the one that lists a folder."""
+    name = str(folder)
+    return name in sys.path_importer_cache or name in sys.path or name.startswith(str(PACKAGE))
+
+
+def _note(file: object, is_read: bool = True, end: str = "") -> None:
+    if isinstance(file, str | os.PathLike) and not _is_paused.get():
+        with suppress(FileNotFoundError):  # the working folder is gone
+            if (path := os.path.abspath(os.fsdecode(file)) + end) not in _seen:
+                _seen[path] = is_read
+                if _VARIABLE in os.environ:
+                    _record(path, is_read)
 
 
 @contextmanager
@@ -73,17 +91,19 @@ def recording(record: Path, projects: Iterable[Path], known: Iterable[str]) -> I
     """
     folders = [f"{folder}/" for folder in projects]
     names = {_name_in(folders, os.path.abspath(one)) for one in known} - {None}
-    os.environ[_VARIABLE] = json.dumps([os.path.abspath(record), folders, [*names]])
-    try:
-        # A user's script may import before it calls `listen`.
-        modules = (
-            vars(one).get("__file__") for one in [*sys.modules.values()] if type(one) is type(sys)
-        )
-        for path in {*filter(_seen.get, [*_seen]), *filter(None, modules)}:
-            _record(path)
-        yield
-    finally:
-        os.environ.pop(_VARIABLE, None)
+    # A user's script may import before it calls `listen`.
+    modules = [
+        vars(one).get("__file__") for one in [*sys.modules.values()] if type(one) is type(sys)
+    ]
+    with NamedTemporaryFile("w", prefix="losh-") as settings:
+        print(json.dumps([os.path.abspath(record), folders, [*names]]), file=settings, flush=True)
+        os.environ[_VARIABLE] = settings.name
+        try:
+            for path, is_read in (dict.fromkeys(filter(None, modules), True) | _seen).items():
+                _record(path, is_read)
+            yield
+        finally:
+            os.environ.pop(_VARIABLE, None)
 
 
 def _name_in(folders: list[str], path: str) -> str | None:
@@ -91,29 +111,30 @@ def _name_in(folders: list[str], path: str) -> str | None:
 
 
 @lru_cache(maxsize=1)
-def _settings(text: str) -> tuple[Path, list[str], tuple[str, ...]]:
-    record, folders, known = json.loads(text)
+def _settings(file: str) -> tuple[Path, list[str], tuple[str, ...]]:
+    record, folders, known = json.loads(Path(file).read_bytes())
     return Path(record), folders, tuple(f"{name}/" for name in known)
 
 
-def _record(path: str) -> None:
+@unrecorded()
+def _record(path: str, is_read: bool) -> None:
     record, folders, known = _settings(os.environ[_VARIABLE])
     name = _name_in(folders, path)
-    if not name or f"{name}/".startswith(known) or _OF_TOOLS.search(name):
+    if not name or f"{name}/".startswith(known) or _NO_INPUT.search(name):
         return
-    from losh.core.runtime.code import has_code  # not at the top: `listen` comes before imports
-    from losh.core.runtime.program import code_digest
+    from losh.core.runtime.code import has_code, version_of  # `listen` comes before any import
 
-    if os.path.isfile(path) and (has_code(Path(path)) or not name.startswith("src/losh/")):
-        line = json.dumps([name, code_digest(Path(path))])
+    is_file = os.path.isfile(path) and (has_code(Path(path)) or not name.startswith("src/losh/"))
+    if is_file or (name.endswith("/") and os.path.isdir(path)) or not is_read:
         record.parent.mkdir(parents=True, exist_ok=True)
+        line = json.dumps([name, version_of(name, Path(path)) if is_read else None])
         with record.open("a", encoding="ascii") as file:
             file.write(f"\n{line}")
 
 
-def read_record(record: Path) -> dict[str, str]:
-    """Return each recorded file's name, with its `code_digest` when it was first loaded."""
-    first: dict[str, str] = {}
+def read_record(record: Path) -> dict[str, Any]:
+    """Return each recorded name with its first `version_of`; None if the stage first wrote it."""
+    first: dict[str, Any] = {}
     for line in record.read_bytes().splitlines() if record.is_file() else ():
         with suppress(ValueError):  # cut off by a kill
             first.setdefault(*json.loads(line))

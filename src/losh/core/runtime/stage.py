@@ -6,6 +6,7 @@ in scratch/<stage>/, named by their `cache_key`. A stage that was killed resumes
 
 import contextlib
 import fcntl
+import hashlib
 import json
 import os
 import platform
@@ -27,11 +28,12 @@ from losh.core.runtime.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache
 from losh.core.runtime.cache_users import note_experiment
 from losh.core.runtime.code import HARMLESS
 from losh.core.runtime.dvc_files import (
-    DATASET,
     STAGES,
+    cached_file,
     resolved_entry,
     stage_definitions,
     value_at,
+    write_to_cache,
     written_entry,
 )
 from losh.core.runtime.files import fingerprint, project_folder, read_json, write_json
@@ -48,8 +50,8 @@ RECORDS = SCRATCH / "stages"
 TRIAL = SCRATCH / "trial"
 RESUME = "LOSH_RESUME"
 """Environment variable by which a user lets a training go on after an edit: `resume_value`."""
-NAMED_FILES = SCRATCH / "named_files.json"
-"""The files and folders that the stage check watches, because parameters name them."""
+NAMED_FILES = SCRATCH / "watched_by_check.json"
+"""The `files` and `datasets` that the stage check watches, because parameters name them."""
 OUTPUTS = (
     "inputs",
     "code",
@@ -134,35 +136,47 @@ def _watched(values: dict[str, Any]) -> Iterator[None]:
     note_experiment()
     code, environment = StageCode.as_checked(stage, values), dict(os.environ)
     before, reporting = _inputs_of(code, dataset, values), code.reporting()
-    deps = [dep.replace(DATASET, dataset) for dep in resolved_entry(stage, code.base, dataset).deps]
+    with loaded_files.unrecorded():
+        entry = resolved_entry(stage, code.base, dataset)
     projects = [Path.cwd(), project_folder()] if stage in STAGES and stage != "report" else []
-    data = [dep for dep in deps if dep not in code.code_deps()]
-    with loaded_files.recording(code.record, projects, [*code.for_dvc(), *data, *_no_inputs()]):
+    known = [name for name in code.for_dvc() if not name.endswith("/")]
+    known += [*code.imports.found, *filter(code.counts_whole, entry.deps), *entry.others]
+    with loaded_files.recording(code.record, projects, [*known, *entry.outs, *_no_inputs(stage)]):
         yield
     _require_unedited(stage, before, _inputs_of(code, dataset, read_yaml(PARAMS)))
     if code.reporting() != reporting:
         _draw_again(stage, environment)
     if os.environ.get("RANK", "0") != "0":
         return
-    if unlisted := code.unlisted(deps):
-        lines = ", ".join(f"`- {name}`" for name in unlisted[:10])
+    if unlisted := code.unlisted(entry.deps):
+        folders = {Path(name) for name in unlisted if name.endswith("/")}
+        outer = [name for name in unlisted if folders.isdisjoint(Path(name).parents)]
         print(
-            f"note: {stage} loaded {len(unlisted)} file(s) that DVC cannot see in other clones. "
-            f"Add to its deps in dvc.yaml: {lines}"
+            f"note: {stage} read {len(outer)} file(s) or folder(s) that DVC cannot see in other "
+            "clones. Add to its deps in dvc.yaml: "
+            + ", ".join(f"`- {name.rstrip('/')}`" for name in outer[:10])
         )
         require_tracked(unlisted)
-    if f"{CODE_DIGESTS}/{stage}.json" in deps:  # `dvc repro -s` runs without the stage check
-        code.write_digest()
+    if (digest := f"{CODE_DIGESTS}/{stage}.json") in entry.deps:
+        _update_digest(code, Path(digest))
 
 
-def _no_inputs() -> list[str]:
+def _update_digest(code: StageCode, path: Path) -> None:
+    """Write the digest of the code that ran: `dvc repro -s` runs without the stage check."""
+    checked = path.is_file() and path.read_bytes()
+    code.write_digest()
+    if (content := path.read_bytes()) != checked:
+        with contextlib.suppress(OSError):  # `dvc checkout` replaces only what the cache holds
+            write_to_cache(cached_file(hashlib.md5(content).hexdigest()), content)
+
+
+def _no_inputs(stage: str) -> list[str]:
     """Return the files and folders that are watched in another way, or decide no result."""
-    # Before the stage check has run, nothing tells a dataset's folder from a user's table.
-    named = [name for name in os.listdir() if name not in ("src", "stages")]
-    if NAMED_FILES.is_file():
-        named = read_json(NAMED_FILES, "dvc repro check")
+    named = read_json(NAMED_FILES, "dvc repro check") if NAMED_FILES.is_file() else {}
+    sources = ["data/sources", *named.get("datasets", [])]
     return [
-        *named,
+        *named.get("files", []),
+        *(sources if stage in ("download", "extract_frames") else []),
         *(f"data/{name}" for name in (*OUTPUTS, "train_data.json", "sources-unpacked")),
         *(f"{SOURCE}/{name}" for name in HARMLESS),
         *(str(SCRATCH), str(PARAMS), "dvc.yaml", "dvc.lock", ".dvcignore", ".gitignore", "metrics"),
@@ -174,7 +188,7 @@ def _no_inputs() -> list[str]:
 def _inputs_of(code: StageCode, dataset: str, values: dict[str, Any]) -> CacheKey:
     """Return a stage's key with all its parameters, also those that it adds item by item."""
     key = cache_key(code.stage, dataset, values, code.other_bases)
-    names = (name.replace(DATASET, dataset) for name in code.entry.params)
+    names = written_entry(code.stage, code.base, dataset).params
     return replace(key, params=key.params | {name: value_at(values, name) for name in names})
 
 
