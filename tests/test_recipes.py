@@ -13,7 +13,7 @@ from fixtures.repository import recipe_text, tracked
 from fixtures.tiny_training import changed
 
 from losh.cli import _recipe_names
-from losh.commands.recipe import DEFAULT, FIRST, list_recipes, read_recipe, use_recipe
+from losh.commands.recipe import FIRST, TEMPLATE, list_recipes, read_recipe, use_recipe
 from losh.core.params import Params, check_params, load_params, parse_yaml
 from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.params.write import as_dvc_writes
@@ -29,11 +29,13 @@ PUBLISHED = {
         Path(__file__).with_name("published_values.yaml").read_text()
     ).items()
 }
-NAMES = sorted(path.stem for path in tracked("recipes/**/*.yaml") if path.stem != DEFAULT)
+NAMES = sorted(path.stem for path in tracked("recipes/**/*.yaml") if path.stem != TEMPLATE)
 TRAINED = [
     name
     for name in NAMES
-    if not name.startswith(("zero_shot", "my_", "losh_jhmdb", "losh_sam2", "losh_objects", DEFAULT))
+    if not name.startswith(
+        ("zero_shot", "my_", "losh_jhmdb", "losh_sam2", "losh_objects", TEMPLATE)
+    )
 ]
 
 # Parameters that a recipe need not set: they change no published value, or have no effect where the
@@ -106,7 +108,7 @@ def test_an_experiment_changes_only_the_line_of_its_parameter(name, tmp_path):
 def test_params_begin_with_what_the_recipe_reads(name, read):
     above, below = map(parse_yaml, recipe_text(name).split(DIVIDER))
     assert " ".join(above) == f"datasets frames flow short_text model {read} evaluate trial"
-    assert {*above, *below} == {*read_recipe(DEFAULT, RECIPES)}
+    assert {*above, *below} == {*read_recipe(TEMPLATE, RECIPES)}
     assert [*above["train"]][-3:] == ["fallback", "fallback_clips", "scale"]
     assert [*above["evaluate"]][-3:] == ["candidates", "chooser", "refine"]
 
@@ -148,7 +150,7 @@ def test_a_recipe_inherits_nothing_of_the_default_by_accident(name: str):
     assert all(key.endswith(".on_error") for key in inherited)
 
 
-@pytest.mark.parametrize("name", [DEFAULT, *NAMES])
+@pytest.mark.parametrize("name", [TEMPLATE, *NAMES])
 def test_a_recipe_is_a_params_file_with_comments_and_keeps_the_one_before(name: str):
     params = resolved(name)
     assert set(params.train.datasets) <= set(params.datasets)

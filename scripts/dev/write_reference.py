@@ -18,7 +18,7 @@ from typing import Any
 import typer
 
 from losh.cli import app
-from losh.commands.recipe import DEFAULT, SHIPPED, recipe_files
+from losh.commands.recipe import TEMPLATE, TEMPLATE_SUMMARY, recipe_files
 from losh.core.params.write import PARAMS, generated
 from losh.data.datasets import published
 
@@ -89,7 +89,7 @@ def recipes() -> str:
         what = text.partition("\n")[0].lstrip("# ")
         score = re.search(r"^# Published: (?!none)(.*)", text, re.MULTILINE)
         link = f"[`{path.stem}`](../../{path})"
-        what = SHIPPED if path.stem == DEFAULT else what
+        what = TEMPLATE_SUMMARY if path.stem == TEMPLATE else what
         folders.setdefault(path.parent, []).append([link, what, score[1] if score else ""])
     return "\n\n".join(
         f"## `{folder}/`\n\n" + table("recipe | what it does | published", rows)

@@ -19,22 +19,24 @@ from losh.errors import UserError
 from losh.legacy.parameters import earlier_format, translate
 
 RECIPES = Path("recipes")
-DEFAULT = "moving_shapes"
+TEMPLATE = "moving_shapes"
 """The recipe that is a whole params.yaml. The others only name what they change."""
-SHIPPED = "LoSh on MovingShapes without the embedded start: the long run."
-"""What that recipe is; its first line is that of any params.yaml."""
-QUICK = "moving_shapes_shortcut"
+TEMPLATE_SUMMARY = "LoSh on MovingShapes without the embedded start: the long run."
+"""The description of that recipe, whose file begins with the header of params.yaml."""
+SHIPPED_RECIPE = "moving_shapes_shortcut"
 """The recipe that gives the shipped params.yaml."""
-FIRST = (QUICK, DEFAULT, "my_videos", "losh_jhmdb", "losh_objects", "losh_a2d_sentences")
+FIRST = (SHIPPED_RECIPE, TEMPLATE, "my_videos", "losh_jhmdb", "losh_objects", "losh_a2d_sentences")
 """The recipes to begin with. They lie in recipes/ itself, beside a user's own."""
 PURPOSES = ("own_data", "no_training", "published", "development")
-"""The folders of the other recipes. A recipe's name does not say its folder."""
+"""The folders of the other recipes. A recipe is named without its folder."""
 PARAMS = Path("params.yaml")
 PREVIOUS = Path("params.previous.yaml")
 FROZEN = Path(legacy.__file__).with_name("recipes")
 """The defaults of each format, and recipes that have successors."""
 UNPINNED = 3
-"""The defaults of a recipe that names none. Changing this would change users' recipes."""
+"""The format of defaults for a recipe without the key `defaults`. Users' recipes depend on it."""
+DEFAULT, SHIPPED, QUICK = TEMPLATE, TEMPLATE_SUMMARY, SHIPPED_RECIPE
+"""Their names up to release 0.8.0."""
 
 
 def list_recipes(folder: Path = RECIPES) -> None:
@@ -44,7 +46,7 @@ def list_recipes(folder: Path = RECIPES) -> None:
     for name, path in paths.items():
         what = path.read_text("utf-8-sig", errors="replace").partition("\n")[0].lstrip("# ")
         purpose = "" if path.parent == folder else f"[{path.parent.name}] "
-        print(f"{name:{width}}  {purpose}{SHIPPED if name == DEFAULT else what}")
+        print(f"{name:{width}}  {purpose}{TEMPLATE_SUMMARY if name == TEMPLATE else what}")
 
 
 def recipe_files(folder: Path = RECIPES) -> dict[str, Path]:
@@ -57,7 +59,7 @@ def recipe_files(folder: Path = RECIPES) -> dict[str, Path]:
 
 
 def _places(folder: Path) -> list[Path]:
-    """Return where recipes lie; of two with one name, that in the earlier place counts."""
+    """Return the folders of recipes; if two recipes have one name, the earlier folder wins."""
     return [folder, *(folder / purpose for purpose in PURPOSES)]
 
 
@@ -79,11 +81,11 @@ def use_recipe(
 
     from losh.core.params.write import as_dvc_writes
 
-    document = read_recipe(DEFAULT, folder)
+    document = read_recipe(TEMPLATE, folder)
     values, changes = _with_defaults(read_recipe(name, folder), name)
     if changes:
         print(f"note: recipe {name} has an earlier format ({'; '.join(changes)})", file=sys.stderr)
-    if name != DEFAULT:
+    if name != TEMPLATE:
         merge(document, values)
     text = as_dvc_writes(dumps_yaml(document))
     text = sort_sections(text, check_params(parse_yaml(text), f"recipe {name}"))
@@ -103,7 +105,7 @@ def keep_copy(params: Path, previous: Path) -> Path:
 
 
 def _with_defaults(recipe: dict[str, Any], name: str) -> tuple[dict[str, Any], list[str]]:
-    """Return a recipe's values on its frozen defaults in the current format, and what changed."""
+    """Merge a recipe into its frozen defaults; return the values and notes on translated keys."""
     version = str(recipe.pop("defaults", earlier_format(recipe) or UNPINNED))
     known = sorted(path.stem.removeprefix("defaults_") for path in FROZEN.glob("defaults_*.yaml"))
     if version not in known:
@@ -125,12 +127,12 @@ def _frozen_defaults(version: str) -> dict[str, Any]:
 
 
 def _is_a_recipe(params: Path, folder: Path) -> bool:
-    """Return True if the values are those of some recipe, so that nothing is lost with them."""
+    """Return True if the file holds a recipe's values, and so needs no backup."""
     try:
         values = read_yaml(params)
     except UserError:  # a slip, or marks of a merge conflict
         return False
-    default = read_yaml(folder / f"{DEFAULT}.yaml")
+    default = read_yaml(folder / f"{TEMPLATE}.yaml")
     if values == default:
         return True
     if not isinstance(values, dict) or "datasets" not in values:

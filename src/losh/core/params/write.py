@@ -21,7 +21,7 @@ from losh.core.runtime.layout import ROOT
 
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
-QUICK = Path("recipes/moving_shapes_shortcut.yaml")
+SHIPPED_RECIPE = Path("recipes/moving_shapes_shortcut.yaml")
 TABLE = Path("docs/reference/parameters.md")
 HEADER = """\
 # Ranges and details: docs/reference/parameters.md. `make params` writes the comments.
@@ -44,9 +44,9 @@ def generated(params_yaml: str) -> dict[Path, str]:
     written = params.train.model_copy(update={"epochs": document["train"]["epochs"]})  # null
     sections = list(_sections(params.model_copy(update={"train": written})))
     text = sort_sections(_with_comments(document, sections), params)
-    copy, quick = parse_yaml_for_update(text, "params.yaml"), read_yaml(ROOT / QUICK)
-    del quick["base"]
-    _restore(copy, parse_yaml_for_update(read_text(ROOT / COPY), str(COPY)), quick)
+    copy, changes = parse_yaml_for_update(text, "params.yaml"), read_yaml(ROOT / SHIPPED_RECIPE)
+    del changes["base"]
+    _restore(copy, parse_yaml_for_update(read_text(ROOT / COPY), str(COPY)), changes)
     whole = sort_sections(as_dvc_writes(dumps_yaml(copy)), check_params(copy))
     return {PARAMS: text, COPY: whole, TABLE: _table(sections)}
 
