@@ -12,9 +12,10 @@ from losh.core.media.resizing import InputSize
 from losh.core.params import AugmentationParams, PublishedParams
 from losh.data.clips.batches import make_batch, micro_batches
 from losh.data.clips.dataset import ClipRequest, readable
+from losh.data.clips.pairing import action_of
 from losh.data.clips.pairs import PairedClips
 from losh.data.clips.samples import group_samples
-from losh.data.datasets.published.jhmdb_sentences import action_of, part_of
+from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.errors import UserError
 from losh.train.inputs import load_train_samples
 

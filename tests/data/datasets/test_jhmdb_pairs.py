@@ -10,7 +10,7 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import SHARED
 
 from losh.core.params import PairsParams, PublishedParams
-from losh.data.datasets.pairing import OTHER, SAME, Clip, draw_pairs, kind_of
+from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs, kind_of
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.data.datasets.reader import reader_class
 

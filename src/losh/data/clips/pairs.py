@@ -12,9 +12,8 @@ import torch.nn.functional as F
 
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
+from losh.data.clips.pairing import OTHER, SAME, Clip, action_of, kind_of, look_different, source_of
 from losh.data.clips.samples import Sample
-from losh.data.datasets.pairing import OTHER, SAME, Clip, kind_of, look_different
-from losh.data.datasets.published.jhmdb_sentences import action_of, source_of
 from losh.errors import UserError
 
 _PAIRING, _PARTNER = 3, 4

@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from losh.core.params import PairsParams
-from losh.data.datasets.pairing import OTHER, SAME, Clip, draw_pairs
+from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs
 from losh.data.datasets.published import jhmdb_sentences as jhmdb
 from losh.data.datasets.reader import DatasetReader, Expression, Video
 from losh.errors import UserError

@@ -7,7 +7,6 @@ https://kgavrilyuk.github.io/publication/actor_action/; see docs/reference/datas
 import hashlib
 import json
 import random
-import re
 from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property, lru_cache
@@ -26,6 +25,8 @@ from losh.core.media.decoding import (
 )
 from losh.core.media.pictures import read_image
 from losh.core.params import PublishedParams
+from losh.data.clips.pairing import ACTIONS as ACTIONS
+from losh.data.clips.pairing import source_of as source_of
 from losh.data.datasets.formats import complete_names, names_in, read_csv, read_text
 from losh.data.datasets.published.a2d_sentences import SENTENCES, SENTENCES_PAGE
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
@@ -38,10 +39,6 @@ SCORED_FRAMES = 3
 SAMPLES = "jhmdb_sentences_samples_metadata.json"
 PAGE = "http://jhmdb.is.tue.mpg.de"
 FILES = "http://files.is.tue.mpg.de/jhmdb"
-ACTIONS = (
-    "brush_hair|catch|clap|climb_stairs|golf|jump|kick_ball|pick|pour|pullup|push|run|shoot_ball|"
-    "shoot_bow|shoot_gun|sit|stand|swing_baseball|throw|walk|wave"
-)
 FOLDS = 4
 """One in so many source videos of the dev half is for validation."""
 SPLITS = {
@@ -50,18 +47,6 @@ SPLITS = {
     "dev": {"fit": "train", "validation": "val"},
 }
 """The parameter `split` -> part of the source videos (`part_of`) -> the split that it becomes."""
-
-
-def source_of(video: str) -> str:
-    """Return the video that a clip was cut from: its name is SOURCE_ACTION_TAGS."""
-    found = re.match(f"(.*)_(?:{ACTIONS})_", video)
-    return (found[1] if found else video).lower()
-
-
-def action_of(video: str) -> str:
-    """Return a clip's class of action, from its name as in `source_of`; empty without one."""
-    found = re.match(f".*_({ACTIONS})_", video)
-    return found[1] if found else ""
 
 
 def part_of(source: str) -> str:

@@ -14,6 +14,22 @@ from losh.short_text.colours import BASIC_COLOURS
 
 SAME, OTHER = "same_action", "other_action"
 """The kinds of pairs."""
+ACTIONS = (
+    "brush_hair|catch|clap|climb_stairs|golf|jump|kick_ball|pick|pour|pullup|push|run|shoot_ball|"
+    "shoot_bow|shoot_gun|sit|stand|swing_baseball|throw|walk|wave"
+)
+
+
+def source_of(video: str) -> str:
+    """Return the video that a clip was cut from: its name is SOURCE_ACTION_TAGS."""
+    found = re.match(f"(.*)_(?:{ACTIONS})_", video)
+    return (found[1] if found else video).lower()
+
+
+def action_of(video: str) -> str:
+    """Return a clip's class of action, from its name as in `source_of`; empty without one."""
+    found = re.match(f".*_({ACTIONS})_", video)
+    return found[1] if found else ""
 
 
 def _words(text: str) -> frozenset[str]:
