@@ -76,6 +76,8 @@ class Predictor:
     scales: Sequence[tuple[int, int, float | None]] = ()
     """Height and width of the training's frames, each with its scale (`losh.core.media.tiles`).
     Empty where the model file does not say."""
+    neighbour_levels: int | None = None
+    """For `run`, as in `LoSh.forward`."""
 
     def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
         """See `losh.core.media.tiles.likely_scales`."""
@@ -92,7 +94,14 @@ class Predictor:
         with self.autocast(clips.frames.device):
             texts = self.texts.inputs(long), self.texts.inputs(short)
             joint = self.rule != "long"
-            return self.model(clips, *texts, video, joint=joint, last_only=True)
+            return self.model(
+                clips,
+                *texts,
+                video,
+                joint=joint,
+                last_only=True,
+                neighbour_levels=self.neighbour_levels,
+            )
 
     def autocast(self, device: torch.device) -> torch.autocast:
         """Return the context of mixed precision."""
@@ -198,7 +207,8 @@ class Predictor:
 
     def _predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
         batch = make_batch(loaded, self.texts.device, self.model.base.window_format())
-        return batch, self.predictions(self.run(batch.clips, batch.long, batch.short), best_only)
+        output = replace(self, neighbour_levels=0).run(batch.clips, batch.long, batch.short)
+        return batch, self.predictions(output, best_only)
 
     def _halved(self, plan: list[list[list[Sample]]]) -> list[list[list[Sample]]]:
         """Cut all batches to half the size of the one that ran out of memory; print a note."""
