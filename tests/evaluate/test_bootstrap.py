@@ -35,6 +35,25 @@ def test_means_are_those_of_whole_clips():
     assert percentile_interval(np.arange(1001) / 1000) == pytest.approx((0.025, 0.975))
 
 
+def test_intervals_of_pairs_allow_for_the_recordings_that_they_share(tmp_path):
+    """Each of 16 recordings is easy or hard, and every two of them form a pair."""
+    rng, covered = np.random.default_rng(0), {True: 0, False: 0}
+    for _ in range(10):
+        is_easy = rng.random(16) < 0.5
+        rows = [
+            replace(BLANK, video=f"{a}_{b}", sources=f"{a} {b}", right_object=bool(is_easy[one]))
+            for a in range(16)
+            for b in range(a)
+            for one in (a, b)
+        ]
+        write_rows(tmp_path / "pairs.csv", rows)
+        table = read_table(tmp_path / "pairs.csv")
+        for by_source, part in ((True, table), (False, table.drop(columns="sources"))):
+            low, high = score_intervals(part, ["right_object"])["right_object"]
+            covered[by_source] += low <= 0.5 <= high
+    assert covered[True] >= 9 and covered[False] <= 6
+
+
 def frames(count: int, clips: int) -> list[ExpressionRow]:
     """Samples of one frame each, several of a clip."""
     rng = np.random.default_rng(3)

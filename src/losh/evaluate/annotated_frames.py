@@ -4,6 +4,7 @@ JHMDB-Sentences, MovingShapes and RefCOCO use the same protocol; a picture is a 
 """
 
 from typing import Any
+from urllib.parse import quote
 
 import numpy as np
 import pandas as pd
@@ -81,6 +82,7 @@ def _score_sample(
         box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if sample.picture else None,
         lowered_to=min(wanted.halved, default=None),
         missing_masks=1 if setup.given and t in setup.given.gaps(sample) else None,
+        sources=" ".join(map(quote, sample.sources)) if len(sample.sources) > 1 else None,
         shown=ShownMask(t, codes[best], streams, sample),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)

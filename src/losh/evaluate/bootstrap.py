@@ -3,10 +3,11 @@
 Source: Efron and Tibshirani, "An Introduction to the Bootstrap", 1993, the percentile interval.
 Clips are drawn, not samples: the expressions and frames of one clip share objects and background,
 so their scores are correlated, and drawing single samples would make the interval too narrow.
+Where a video joins several recordings, as JHMDB's pairs do, the recordings are drawn.
 """
 
 import io
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 import numpy as np
@@ -29,20 +30,26 @@ MEASURED = ["iou", "intersection", "union", "box_iou", *MEANS]
 Interval = tuple[float, float]
 
 
-def drawn_sums(sums: np.ndarray) -> np.ndarray:
+def drawn_sums(sums: np.ndarray, sources: Sequence[Sequence[str]] | None = None) -> np.ndarray:
     """Sum over test sets: [clips, columns] -> [DRAWS, columns].
 
     Each has as many clips, drawn with replacement; the same ones each time, so that two models'
     scores are paired draw by draw.
+
+    Args:
+        sources: the recordings that each clip joins, equally many. These are then drawn instead,
+            and a clip counts as often as the product of its recordings' counts. That errs towards
+            wide intervals (Owen, "The pigeonhole bootstrap", 2007).
     """
-    clips, rng = len(sums), np.random.default_rng(SEED)
-    step = max(1, DRAWN_AT_ONCE // clips)
+    names, units = np.unique(sources or np.arange(len(sums)), return_inverse=True)
+    units, count, rng = units.reshape(len(sums), -1), len(names), np.random.default_rng(SEED)
+    step = max(1, DRAWN_AT_ONCE // units.size)
     parts = []
     for start in range(0, DRAWS, step):
         sets = min(step, DRAWS - start)
-        drawn = rng.integers(clips, size=(sets, clips)) + clips * np.arange(sets)[:, None]
-        times_drawn = np.bincount(drawn.ravel(), minlength=sets * clips)
-        parts.append(times_drawn.reshape(sets, clips).astype(np.float64) @ sums)
+        drawn = rng.integers(count, size=(sets, count)) + count * np.arange(sets)[:, None]
+        times_drawn = np.bincount(drawn.ravel(), minlength=sets * count).reshape(sets, count)
+        parts.append(times_drawn[:, units].prod(-1).astype(np.float64) @ sums)
     return np.concatenate(parts)
 
 
@@ -106,13 +113,19 @@ def _intervals(tables: list[pd.DataFrame], keys: Iterable[str]) -> dict[str, Int
     for clips, scores in by_clips.items():
         if len(clips) < 2:
             continue
-        drawn = drawn_sums(np.hstack(list(scores.values())))
+        drawn = drawn_sums(np.hstack(list(scores.values())), _sources(tables, clips))
         ends = np.cumsum([columns.shape[1] for columns in scores.values()])[:-1]
         for key, sums_of_draws in zip(scores, np.split(drawn, ends, axis=1), strict=True):
             means = _means(sums_of_draws, len(tables))
             if not np.isnan(means).any():  # a drawn test set may miss all clips of a part
                 intervals[key] = percentile_interval(means)
     return intervals
+
+
+def _sources(tables: list[pd.DataFrame], clips: Sequence[str]) -> list[list[str]] | None:
+    """Return the recordings that each clip joins; None if no table names them."""
+    named = [table.groupby("video")["sources"].first() for table in tables if "sources" in table]
+    return [named[0][clip].split() for clip in clips] if named else None
 
 
 def _means(sums: np.ndarray, tables: int) -> np.ndarray:

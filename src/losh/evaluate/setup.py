@@ -95,6 +95,8 @@ class ExpressionRow:
     """Frames per chunk or samples per batch, where memory ran out for the asked number."""
     missing_masks: int | None = field(default=None, kw_only=True)
     """Frames whose given mask was missing or unreadable, and counted as empty."""
+    sources: str | None = field(default=None, kw_only=True)
+    """The recordings that a joined video was cut from, percent-encoded, with spaces between."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""
