@@ -9,7 +9,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from losh.core.params import EMBEDDED_START, Params
+from losh.core.params import Params
+from losh.core.params.start import EMBEDDED_RECIPES
 from losh.core.runtime.files import resolve_in_repo
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks
@@ -28,7 +29,8 @@ from losh.networks.pretrained.weights import is_at_hand
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
 """Parts that only one of model and file may have: parameters switch them on or off."""
 ADVICE = "Set the parameters of that file, or start from another"
-EMBEDDED_NAME = "the embedded SgMg without LoSh (recipe moving_shapes_pretrain)"
+_EMBEDDED_TITLE = "the embedded SgMg without LoSh (recipe {})"
+EMBEDDED_NAME = _EMBEDDED_TITLE.format(EMBEDDED_RECIPES["embedded"])
 _BACKBONE, _TEXT = "base.backbone", "base.text_encoder"
 _CHECKPOINT, _ENCODER = "model.backbone.checkpoint", "model.text_encoder"
 _MOTION = "model.backbone.motion_channels"
@@ -48,9 +50,10 @@ def embedded_misfit(params: Params) -> str | None:
     Sizes of single parts do not count once `train.start_without` names parts: the user then wants
     the rest, and `start_from` checks it as that of any file.
     """
-    if not params.train.start.is_embedded or params.train.epochs == 0:
+    start = params.train.start
+    if not (start.is_embedded and start.file) or params.train.epochs == 0:
         return None
-    config, without = read_model_file(EMBEDDED_START, weights=False)[0], params.train.start_without
+    config, without = read_model_file(start.file, weights=False)[0], params.train.start_without
     for key, (there, _) in _changes(config, params).items():
         if key.startswith("model.backbone.") and key not in (_CHECKPOINT, "model.backbone.name"):
             counts = not any(_is_of(part, [_BACKBONE]) for part in without)
@@ -103,7 +106,8 @@ def start_from(model: LoSh, params: Params) -> list[str]:
     if not _is_of(_BACKBONE, without):
         model.base.backbone.origin = _backbone_origin(config)
 
-    title = EMBEDDED_NAME if params.train.start.is_embedded else path
+    recipe = EMBEDDED_RECIPES.get(str(params.train.start.name))
+    title = _EMBEDDED_TITLE.format(recipe) if recipe else path
     share = f", {len(taken)} of its {len(state)} weights" if len(taken) < len(state) else ""
     notes = [f"train: starts from {title}{share}"]
     if sizes:

@@ -11,6 +11,11 @@ RELEASED = (".pth", ".pt", ".tar", ".ckpt")
 """Endings of released checkpoints."""
 EMBEDDED_START = PACKAGE / "train" / "embedded_start.safetensors"
 """SgMg alone, as the recipe moving_shapes_pretrain trains it."""
+EMBEDDED_RECIPES = {
+    "embedded": "moving_shapes_pretrain",
+    "embedded_no_colours": "moving_shapes_pretrain_no_colours",
+}
+"""The starts in the package, each with the recipe that trains it. A name's weights never change."""
 
 
 @dataclass(frozen=True)
@@ -22,8 +27,8 @@ class Start:
 
     @property
     def is_embedded(self) -> bool:
-        """Whether it is `EMBEDDED_START`."""
-        return self.name == "embedded"
+        """Whether it is one of `EMBEDDED_RECIPES`."""
+        return self.name in EMBEDDED_RECIPES
 
     @property
     def zero_shot(self) -> str | None:
@@ -35,7 +40,9 @@ class Start:
         """The file that is named; None for nothing and for a zero-shot model."""
         if self.name is None or self.zero_shot:
             return None
-        return EMBEDDED_START if self.is_embedded else resolve_in_repo(Path(self.name))
+        if self.is_embedded:
+            return EMBEDDED_START.with_stem(f"{self.name}_start")
+        return resolve_in_repo(Path(self.name))
 
     @property
     def masks(self) -> Path | None:
