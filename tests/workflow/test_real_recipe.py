@@ -1,9 +1,10 @@
-"""`losh recipe losh_jhmdb_dev && dvc repro` on a few real clips, with real weights."""
+"""The recipes that train on JHMDB, through `dvc repro` on a few real clips, with real weights."""
 
 import json
 import shutil
 import sys
 
+import pandas as pd
 import pytest
 import torch
 import yaml
@@ -15,8 +16,10 @@ from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import load_params
 from losh.core.runtime.distributed import start
+from losh.core.runtime.hub import fetch_model
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
+from losh.evaluate.bootstrap import read_table
 from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import model_from, read_model_file
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -64,6 +67,34 @@ def test_the_recipe_learns_to_mask_people_it_never_saw(tmp_path, monkeypatch):
     assert json.loads((root / "metrics/train.json").read_text())["loss"]["consistency"] > 0
     assert "jhmdb_pairs" in (root / "metrics/report/index.html").read_text()
     assert untrained_score(root / "data") < BAR
+
+
+@pytest.mark.skipif(not DEV.is_dir(), reason=f"{DEV} is missing")
+def test_sgmg_trains_end_to_end_on_pairs_that_are_joined_as_they_load(tmp_path, monkeypatch):
+    root = clone(tmp_path / "clone")
+    monkeypatch.setenv("PYTHONPATH", str(root / "src"))
+    monkeypatch.setenv("LOSH_WORKERS", "0")
+    few_clips(root / "data/sources/jhmdb_sentences")
+    call(root, sys.executable, "-m", "losh.cli", "recipe", "losh_jhmdb_sgmg_dev")
+    raw = yaml.safe_load((root / "params.yaml").read_text())
+    names = raw["model"]["backbone"]["name"], raw["model"]["text_encoder"]
+    with needing(*names):
+        for name in names:
+            fetch_model(name)
+    raw["datasets"]["jhmdb_sentences"]["train_frames"] = 1
+    raw["datasets"]["jhmdb_pairs"]["test_pairs"] = 1
+    raw["flow"]["checkpoint"] = str(SHARED / "weights/raft_small_real.safetensors")
+    raw["train"] |= {"epochs": 3, "batch_size": 2, "warmup_steps": 4, "short_side": 96}
+    raw["evaluate"]["pictures"] = 2
+    (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
+    said = call(root, sys.executable, "-m", "dvc", "repro")
+    assert "no loss trains" not in said
+    loss = json.loads((root / "metrics/train.json").read_text())["loss"]
+    assert loss["consistency"] > 0 and loss["intersection"] > 0
+    steps = pd.read_table(root / "metrics/train/plots/steps/loss/total.tsv")["total"]
+    assert steps.tail(8).mean() < 0.7 * steps.head(4).mean()
+    pairs = read_table(root / "data/evaluate/jhmdb_pairs/expressions.csv")
+    assert [len(names.split()) for names in pairs["sources"]] == [2, 2]
 
 
 def untrained_score(data):
