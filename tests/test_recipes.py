@@ -34,7 +34,7 @@ TRAINED = [
     name
     for name in NAMES
     if not name.startswith(
-        ("zero_shot", "my_", "losh_jhmdb", "losh_sam2", "losh_objects", TEMPLATE)
+        ("zero_shot", "score_", "my_", "losh_jhmdb", "losh_sam2", "losh_objects", TEMPLATE)
     )
 ]
 
@@ -51,6 +51,7 @@ FREE = (
     "train.muon_learning_rate",  # null in the default: AdamW, as published
     "train.keep_every",  # only keeps more files
     "evaluate.write_masks",  # only writes another file
+    "evaluate.published_map",  # only printed
     *("evaluate.epoch", "evaluate.short_side", "evaluate.long_side"),  # null: as trained
     "train.augmentation.pairs.",  # off unless a recipe of JHMDB's halves sets it
     "train.scale",  # null: whole frames, as published
@@ -170,6 +171,14 @@ def test_a_header_gives_the_matched_control_and_says_why_the_bases_recipe_is_non
     assert all(key.startswith(OF_LOSH) for key in changes)
     control = check_params(changed(resolved(name).by_section(), **changes))
     assert not (control.model.short_stream or control.model.blocks_inside or control.flow_datasets)
+
+
+def test_the_released_mttr_is_scored_on_jhmdb_alone_as_after_its_training():
+    params, trained = resolved("score_mttr_on_jhmdb"), resolved("mttr_a2d_to_jhmdb")
+    assert params.datasets == {"jhmdb_sentences": trained.datasets["jhmdb_sentences"]}
+    assert params.frames == trained.frames and params.train.epochs == 0
+    published = {"published_map": {"jhmdb_sentences": 0.392}}
+    assert params.evaluate == trained.evaluate.model_copy(update=published)
 
 
 def test_the_recipe_for_videos_has_the_defaults_of_predict(tmp_path, monkeypatch):

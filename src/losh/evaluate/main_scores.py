@@ -7,6 +7,7 @@ BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box
 """In the order of preference."""
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
+PUBLISHED = "beside_published"
 MARKS = {
     SUBSET: "are a subset's: {}",
     GIVEN: "are those of the masks in {}; no model was run",
@@ -15,6 +16,7 @@ MARKS = {
     GAPS: "have gaps: {}",
     ASSUMED: "assume, where they are per sentence, {}",
     NO_OBJECT: "include sentences whose object has no pixel: {}",
+    PUBLISHED: "stand beside a published one: {}",
 }
 """Keys of texts in metrics/eval/D.json and metrics/main/D.json -> what "The scores ..." are."""
 

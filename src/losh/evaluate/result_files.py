@@ -15,7 +15,15 @@ from losh.data.clips.samples import read_expressions
 from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
-from losh.evaluate.main_scores import GAPS, LOWERED, SUBSET, VARIANT, main_scores, marks_of
+from losh.evaluate.main_scores import (
+    GAPS,
+    LOWERED,
+    PUBLISHED,
+    SUBSET,
+    VARIANT,
+    main_scores,
+    marks_of,
+)
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
 from losh.inference.cached import UncachedSize
 
@@ -29,6 +37,9 @@ def write_result(
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
     scores |= _marks(setup, result.rows) | _subset_mark(setup, result, name)
+    published, ours = (setup.params.published_map or {}).get(name), scores.get("map_all_queries")
+    if published is not None and ours is not None:
+        scores[PUBLISHED] = f"mAP {100 * ours:.1f} here, {100 * published:.1f} published"
     scores["scored_samples"] = _name_scored(setup.store, result.rows)
     table = setup.out / "expressions.csv"
     write_rows(table, result.rows)

@@ -19,7 +19,13 @@ from losh.inference.segmenter import Segmenter
 
 KEPT = 8
 """Results that stay in scratch/evaluate: the newest."""
-_PLAIN = {"trivial": False, "pictures": 0, "write_masks": False, "epoch": None}
+_PLAIN = {
+    "trivial": False,
+    "pictures": 0,
+    "write_masks": False,
+    "epoch": None,
+    "published_map": None,
+}
 """What does not concern the start's scores."""
 
 

@@ -224,7 +224,11 @@ def test_an_imported_model_is_evaluated(made: tuple, copied_data: Path, tmp_path
     metrics = tmp_path / "metrics"
     params = tiny_params(model__base=base, train__epochs=0, train__start_from=str(out))
     train(params, copied_data / "model", metrics, copied_data)
-    assert evaluate("tiny", params.evaluate, copied_data, metrics)["samples"] > 0
+    options = params.evaluate.model_copy(update={"published_map": {"tiny": 0.392}})
+    scores = evaluate("tiny", options, copied_data, metrics)
+    assert scores["samples"] > 0
+    ours = 100 * scores["map_all_queries"]
+    assert scores["beside_published"] == f"mAP {ours:.1f} here, 39.2 published"
 
 
 def test_every_fault_is_listed(made: tuple) -> None:

@@ -14,7 +14,7 @@ NAMED = 3
 """Most keys that a note names."""
 WITHOUT_TRAINING = ("model.base", "train.start_from", "train.epochs", "train.datasets")
 """Of the sections model and train, these are read even then."""
-WITHOUT_A_MODEL = {"trivial", "pictures", "write_masks", "on_error"}
+WITHOUT_A_MODEL = {"trivial", "pictures", "write_masks", "published_map", "on_error"}
 """The keys of the section evaluate that are read where given masks are scored."""
 
 
