@@ -13,5 +13,4 @@ datasets:
     ambiguous: 0.2
     misleading: 0.0
     training_actions: 0.6
-    recoloured: 0.0
     colour_words: false

@@ -43,7 +43,7 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
     In test clips objects may always share an action, and as many expressions are misleading as
     plain.
     """
-    mix = Mix(params.ambiguous, params.misleading, False, params.colour_words, params.recoloured)
+    mix = Mix(params.ambiguous, params.misleading, colour_words=params.colour_words)
     if split == "test":
         return replace(mix, misleading=(1 - params.ambiguous) / 2)
     draw = np.random.default_rng((clip_seed(params.seed, split, index), 4)).random()

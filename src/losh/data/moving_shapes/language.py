@@ -41,8 +41,6 @@ class Mix:
     shortcut, since the motion alone then finds the object."""
     colour_words: bool = True
     """Whether expressions name colours."""
-    recoloured: float = 0.0
-    """Probability that an object looks like an earlier one but for its colour."""
 
 
 USUAL = Mix()
@@ -90,7 +88,7 @@ def describe_scene(
     kinds[: 2 * twins] = ["ambiguous"] * 2 * twins
     while True:
         scene = sample_scene(
-            rng, seed, num_frames, height, width, twins, mix.distinct_motions, count, mix.recoloured
+            rng, seed, num_frames, height, width, twins, mix.distinct_motions, count
         )
         described = _describe(rng, scene, kinds, mix)
         # A scene whose twins nothing distinguishes is drawn again.
