@@ -44,6 +44,8 @@ _AS_BEFORE = {
     "train.augmentation.boxes": "of_masks",
     "model.cross_attention_start": "zero",
     "flow.neighbours": 1,
+    "train.augmentation.pairs.same_action": 0.5,
+    "datasets.moving_shapes.colour_words": True,
 }
 """Values of newer keys with which a training is the one that was recorded without the key."""
 OF_FROZEN_ENCODERS = {

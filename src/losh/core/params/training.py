@@ -174,7 +174,7 @@ class TrainParams(Section):
     """The training."""
 
     start_from: str | None = None
-    """Initial weights, or a model or masks to score. A model file or checkpoint; embedded or
+    """Initial weights, or what to score. A model file or checkpoint; embedded or
     embedded_no_colours: our small SgMg, if the model has its sizes; null: none. A zero-shot name
     (losh_sam2, grounded_sam2, sam3, clipseg) skips training, and so do another method's masks.
     Published: a pretraining (ReferFormer, SgMg)"""
