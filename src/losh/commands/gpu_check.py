@@ -16,7 +16,7 @@ from pathlib import Path
 import torch
 from torch import Tensor
 
-from losh.commands.recipe import DEFAULT
+from losh.commands.recipe import TEMPLATE
 from losh.core.configuration import check_params, read_yaml
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
@@ -117,7 +117,7 @@ def _variables(**values: str) -> Iterator[None]:
 
 def _prepare(batch_size: int) -> Params:
     """Make the clips of a few steps; return the default parameters, cut down to them."""
-    raw = read_yaml(ROOT / "recipes" / f"{DEFAULT}.yaml")
+    raw = read_yaml(ROOT / "recipes" / f"{TEMPLATE}.yaml")
     raw["datasets"][NAME] |= {"train_videos": batch_size, "test_videos": 1, "num_frames": 8}
     raw["train"] |= TRAINING | {"batch_size": batch_size}
     params = check_params(raw)

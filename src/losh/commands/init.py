@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from losh.commands.experiments import COMMIT_BASELINE
 from losh.commands.merging import merged
 from losh.commands.project import RECORD, digests, output_paths, project_files, read_record
-from losh.commands.recipe import QUICK, RECIPES, use_recipe
+from losh.commands.recipe import RECIPES, SHIPPED_RECIPE, use_recipe
 from losh.core.configuration import parse_yaml
 from losh.core.runtime.files import atomic_write, sha256_of, write_json
 from losh.core.runtime.layout import ROOT, SOURCE
@@ -35,7 +35,7 @@ def init_project(folder: Path, recipe: str | None = None) -> None:
         raise UserError(f"{folder} is a project already", "After an upgrade, add --update")
     files = project_files()
     record = digests(files)
-    files["params.yaml"] = _params_of(recipe or QUICK)
+    files["params.yaml"] = _params_of(recipe or SHIPPED_RECIPE)
     _require_room(folder, [*files, *RESERVED, *output_paths()])
     new = {_first_missing(folder / name) for name in (*files, RECORD, ".git")}
     try:
@@ -54,7 +54,7 @@ def init_project(folder: Path, recipe: str | None = None) -> None:
             "`--queue` deletes a params.yaml that git does not track."
         )
     steps = "\n".join(_first_steps(folder, files["params.yaml"]))
-    print(f"made a project with the recipe {recipe or QUICK}. {steps}")
+    print(f"made a project with the recipe {recipe or SHIPPED_RECIPE}. {steps}")
     print("Then make that run the baseline that experiments are compared with:")
     print(f"  {COMMIT_BASELINE}")
 

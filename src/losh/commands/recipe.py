@@ -82,7 +82,7 @@ def use_recipe(
     from losh.core.params.write import as_dvc_writes
 
     document = read_recipe(TEMPLATE, folder)
-    values, changes = _with_defaults(read_recipe(name, folder), name)
+    values, changes = with_defaults(read_recipe(name, folder), name)
     if changes:
         print(f"note: recipe {name} has an earlier format ({'; '.join(changes)})", file=sys.stderr)
     if name != TEMPLATE:
@@ -104,7 +104,7 @@ def keep_copy(params: Path, previous: Path) -> Path:
     return shutil.copyfile(params, free)
 
 
-def _with_defaults(recipe: dict[str, Any], name: str) -> tuple[dict[str, Any], list[str]]:
+def with_defaults(recipe: dict[str, Any], name: str) -> tuple[dict[str, Any], list[str]]:
     """Merge a recipe into its frozen defaults; return the values and notes on translated keys."""
     version = str(recipe.pop("defaults", earlier_format(recipe) or UNPINNED))
     known = sorted(path.stem.removeprefix("defaults_") for path in FROZEN.glob("defaults_*.yaml"))
@@ -140,7 +140,7 @@ def _is_a_recipe(params: Path, folder: Path) -> bool:
     for name in recipe_files(folder):
         with suppress(UserError):  # a fault in another recipe does not matter now
             whole = copy.deepcopy(default)
-            merge(whole, _with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
+            merge(whole, with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
             if whole == values:
                 return True
     return False

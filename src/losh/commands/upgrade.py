@@ -11,7 +11,7 @@ from ruamel.yaml import YAMLError
 from losh import bases
 from losh.commands.init import update_files
 from losh.commands.project import RECORD
-from losh.commands.recipe import DEFAULT, PARAMS, RECIPES, keep_copy
+from losh.commands.recipe import PARAMS, RECIPES, TEMPLATE, keep_copy
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
@@ -41,7 +41,7 @@ def upgrade_params(path: Path = PARAMS, recipes: Path = RECIPES) -> None:
     """
     before = read_yaml(path)
     values, changes = translate(copy.deepcopy(before))
-    default = recipes / f"{DEFAULT}.yaml"
+    default = recipes / f"{TEMPLATE}.yaml"
     if isinstance(values, dict) and default.is_file():
         shipped = read_yaml(default)
         for name in bases.names():

@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
-from losh.commands.recipe import DEFAULT, RECIPES, _with_defaults, merge, read_recipe, recipe_files
+from losh.commands.recipe import RECIPES, TEMPLATE, merge, read_recipe, recipe_files, with_defaults
 from losh.core.params import Params, check_params, parse_yaml
 from losh.core.runtime.layout import ROOT
 from losh.errors import UserError
@@ -55,8 +55,8 @@ def _recipes() -> dict[str, dict[str, Any]]:
     found, folder = {}, ROOT / RECIPES
     for name in recipe_files(folder):
         with suppress(UserError):
-            values = read_recipe(DEFAULT, folder, parse_yaml)
-            if name != DEFAULT:
-                merge(values, _with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
+            values = read_recipe(TEMPLATE, folder, parse_yaml)
+            if name != TEMPLATE:
+                merge(values, with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
             found[name] = flat(check_params(values).by_section())
     return found

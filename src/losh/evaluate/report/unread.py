@@ -9,6 +9,7 @@ from losh.core.params import Params
 from losh.errors import UserError
 from losh.evaluate.report.scores import flat
 from losh.legacy.parameters import translate
+from losh.train.unread import unread_by_training
 
 NAMED = 3
 """Most keys that a note names."""
@@ -88,17 +89,7 @@ def _rules(params: Params, given: dict[str, Any]) -> Iterator[tuple[tuple[str, .
         yield ("model.", f"{model.base}.", "train.", "flow."), why
     if given.get("train.epochs") is not None:
         yield (f"{model.base}.epochs",), "train.epochs is set, and is read instead"
-    if train.losses.consistency == 0:
-        yield ("flow.", "train.consistency."), "train.losses.consistency is 0"
-    if train.fallback is None:
-        yield ("train.fallback_clips",), "train.fallback is null"
-    if train.schedule != "milestones":
-        yield ("train.milestones", "train.gamma"), f"train.schedule is {train.schedule}"
-    if not model.short_stream:
-        keys = ("model.cross_attention", "train.losses.intersection", "train.losses.ambiguous")
-        yield keys, "model.short_stream is false"
-    if not model.cross_attention:
-        yield ("model.cross_attention_",), "model.cross_attention is false"
+    yield from unread_by_training(params)
     if train.epochs > 0 and params.pipeline.reads_frames and not params.pipeline.is_dense:
         why = "train.start_from names no zero-shot model"
         yield ("evaluate.candidates", "evaluate.chooser"), why
