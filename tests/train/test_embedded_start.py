@@ -12,10 +12,13 @@ from safetensors.torch import load_file
 from losh.commands.ablation.results import params_digest
 from losh.commands.ablation.rows import plan
 from losh.core.params import EMBEDDED_START, check_params, parse_yaml
+from losh.core.params.start import EMBEDDED_RECIPES, Start
+from losh.core.runtime.files import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
 from losh.train.inputs import start_file, start_from
 
+NO_COLOURS = Start("embedded_no_colours").file
 LONG = "`losh recipe moving_shapes`"
 
 
@@ -33,19 +36,26 @@ def seeds(params, split):
     return {clip_seed(clips.seed, split, i) for i in range(getattr(clips, f"{split}_videos"))}
 
 
-def test_it_is_the_base_alone_of_a_recipe_that_shares_no_clip_with_the_default():
-    recipe = check_params(parse_yaml(recipe_text("moving_shapes_pretrain")))
-    model, pipeline = sections_of(read_model_file(EMBEDDED_START, weights=False)[0])
+@pytest.mark.parametrize(("start", "name"), EMBEDDED_RECIPES.items())
+def test_it_is_the_base_alone_of_a_recipe_that_shares_no_clip_with_the_default(start, name):
+    recipe = check_params(parse_yaml(recipe_text(name)))
+    model, pipeline = sections_of(read_model_file(Start(start).file, weights=False)[0])
     assert (model, pipeline) == (recipe.model, recipe.pipeline)
     assert not (model.short_stream or recipe.train.losses.consistency or recipe.train.start_from)
     assert not seeds(recipe, "train") & (seeds(default(), "train") | seeds(default(), "test"))
 
 
+def test_the_earlier_default_keeps_the_weights_of_earlier_releases():
+    params = check_params(parse_yaml(recipe_text("moving_shapes_shortcut")))
+    assert start_file(params) == EMBEDDED_START
+    assert sha256_of(EMBEDDED_START).startswith("4455f885f18e")
+
+
 def test_the_default_takes_all_its_weights_says_so_and_adds_all_of_losh():
     params = default()
     notes, state = started(params)
-    assert all(torch.equal(state[name], x) for name, x in load_file(EMBEDDED_START).items())
-    assert "moving_shapes_pretrain" in notes and "cross_blocks" in notes and LONG not in notes
+    assert all(torch.equal(state[name], x) for name, x in load_file(NO_COLOURS).items())
+    assert "pretrain_no_colours" in notes and "cross_blocks" in notes and LONG not in notes
     assert params.model.short_stream and params.train.losses.intersection and params.flow_datasets
 
 
@@ -69,7 +79,7 @@ def test_another_network_trains_without_it_and_a_note_names_the_long_recipe(key,
 
 def test_every_row_of_the_ablation_starts_from_it_and_a_note_names_the_long_recipe(capsys):
     for values in plan(default(), [1], []).values():
-        assert start_file(default(**values)) == EMBEDDED_START
+        assert start_file(default(**values)) == NO_COLOURS
     assert LONG in capsys.readouterr().err
 
 
