@@ -1,6 +1,7 @@
 """No import runs upwards: a package imports only from its own layer and from those below."""
 
 import ast
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -151,6 +152,20 @@ def test_an_earlier_path_gives_the_same_module_and_runs():
 def test_a_package_that_was_split_still_gives_its_modules(package, name, new):
     found = getattr(__import__(f"losh.{package}", fromlist=[name]), name)
     assert found is import_module(f"losh.{new}")
+
+
+def test_a_users_module_in_a_folder_that_moved_is_imported_and_watched(tmp_path):
+    package = tmp_path / "losh"
+    shutil.copytree(PACKAGE, package, ignore=shutil.ignore_patterns("*.safetensors", "*.pyc"))
+    (package / "masking/tracking").mkdir(parents=True)
+    (package / "masking/tracking/mine.py").write_text("WEIGHT = 2\n")
+    (tmp_path / "stage.py").write_text(
+        "from pathlib import Path\n"
+        "from losh.core.runtime.code import stage_code\n"
+        "from losh.masking.tracking.mine import WEIGHT\n"
+        "assert WEIGHT == 2 and 'masking/tracking/mine.py' in stage_code(Path(__file__), [])\n"
+    )
+    assert subprocess.run([sys.executable, tmp_path / "stage.py"]).returncode == 0
 
 
 def test_no_code_imports_a_module_that_has_moved():

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import cache
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from importlib.util import find_spec
+from importlib.util import find_spec, spec_from_file_location
 from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any, cast
@@ -28,6 +28,13 @@ def current_name(module: str) -> str:
         if f"{module}.".startswith(f"{old}."):
             return current_name(new + module.removeprefix(old))  # a part may have moved again
     return module
+
+
+def left_behind(module: str) -> Path | None:
+    """Return the file of a user's module that still lies in the folder of a moved package."""
+    package, today = Path(__file__).parents[1], current_name(module)
+    old, new = (package.joinpath(f"{name.replace('.', '/')}.py") for name in (module, today))
+    return old if old.is_file() and not new.is_file() else None
 
 
 @cache
@@ -59,6 +66,8 @@ class MovedModules:
         if not fullname.startswith("losh."):
             return None
         if (new := "losh." + current_name(fullname.removeprefix("losh."))) != fullname:
+            if left := left_behind(fullname.removeprefix("losh.")):
+                return spec_from_file_location(fullname, left)
             found = find_spec(new)
             return found and ModuleSpec(fullname, cast(Any, _Alias(found)), origin=found.origin)
         moved = (*successors(), *_table("packages.toml"))

@@ -15,7 +15,7 @@ from typing import Any
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.layout import EARLIER_READERS, PACKAGE, SOURCE
 from losh.core.runtime.program import code_digest, summary_of
-from losh.legacy.imports import current_name, successors
+from losh.legacy.imports import current_name, left_behind, successors
 
 HARMLESS = {
     *("__init__.py", "errors.py", "bases/__init__.py", "core/params/zero_shot_models.py"),
@@ -129,6 +129,8 @@ class Imports:
 
     def _files_of(self, module: str, member: str) -> list[str]:
         """As `_imported_by`, for a module of the package by its name in any release."""
+        if left := left_behind(module[len("losh.") :]):
+            return [str(left)]
         module = current_name(module[len("losh.") :])
         inner = current_name(f"{module}.{member}".strip("."))
         if member and (self._module(str(PACKAGE), inner) or inner in successors()):
