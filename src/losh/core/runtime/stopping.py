@@ -20,7 +20,6 @@ class Stopped(SystemExit):
 
 def stop_quietly() -> None:
     """From now on let Ctrl-C print LINE and raise `Stopped`; a second one kills the process."""
-    require_libraries()  # here, since the scripts of earlier projects call only this early enough
     tune_process()
     listen()
     # A worker imports the stage's script too.
@@ -38,6 +37,7 @@ def stop_quietly() -> None:
 
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:  # a background job has none
         signal.signal(signal.SIGINT, stop)
+    require_libraries()  # here, since the scripts of earlier projects call only this early enough
 
 
 def say_stopped() -> None:
