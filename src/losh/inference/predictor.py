@@ -25,7 +25,7 @@ from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached import open_features
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule
-from losh.networks.losh.losh import LoSh
+from losh.networks.losh.losh import LoSh, skip_options
 from losh.networks.losh.structures import (
     Clips,
     FrameSizes,
@@ -94,14 +94,8 @@ class Predictor:
         with self.autocast(clips.frames.device):
             texts = self.texts.inputs(long), self.texts.inputs(short)
             joint = self.rule != "long"
-            return self.model(
-                clips,
-                *texts,
-                video,
-                joint=joint,
-                last_only=True,
-                neighbour_levels=self.neighbour_levels,
-            )
+            skip = skip_options(self.model, self.neighbour_levels)
+            return self.model(clips, *texts, video, joint=joint, last_only=True, **skip)
 
     def autocast(self, device: torch.device) -> torch.autocast:
         """Return the context of mixed precision."""

@@ -11,7 +11,7 @@ from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import ConsistencyParams, LossParams
 from losh.networks.losh.contract import RVOSPipeline
-from losh.networks.losh.losh import Text
+from losh.networks.losh.losh import Text, skip_options
 from losh.networks.losh.losses import (
     Loss,
     frame_chunks,
@@ -249,8 +249,8 @@ class TrainingStep(nn.Module):
         counts: Counts,
     ) -> dict[str, Tensor]:
         """Return the losses of a (micro-)batch, see `Criterion`; `counts` are the whole step's."""
-        output = self.model(clips, long, short, neighbour_levels=self.criterion.neighbour_levels)
-        return self.criterion(output, targets, flow, counts)
+        skip = skip_options(self.model, self.criterion.neighbour_levels)
+        return self.criterion(self.model(clips, long, short, **skip), targets, flow, counts)
 
 
 def assign(costs: list[Tensor]) -> list[Indices]:

@@ -144,3 +144,12 @@ class LoSh(TwoStreams):
         if last_only:
             return layers, ()
         return layers, self.base.encoder_outputs(memory, tokens, video.pad.shape[0])
+
+
+def skip_options(model: object, neighbour_levels: int | None) -> dict[str, int | None]:
+    """Return `neighbour_levels` as a keyword argument, unless `model` has its own `forward`.
+
+    That may read every frame's features, and need not know the argument.
+    """
+    is_plain = getattr(type(model), "forward", None) is LoSh.forward
+    return {"neighbour_levels": neighbour_levels} if is_plain else {}
