@@ -108,7 +108,7 @@ def evaluate(
         zero_shot: the section that sets up SAM 2 for `params.refine`; None: its defaults.
         start: the file of `train.start_from`, for `params.untrained`.
         scratch: keeps the finished videos, and the scores before training.
-        has_others: whether the run has further datasets. Given masks may then leave this one out.
+        has_others: whether there are other datasets. Another method's masks may then omit this one.
     """
     processes = start_processes()
     try:

@@ -37,7 +37,7 @@ def resumable(
 ) -> Iterator[EvaluationSetup]:
     """Yield `setup` with a folder for finished batches and videos, which is removed on success.
 
-    The folder is named by all that decides the results, so only the same evaluation resumes there.
+    The folder's name is a hash of the code and the inputs, so only the same evaluation resumes.
 
     Args:
         model: the model file.
@@ -75,9 +75,9 @@ class SampleShard:
         self._bar = _progress(setup, "sample", sum(map(len, self._batches)), len(self._scored))
 
     def unfinished(self) -> Iterator[SampleSet]:
-        """Yield each run of consecutive batches that is not scored yet.
+        """Yield the batches that are not scored yet; consecutive ones come as one set.
 
-        The batches are those of an uninterrupted run, since a clip's padding depends on its batch.
+        A resumed evaluation keeps the same batches, since a clip's padding depends on its batch.
         """
         first, world = self._setup.processes.rank, self._setup.processes.world
         is_done = [_key(batch[0]) in self._scored for batch in self._batches]

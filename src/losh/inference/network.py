@@ -39,11 +39,11 @@ class NetworkSegmenter(Segmenter):
 
     @property
     def network(self) -> NetworkSegmenter:
-        """See Segmenter."""
+        """This segmenter, which holds the trained network."""
         return self
 
     def batches(self, wanted: SampleSet) -> list[list[Sample]]:
-        """See Segmenter."""
+        """Return this process's samples, in the batches that are predicted together."""
         return self.predictor.batches(wanted.samples)[wanted.share]
 
     def annotated_frames(self, wanted: SampleSet) -> Predictions:
@@ -65,7 +65,7 @@ class NetworkSegmenter(Segmenter):
                 yield sample, SamplePrediction(scores, masks, best, streams)
 
     def with_both_streams(self) -> Segmenter | None:
-        """See Segmenter."""
+        """Return a copy that also predicts the short stream; None if there is no unused one."""
         if self.predictor.rule != "long" or not self.reads_short:
             return None
         joint = replace(self.predictor, rule=JOINT)

@@ -147,7 +147,7 @@ def _estimate(
 def _new_estimator(params: FlowParams, weights: str) -> FlowEstimator:
     """Load RAFT, once per process: loading takes seconds.
 
-    `weights` is the checkpoint's digest, so that a cluster's worker loads a changed file again.
+    `weights`, the checkpoint's digest, is only a key of the cache: a changed file is loaded again.
     """
     from losh.core.runtime.machine import pick_device
     from losh.data.flow.raft import FlowEstimator
