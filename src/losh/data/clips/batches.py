@@ -2,6 +2,7 @@
 
 import atexit
 import contextlib
+import gc
 import multiprocessing
 import os
 import resource
@@ -38,6 +39,10 @@ from losh.networks.losh.structures import (
 
 OPEN_FILES = 65536
 """That a process may have, where the system allows it."""
+
+# A forked worker must not collect its parent's garbage. Freeing a frame of PyAV waits for FFmpeg's
+# threads, which only the parent has, and the worker would hang for ever.
+os.register_at_fork(after_in_child=gc.freeze)
 
 
 class GlobalBatches:
