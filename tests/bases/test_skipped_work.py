@@ -86,3 +86,22 @@ def test_sgmg_does_its_work_without_words_once_for_each_frame():
     chosen = output.long[-1], torch.tensor([0, 2]), torch.tensor([1, 3])
     from_levels = model.base.refine(*chosen, replace(output.selected, extra=[]))
     torch.testing.assert_close(model.base.refine(*chosen, output.selected), from_levels)
+
+
+def test_a_subclass_of_sgmg_that_fuses_by_itself_modulates_each_map_once():
+    model = opened(small_model(base="sgmg"))
+    inputs = small_clips(), words((5, 3)), words((2, 3))
+    expected = model(*inputs).long[-1]
+
+    class OwnFusion(type(model.base)):
+        def fused(self, maps, text):
+            results, before, after = [], None, None
+            for x, first, second in zip(maps, self.before_words, self.after_words, strict=True):
+                x, before = first(x, before)
+                x, after = second(self.fusion(x, text), after)
+                results.append(x)
+            return results
+
+    model.base.__class__ = OwnFusion
+    found = model(*inputs).long[-1]
+    torch.testing.assert_close((found.scores, found.masks), (expected.scores, expected.masks))

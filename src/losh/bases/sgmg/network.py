@@ -22,7 +22,7 @@ from losh.bases.deformable.objective import Grid, OneObject
 from losh.bases.deformable.pipeline import DeformablePipeline
 from losh.bases.sgmg.parameters import Losses, Parameters
 from losh.core.params import ModelParams
-from losh.networks.losh.contract import StraightToOriginal
+from losh.networks.losh.contract import StraightToOriginal, inherits
 from losh.networks.losh.layers import TextProjection
 from losh.networks.losh.losses import Loss, matched_masks, matched_pairs
 from losh.networks.losh.structures import (
@@ -31,6 +31,7 @@ from losh.networks.losh.structures import (
     LayerPred,
     Targets,
     TextFeats,
+    Tokens,
     VideoFeats,
 )
 from losh.networks.losh.text_encoder import TextEncoder
@@ -76,17 +77,29 @@ class SgMg(DeformablePipeline):
     def project(self, video: VideoFeats) -> VideoFeats:
         """Also do what needs no words: the first modulation, and the refiner's view of the levels.
 
-        All expressions of a frame and both streams then share this work.
+        All expressions of a frame and both streams then share this work. A subclass with its own
+        `project`, `fuse` or `fused` gets the maps without it.
         """
         video, clips = super().project(video), video.pad.shape[:2]
+        if not inherits(self, SgMg, "project", "fuse", "fused"):
+            return video
         maps = _modulated(self.before_words, [x.flatten(0, 1) for x in video.maps])
         with torch.autocast(video.pad.device.type, enabled=False):  # as the losses refine
             terms = self.refiner.level_terms(*(x.flatten(0, 1).float() for x in video.levels[:2]))
         maps, terms = ([x.unflatten(0, clips).contiguous() for x in xs] for xs in (maps, terms))
         return replace(video, maps=maps, extra=terms)
 
+    def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
+        """See DeformablePipeline; it goes on from where `project` stopped."""
+        if not video.extra:
+            return super().fuse(video, text)
+        return self._tokens(self._attend([x.flatten(0, 1) for x in video.maps], text), video)
+
     def fused(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
-        """See DeformablePipeline: attention to the words, then the second modulation."""
+        """See DeformablePipeline: attention to the words between two modulations."""
+        return self._attend(_modulated(self.before_words, maps), text)
+
+    def _attend(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
         return _modulated(self.after_words, [self.fusion(x, text) for x in maps])
 
     def mask_features(self, memory: list[Tensor], video: VideoFeats, text: TextFeats) -> Tensor:

@@ -39,6 +39,14 @@ from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.weights import text_weights
 
 
+def inherits(instance: object, owner: type, *methods: str) -> bool:
+    """Return True if these methods of `instance` are those of `owner`, not a subclass's own.
+
+    A shortcut past them is exact only then.
+    """
+    return all(getattr(type(instance), name, None) is getattr(owner, name) for name in methods)
+
+
 class Objective(ABC):
     """Targets, matching costs and losses of one stream. It has no weights.
 
@@ -213,19 +221,14 @@ class RVOSPipeline(nn.Module, ABC):
                 None: all. A 2-D backbone computes the others for the annotated frames alone, and
                 only up to `levels_read`.
         """
+        is_plain = inherits(self, RVOSPipeline, "encode_video", "select_frames")
         if clips.features:
             video = self.adapt(clips.features, clips.frames, clips.pad)
-        elif neighbour_levels is not None and self._may_skip_frames():
+        elif neighbour_levels is not None and is_plain and self.backbone.runs_by_level:
             return self._encode_by_level(clips, neighbour_levels)
         else:
             video = self.encode_video(clips.frames, clips.pad)
         return video, self.select_frames(video, clips.annotated, clips.rows)
-
-    def _may_skip_frames(self) -> bool:
-        # An override may mix the frames.
-        steps = ("encode_video", "select_frames")
-        is_plain = all(getattr(type(self), name) is getattr(RVOSPipeline, name) for name in steps)
-        return is_plain and self.backbone.runs_by_level
 
     def _encode_by_level(self, clips: Clips, of_all: int) -> tuple[VideoFeats, VideoFeats]:
         """Compute the first `of_all` levels of all frames, and the rest of the annotated ones."""

@@ -4,7 +4,7 @@ from torch import Tensor, nn
 
 from losh.core.params import ModelParams
 from losh.errors import UserError
-from losh.networks.losh.contract import RVOSPipeline
+from losh.networks.losh.contract import RVOSPipeline, inherits
 from losh.networks.losh.layers import recompute
 from losh.networks.losh.streams import TwoStreams
 from losh.networks.losh.structures import (
@@ -151,5 +151,4 @@ def skip_options(model: object, neighbour_levels: int | None) -> dict[str, int |
 
     That may read every frame's features, and need not know the argument.
     """
-    is_plain = getattr(type(model), "forward", None) is LoSh.forward
-    return {"neighbour_levels": neighbour_levels} if is_plain else {}
+    return {"neighbour_levels": neighbour_levels} if inherits(model, LoSh, "forward") else {}
