@@ -1,6 +1,7 @@
 """Pairs that are joined as they are loaded: each sentence keeps its person, frames and flow."""
 
 from collections import Counter
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -13,7 +14,7 @@ from losh.core.params import AugmentationParams, PublishedParams
 from losh.data.clips.batches import make_batch, micro_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.data.clips.pairing import action_of
-from losh.data.clips.pairs import PairedClips
+from losh.data.clips.pairs import PairedClips, _narrowed
 from losh.data.clips.samples import group_samples
 from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.errors import UserError
@@ -60,9 +61,10 @@ def drawn(data, count=40, flip=0.0, crop=None, **pairs):
     return readable([clips[ClipRequest(p % len(groups), (0, 0, p))] for p in range(count)])
 
 
-@pytest.mark.parametrize("crop", [None, CROP])
-def test_each_sentence_keeps_its_person_and_each_side_its_flow(data, crop):
-    pairs = [clip for clip in drawn(data, flip=0.5, crop=crop) if len(clip.samples) == 2]
+@pytest.mark.parametrize(("crop", "aspect"), [(None, None), (CROP, None), (None, 0.75)])
+def test_each_sentence_keeps_its_person_and_each_side_its_flow(data, crop, aspect):
+    clips = drawn(data, flip=0.5, crop=crop, aspect=aspect)
+    pairs = [clip for clip in clips if len(clip.samples) == 2]
     directions = set()
     for clip in pairs:
         assert clip.long == [sample.long for sample in clip.samples]
@@ -78,6 +80,19 @@ def test_each_sentence_keeps_its_person_and_each_side_its_flow(data, crop):
     assert directions == {(1, 1), (1, -1), (-1, 1), (-1, -1)}, "each is mirrored by itself"
     batch = make_batch(pairs[:3], torch.device("cpu"))
     assert [target.referred for target in batch.targets] == [0, 1] * 3
+
+
+def test_a_narrowed_clip_keeps_its_person_at_a_random_place_and_the_flow_of_its_columns(data):
+    (clip,) = drawn(data, 1, probability=0.0)
+    cells = np.arange(clip.flow["forward"].shape[-1], dtype=np.float32)
+    flow = clip.flow | {way: 0 * clip.flow[way] + cells for way in ("forward", "backward")}
+    starts = set()
+    for seed in range(20):
+        cut = _narrowed(replace(clip, flow=flow), 0.75, np.random.default_rng(seed))
+        assert cut.frames.shape[1:3] == (50, 36) and cut.masks.sum() >= 0.95 * clip.masks.sum()
+        starts.add(start := 4 * int(cut.flow["backward"].min()))
+        assert torch.equal(cut.frames, clip.frames[:, :, start : start + 36])
+    assert len(starts) > 1
 
 
 def test_only_people_whom_the_sentences_tell_apart_are_paired(data):

@@ -120,6 +120,8 @@ class PairingParams(Section):
     """Probability that a clip gets a second one beside it."""
     same_action: Fraction = 0.5
     """Probability that the second clip shows the same action, if such a clip looks different."""
+    aspect: float | None = Field(default=None, ge=0.25, le=4)
+    """Each clip is cut to this width over height around its person, which saves time; null: not."""
 
 
 class AugmentationParams(Section):

@@ -4,6 +4,7 @@ The pairs follow the rules of the dataset `jhmdb_pairs`, but only the single cli
 are stored. Every epoch therefore has new pairs at no cost.
 """
 
+from dataclasses import replace
 from functools import cached_property
 
 import numpy as np
@@ -18,6 +19,9 @@ from losh.errors import UserError
 
 _PAIRING, _PARTNER = 3, 4
 """Random streams of the pair and of the second clip's augmentation, after those of one clip."""
+_KEPT = 0.95
+"""Least share of the mask's pixels in a narrowed clip, of what the best place keeps."""
+_WAYS = ("forward", "backward")
 
 
 class PairedClips(AugmentedClips):
@@ -44,6 +48,8 @@ class PairedClips(AugmentedClips):
         if second.samples[0].video != self.groups[index][0].video:
             return first
         alike = not look_different(_described(first.samples[0]), _described(second.samples[0]))
+        if (aspect := self.params.pairs.aspect) is not None:
+            first, second = (_narrowed(clip, aspect, rng) for clip in (first, second))
         return _join(first, second, alike) if rng.random() < 0.5 else _join(second, first, alike)
 
     @cached_property
@@ -72,6 +78,20 @@ class PairedClips(AugmentedClips):
 
 def _described(sample: Sample) -> Clip:
     return Clip(sample.video, action_of(sample.video), source_of(sample.video), sample.long)
+
+
+def _narrowed(clip: LoadedClip, aspect: float, rng: np.random.Generator) -> LoadedClip:
+    """Cut a clip to `aspect` times its height, at a random place that keeps most of its masks."""
+    height, width = clip.frames.shape[1:3]
+    cells = max(1, round(aspect * height / FLOW_STRIDE))
+    if cells * FLOW_STRIDE >= width:
+        return clip
+    kept = clip.masks.sum((0, 1, 2)).unfold(0, cells * FLOW_STRIDE, FLOW_STRIDE).sum(1).numpy()
+    first = int(rng.choice(np.flatnonzero(kept >= _KEPT * kept.max())))
+    columns = slice(first * FLOW_STRIDE, (first + cells) * FLOW_STRIDE)
+    flow = clip.flow and clip.flow | {w: clip.flow[w][..., first : first + cells] for w in _WAYS}
+    frames, masks = clip.frames[:, :, columns], clip.masks[..., columns]
+    return replace(clip, frames=frames, masks=masks, flow=flow)
 
 
 def _join(left: LoadedClip, right: LoadedClip, alike: bool) -> LoadedClip:
@@ -110,7 +130,7 @@ def _join_flow(
 ) -> dict[str, np.ndarray]:
     """Join two `LoadedClip.flow` at the pixel column `seam`. Both must have a neighbour."""
     joined = {"neighbour": left["neighbour"], "valid": left["valid"] & right["valid"]}
-    for way in ("forward", "backward"):
+    for way in _WAYS:
         fields = [torch.from_numpy(x) for x in (left[way][..., : seam // FLOW_STRIDE], right[way])]
         rows = max(x.shape[-2] for x in fields)
         padded = [F.pad(x, (0, 0, 0, rows - x.shape[-2])) for x in fields]
