@@ -114,6 +114,7 @@ def test_the_seed_decides_and_single_clips_are_not_padded_to_pairs(data):
     assert all(torch.equal(a.frames, b.frames) for a, b in zip(clips, again, strict=True))
     assert 8 < Counter(len(clip.samples) for clip in clips)[2] < 22
     assert [len({len(clip.samples) for clip in part}) for part in micro_batches(clips)] == [1, 1]
+    assert len(micro_batches(drawn(data, probability=0.5, aspect=0.75))) == 1
 
 
 @pytest.mark.parametrize(

@@ -215,8 +215,10 @@ def micro_batches(loaded: list[LoadedClip], limit: int | None = None) -> list[li
     for clip in loaded:
         # Cached clips have few sizes, and padding would be much of a light head's work.
         size = clip.frames.shape[1:3] if clip.features else ()
-        videos = len({sample.video for sample in clip.samples})  # a pair is twice as wide
-        key = clip.frames.shape[0], clip.masks.shape[1], videos, *size
+        frames, height, width = clip.frames.shape[:3]
+        is_pair = len({sample.video for sample in clip.samples}) > 1
+        # A pair of whole clips would double the work of a single one by padding.
+        key = frames, clip.masks.shape[1], is_pair and width > 2 * height, *size
         groups.setdefault(key, []).append(clip)
     return [group[i : i + limit] for group in groups.values() for i in range(0, len(group), limit)]
 
