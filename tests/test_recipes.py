@@ -195,7 +195,7 @@ def test_recipes_are_listed(capsys: pytest.CaptureFixture[str]):
     list_recipes(RECIPES)
     names = [line.split()[0] for line in capsys.readouterr().out.splitlines()]
     assert sorted(names) == sorted(path.stem for path in RECIPES.rglob("*.yaml"))
-    assert names[:6] == list(FIRST)
+    assert names[: len(FIRST)] == list(FIRST)
     assert {path.stem for path in tracked("recipes/*.yaml")} == set(FIRST)
 
 

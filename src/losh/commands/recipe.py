@@ -25,7 +25,10 @@ TEMPLATE_SUMMARY = "LoSh on MovingShapes without the embedded start: the long ru
 """The description of that recipe, whose file begins with the header of params.yaml."""
 SHIPPED_RECIPE = "moving_shapes_shortcut"
 """The recipe that gives the shipped params.yaml."""
-FIRST = (SHIPPED_RECIPE, TEMPLATE, "my_videos", "losh_jhmdb", "losh_objects", "losh_a2d_sentences")
+FIRST = (
+    *(SHIPPED_RECIPE, TEMPLATE, "losh_jhmdb_sgmg", "my_videos"),
+    *("losh_jhmdb", "losh_objects", "losh_a2d_sentences"),
+)
 """The recipes to begin with. They lie in recipes/ itself, beside a user's own."""
 PURPOSES = ("own_data", "no_training", "published", "development")
 """The folders of the other recipes. A recipe is named without its folder."""

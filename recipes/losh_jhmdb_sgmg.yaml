@@ -1,7 +1,7 @@
 # LoSh on a small SgMg, trained end to end on half of JHMDB, on a CPU.
 #   losh recipe losh_jhmdb_sgmg && dvc repro
 # Published: none (ours). Not comparable with published JHMDB scores, which never train on it.
-# GPUs: none needed. Its settings are not tuned yet, and it has no recorded score.
+# GPUs: none needed. Make choices with losh_jhmdb_sgmg_dev, which never reads the test half.
 # The control: dvc exp run -n base -S model.short_stream=false -S train.losses.consistency=0
 datasets:
   jhmdb_sentences:
@@ -30,25 +30,34 @@ model:
     checkpoint: timm
     motion_channels: 0
   text_encoder: sentence-transformers/all-MiniLM-L6-v2
+  cross_attention_blocks: 1
   cross_attention_start: aligned
-  cross_attention_levels: [1, 2] # the finest level has three quarters of the tokens
+  cross_attention_levels: [1] # the finest level has four fifths of the tokens
 sgmg:
-  feature_levels: 3 # with ResNet's last stage
-  epochs: 4
+  encoder_layers: 1
+  feature_levels: 2 # ResNet's last stage is not used
+  points: 2
+  epochs: 3
   losses:
+    reference: 6.0
+    encoder_reference: 150.0 # the sentence is learned late without a large weight
     encoder_reference_streams: both
 train:
   datasets: [jhmdb_sentences]
   short_side: 128
   long_side: 384
-  learning_rate: 8.0e-4
-  backbone_learning_rate: 1.0e-4
-  validation_fraction: 0.0 # choices are made with the recipe losh_jhmdb_sgmg_dev
+  learning_rate: 2.0e-3
+  muon_learning_rate: 4.0e-3
+  backbone_learning_rate: 3.0e-4
+  backbone_frozen_stages: 2
+  validation_fraction: 0.0
   augmentation:
     pairs:
-      probability: 0.9
+      probability: 0.8 # without single clips, masks stop at the middle of the frame
       same_action: 0.5
+      aspect: 0.75
   losses:
+    ambiguous_short: skip # SgMg's query masks one object, so it cannot take a union
     consistency: 40.0
   consistency:
-    levels: [1] # the finest that is trained
+    levels: [2] # the finest that is trained
