@@ -240,6 +240,16 @@ def test_what_the_short_stream_learns_where_its_text_fits_two_objects() -> None:
     assert [query.tolist() for query, _ in skipped] == [query.tolist() for query, _ in alone]
 
 
+def test_a_skipped_short_text_gets_no_gradient_from_the_encoder_loss_either() -> None:
+    model, [target, _] = opened(small_model()).train(), random_targets((2, 2))
+    targets = [dataclasses.replace(target, referred=0, alike=alike) for alike in ((1,), ())]
+    output = run(model)
+    losses = criterion(model, ambiguous_short="skip", encoder_reference=1)(output, targets)
+    cells = [stream[0] for stream in output.encoder]
+    long, short = torch.autograd.grad(losses["encoder_reference"], cells)
+    assert long.flatten(1).any(1).all() and short.flatten(1).any(1).tolist() == [False, True]
+
+
 def test_assignment_of_nothing_and_of_nan() -> None:
     pairs = assign([torch.zeros(4, 0), torch.full((2, 3), float("nan"))])
     assert pairs[0][0].tolist() == [] and len(pairs[1][0]) == 2

@@ -120,7 +120,11 @@ class Criterion:
                 indices = matches[i * len(targets) : (i + 1) * len(targets)]
                 of_layer = self._layer(output, layer, asked, indices)
                 losses |= {(part, name + suffix): loss for (part, name), loss in of_layer.items()}
-            encoder = self.objective.encoder_losses(output.encoder, targets, output.video.strides)
+            cells = output.encoder
+            if len(cells) > 1 and not all(asked.counted):
+                skipped = ~torch.tensor(asked.counted).to(output.long[-1].masks.device)
+                cells = [cells[0], tuple(_without_gradient(x, skipped) for x in cells[1])]
+            encoder = self.objective.encoder_losses(cells, targets, output.video.strides)
             losses |= {("encoder", name): loss for name, loss in encoder.items()}
             if self.weights.consistency and flow is not None:
                 apart = consistency_loss(output.video, output.annotated, flow, self.consistency)
