@@ -30,6 +30,7 @@ from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode
 from losh.core.runtime.cache_users import note_checkout, note_experiment, require_writable_cache
+from losh.core.runtime.dvc_files import project_params
 from losh.core.runtime.files import (
     content_digest,
     fingerprint,
@@ -43,6 +44,7 @@ from losh.core.runtime.machine import check_device, check_numbers, opencv_proble
 from losh.core.runtime.stage import NAMED_FILES, OUTPUTS, TRIAL, missing_params, prune
 from losh.core.runtime.tagger import tagger_digest
 from losh.errors import DISKS, UserError
+from losh.evaluate.report.unread import unread_keys
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.features.check import check_features
 from losh.train.features.plan import recipes
@@ -138,7 +140,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         {k: [str(p) for path in v for p in (path, path.resolve())] for k, v in watched.items()},
     )
     check_disk(params, out.parent)
-    enter_equal_runs(codes.values())
+    # Without a training, the stage train only copies a file, and writes parameters into it.
+    enter_equal_runs(codes.values(), unread_keys(project_params()) if params.train.epochs else ())
     note_checkout()
     note_experiment()
 

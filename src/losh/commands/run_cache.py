@@ -1,20 +1,21 @@
-"""The part of the stage check that spares DVC a run after an edit of comments or messages.
+"""The part of the stage check that spares DVC a run after an edit that changes no result.
 
-DVC hashes the bytes of the modules that dvc.yaml lists. If a recorded run had the same digest in
-data/code/, its program was the same, so it is entered into DVC's run cache under today's hashes
-too. DVC still compares the command, the parameters and the data, then checks the outputs out. An
-entry that it cannot use only means that the stage runs.
+DVC compares the bytes of listed modules, and whole sections of params.yaml. If a recorded run had
+the same digest in data/code/ and differs only in unread keys, it is entered into DVC's run cache
+under today's hashes and values too. DVC still compares the command and the data, then checks the
+outputs out. An entry that it cannot use only means that the stage runs.
 """
 
 import hashlib
 import json
 import os
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode, watched_files
+from losh.core.runtime.code import OF_A_BASE
 from losh.core.runtime.dvc_files import (
     cached_file,
     dvc_cache,
@@ -25,31 +26,35 @@ from losh.core.runtime.dvc_files import (
     write_to_cache,
 )
 from losh.core.runtime.git import text_at
+from losh.core.runtime.layout import PARAMS
+from losh.core.runtime.way_back import ABSENT, edits
 
 Run = dict[str, Any]
 """A stage as dvc.lock has it: cmd, deps, params and outs."""
 
 
-def enter_equal_runs(stages: Iterable[StageCode]) -> None:
-    """Enter the recorded runs that differ from today's code only in comments and messages."""
+def enter_equal_runs(stages: Iterable[StageCode], unread: Collection[str] = ()) -> None:
+    """Enter the recorded runs that differ from today's in comments, messages or `unread` keys."""
     if not Path("dvc.lock").is_file() or not (dvc_cache() / "files").is_dir():
         return
     locks = [locked_stages(text_at(commit, "dvc.lock")) for commit in (None, "HEAD")]
-    cached = [path.read_text("utf-8", "replace") for path in cached_runs()]
+    cached, values = [one.read_text("utf-8", "replace") for one in cached_runs()], project_params()
     for code in stages:
         digest = f"{CODE_DIGESTS}/{code.stage}.json"
         program, today = _md5_of(digest), {dep: _md5_of(dep) for dep in code.code_deps()}
+        free = unread if code.stage in OF_A_BASE else ()  # the report shows every key
         runs = [run for lock in locks for run in lock.values()]
         for run in [*runs, *(quick_yaml(text) for text in cached if program in text)]:
             then = {dep["path"]: dep.get("md5") for dep in run.get("deps", ())}
-            is_edited = today.keys() <= then.keys() and not today.items() <= then.items()
-            if then.get(digest) == program and is_edited and has_params(run, project_params()):
+            is_same_code = then.get(digest) == program and today.keys() <= then.keys()
+            if is_same_code and has_params(run, values, free):
                 deps = [
                     dep | {"md5": today[dep["path"]]} if dep["path"] in today else dep
                     for dep in run["deps"]
                 ]
-                with suppress(OSError):  # a cache that we may only read
-                    _enter(run | {"deps": deps})
+                if (now := _with_params(run, values) | {"deps": deps}) != run:
+                    with suppress(OSError):  # a cache that we may only read
+                        _enter(now)
 
 
 def cached_runs() -> list[Path]:
@@ -58,10 +63,16 @@ def cached_runs() -> list[Path]:
     return sorted(files, key=lambda path: path.stat().st_mtime_ns, reverse=True)
 
 
-def has_params(run: Run, values: dict[str, Any]) -> bool:
-    """Whether a run agrees with these values of params.yaml."""
-    recorded = run.get("params", {}).get("params.yaml", {})
-    return all(value_at(values, key) == value for key, value in recorded.items())
+def has_params(run: Run, values: dict[str, Any], but: Collection[str] = ()) -> bool:
+    """Whether a run agrees with these values of params.yaml, except in the dotted keys `but`."""
+    then, now = (one.get("params", {}).get(PARAMS.name) for one in (run, _with_params(run, values)))
+    return all(key in but and old is not ABSENT for key, old, _ in edits("", then, now))
+
+
+def _with_params(run: Run, values: dict[str, Any]) -> Run:
+    if not (keys := run.get("params", {}).get(PARAMS.name)):
+        return run
+    return run | {"params": run["params"] | {PARAMS.name: {k: value_at(values, k) for k in keys}}}
 
 
 def _md5_of(dep: str) -> str:
