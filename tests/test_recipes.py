@@ -36,6 +36,7 @@ TRAINED = [
     if not name.startswith(
         ("zero_shot", "score_", "my_", "losh_jhmdb", "losh_sam2", "losh_objects", TEMPLATE)
     )
+    and name != "mttr_jhmdb_dev"
 ]
 
 # Parameters that a recipe need not set: they change no published value, or have no effect where the

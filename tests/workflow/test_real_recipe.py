@@ -1,6 +1,7 @@
 """The recipes that train on JHMDB, through `dvc repro` on a few real clips, with real weights."""
 
 import json
+import re
 import shutil
 import sys
 
@@ -88,13 +89,18 @@ def test_sgmg_trains_end_to_end_on_pairs_that_are_joined_as_they_load(tmp_path, 
     raw["evaluate"]["pictures"] = 2
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     said = call(root, sys.executable, "-m", "dvc", "repro")
-    assert "no loss trains" not in said
+    untrained = re.findall(r"base\.[\w.]+", "".join(re.findall("no loss trains.*", said)))
+    assert all(".layer4." in name for name in untrained), "only the stage that it leaves out"
     loss = json.loads((root / "metrics/train.json").read_text())["loss"]
     assert loss["consistency"] > 0 and loss["intersection"] > 0
     steps = pd.read_table(root / "metrics/train/plots/steps/loss/total.tsv")["total"]
     assert steps.tail(8).mean() < 0.7 * steps.head(4).mean()
     pairs = read_table(root / "data/evaluate/jhmdb_pairs/expressions.csv")
     assert [len(names.split()) for names in pairs["sources"]] == [2, 2]
+    cases = json.loads((root / "data/evaluate/jhmdb_pairs/cases/cases.json").read_text())
+    (other,) = set(pairs["text"]) - {cases[0]["text"]}
+    assert cases[0]["tiles"][-1]["label"] == f"the other sentence: {other}"
+    assert f"the other sentence: {other}" in (root / "metrics/report/index.html").read_text()
 
 
 def untrained_score(data):

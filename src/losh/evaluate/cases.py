@@ -1,8 +1,9 @@
 """The best, median and worst cases as pictures.
 
 Each case is one overlay in pictures/, and up to nine are also a strip of small pictures in cases/,
-which the page of the stage `report` shows: frames, truth, and what each stream masked. Where
-sentences have outcomes, the worst of each kind get a strip too.
+which the page of the stage `report` shows: frames, truth, and what each stream masked. A
+pair of clips also shows its other sentence. Where sentences have outcomes, the worst of each kind
+get a strip too.
 """
 
 import shutil
@@ -65,7 +66,7 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
     for number, (group, row, shown) in enumerate(strips):
         assert shown is not None
         tiles = []
-        for tile, picture in draw_strip(setup, row, shown):
+        for tile, picture in (*draw_strip(setup, row, shown), *_partner(setup.store, row, ranked)):
             file = f"{number}-{tile['name']}.jpg"
             _write_picture(folder / file, picture, quality=85)  # some 10 KB
             tiles.append(tile | {"file": file})
@@ -182,6 +183,21 @@ def draw_strip(
         if truth is not None:
             entry["iou"] = round(float(iou(*areas_of(masks[name], truth))), DIGITS)
         yield entry, draw_masks(frame, masks[name], truth, TINT)
+
+
+def _partner(
+    store: FrameStore, row: ExpressionRow, rows: list[ExpressionRow]
+) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
+    """For a pair of joined clips, yield the other sentence's mask in the same frame."""
+    for other in rows if row.sources else ():
+        is_beside = (other.video, other.frame) == (row.video, row.frame)
+        if is_beside and other.instance != row.instance and other.shown:
+            frame = grey(_small(store.frame(other.video, other.shown.frame)))
+            truth = store.annotation(other.video, other.shown.frame).get(other.instance)
+            entry = {"name": "other", "label": f"the other sentence: {other.text}"}
+            picture = draw_masks(frame, decode(other.shown.scored), truth, TINT)
+            yield entry | {"iou": round(other.quality, DIGITS)}, picture
+            return
 
 
 def _masks_of(
