@@ -156,6 +156,10 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     assert f"gains {mean(losh) - mean(base):.2f} mean IoU" in text
     best_base = max(column("ablation.csv", "mean_iou", row="base", seed="0"))
     assert f"only {losh[0] - best_base:.2f} behind" in text
+    for row, name in {"all": "**LoSh**", "base": "the base alone"}.items():
+        keys = "mean_iou", "right_same_action", "right_other_action"
+        means = (mean(column("real_video/losh_jhmdb_sgmg.csv", key, row=row)) for key in keys)
+        assert " | ".join([name, *map("{:.3f}".format, means)]) in text
     text = " ".join((ROOT / "docs/video_tool.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
     absent, there = (

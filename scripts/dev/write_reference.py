@@ -25,6 +25,15 @@ from losh.data.datasets import published
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
 BASES = {"sgmg": "SgMg", "mttr": "MTTR"}
+JHMDB = {
+    "mean_iou": "clips: mean IoU",
+    "overall_iou": "overall IoU",
+    "map_all_queries": "mAP",
+    "pairs_mean_iou": "pairs: mean IoU",
+    "right_same_action": "right person, same action",
+    "right_other_action": "other action",
+}
+"""Columns of the recorded runs on JHMDB -> their headings."""
 
 
 def table(head: str, rows: Iterable[Iterable[Any]], digits: int = 3) -> str:
@@ -193,20 +202,37 @@ def jhmdb() -> str:
         "short": "the base with the short stream",
         "base": "the base alone",
     }
-    single = ["mean_iou", "overall_iou", "map_all_queries"]
-    keys = [*single, "pairs_mean_iou", "right_same_action", "right_other_action"]
     file = "real_video/losh_jhmdb_ablation.csv"
     rows = [
-        [name, *(mean(column(file, key, row=row, same_action_share="0.5")) for key in keys)]
+        [name, *(mean(column(file, key, row=row, same_action_share="0.5")) for key in JHMDB)]
         for row, name in names.items()
     ]
     clips = recorded("real_video/losh_jhmdb_sentences_no_text.json")
     pairs = recorded("real_video/losh_jhmdb_pairs_no_text.json")
     right = [pairs["sets"][kind]["right_object"] for kind in ("same_action", "other_action")]
     blind = 'LoSh with "a person" for every sentence (one seed)'
-    rows.append([blind, *map(clips.get, single), pairs["mean_iou"], *right])
-    head = "model | clips: mean IoU | overall IoU | mAP | pairs: mean IoU"
-    return table(f"{head} | right person, same action | other action", rows)
+    rows.append([blind, *map(clips.get, [*JHMDB][:3]), pairs["mean_iou"], *right])
+    return table(" | ".join(["model", *JHMDB.values()]), rows)
+
+
+def jhmdb_sgmg() -> str:
+    """Show the runs of the recipe `losh_jhmdb_sgmg`."""
+    file = "real_video/losh_jhmdb_sgmg.csv"
+    runs = {
+        "**LoSh**": {"row": "all"},
+        "the base alone": {"row": "base"},
+        "LoSh, seed 0: the command above": {"row": "all", "seed": "0"},
+        'that model, with "a person" for every sentence': {"row": "no_text"},
+    }
+    rows = [[name, *(mean(column(file, k, **run)) for k in JHMDB)] for name, run in runs.items()]
+    return table(" | ".join(["model", *JHMDB.values()]), rows)
+
+
+def mttr_sentence() -> str:
+    """Show what makes the recipe `mttr_jhmdb_dev` ignore the sentence."""
+    runs = recorded("real_video/mttr_jhmdb_dev.csv")
+    rows = [[run["change"], *(float(run[key]) for key in [*JHMDB][-2:])] for run in runs]
+    return table("change | right person, same action | other action", rows, digits=2)
 
 
 def default() -> str:
