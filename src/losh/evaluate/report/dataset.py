@@ -71,6 +71,11 @@ class Case:
     tiles: list[tuple[dict[str, Any], str]]
     """(entry of a picture, its bytes as a data URI)."""
 
+    @property
+    def is_pair(self) -> bool:
+        """Whether it shows a pair of joined clips, whose pictures are wider."""
+        return any(tile.get("name") == "other" for tile, _ in self.tiles)
+
 
 @dataclass(frozen=True)
 class StepExamples:
