@@ -41,6 +41,10 @@ class StreamTargets:
     counted: list[bool]
     """For each expression: whether the short stream takes part in losses and matching."""
 
+    def skipped(self, device: torch.device) -> Tensor:
+        """Return the expressions that are not `counted`, bool [E]."""
+        return ~torch.tensor(self.counted).to(device, non_blocking=True)
+
 
 class Criterion:
     """Matching and losses of LoSh on a base pipeline.
@@ -122,7 +126,7 @@ class Criterion:
                 losses |= {(part, name + suffix): loss for (part, name), loss in of_layer.items()}
             cells = output.encoder
             if len(cells) > 1 and not all(asked.counted):
-                skipped = ~torch.tensor(asked.counted).to(output.long[-1].masks.device)
+                skipped = asked.skipped(output.long[-1].masks.device)
                 cells = [cells[0], tuple(_without_gradient(x, skipped) for x in cells[1])]
             encoder = self.objective.encoder_losses(cells, targets, output.video.strides)
             losses |= {("encoder", name): loss for name, loss in encoder.items()}
@@ -194,7 +198,7 @@ class Criterion:
         short = output.short[layer]
         short_masks = self.pipeline.refine(short, rows, queries, output.selected)
         if not all(asked.counted):
-            skipped = ~torch.tensor(asked.counted).to(rows.device, non_blocking=True)
+            skipped = asked.skipped(rows.device)
             short = short.each(lambda x: _without_gradient(x, skipped))
             short_masks = _without_gradient(short_masks, skipped[rows])
         of_short = run(
