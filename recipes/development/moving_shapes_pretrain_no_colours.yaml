@@ -13,4 +13,6 @@ datasets:
     ambiguous: 0.2
     misleading: 0.0
     training_actions: 0.6
+    recoloured: 0.0
     colour_words: false
+    motion_words: true

@@ -1,6 +1,8 @@
-"""Sentences without colour words."""
+"""Sentences without colour words, and objects that differ in colour alone."""
 
 import hashlib
+from dataclasses import replace
+from itertools import combinations
 
 from losh.core.params import MovingShapesParams
 from losh.data.moving_shapes.generate import mix_of
@@ -32,3 +34,16 @@ def test_without_colour_words_a_sentence_still_names_one_object():
     for scene, described in found:
         for one in described:
             assert [shape.instance for shape in referents(scene, one.meaning)] == [one.instance]
+
+
+def test_recoloured_objects_differ_in_colour_alone():
+    def share(found):
+        return sum(
+            any(
+                a.look != b.look and replace(a.look, colour=b.look.colour) == b.look
+                for a, b in combinations(scene.shapes, 2)
+            )
+            for scene, _ in found
+        ) / len(found)
+
+    assert share(scenes()) < 0.3 and share(scenes(recoloured=0.8)) > 0.7

@@ -44,8 +44,12 @@ class MovingShapesParams(Section):
     training_actions: Fraction = 0.0
     """Share of training clips in which the action alone identifies the object. Test clips lack this
     shortcut."""
+    recoloured: Fraction = 0.0
+    """Probability that an object looks like another one but for its colour."""
     colour_words: bool = True
     """Whether sentences name colours."""
+    motion_words: bool = True
+    """Whether sentences name motions."""
 
     @model_validator(mode="after")
     def shares_fit(self) -> MovingShapesParams:

@@ -43,7 +43,13 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
     In test clips objects may always share an action, and as many expressions are misleading as
     plain.
     """
-    mix = Mix(params.ambiguous, params.misleading, colour_words=params.colour_words)
+    mix = Mix(
+        params.ambiguous,
+        params.misleading,
+        colour_words=params.colour_words,
+        recoloured=params.recoloured,
+        motion_words=params.motion_words,
+    )
     if split == "test":
         return replace(mix, misleading=(1 - params.ambiguous) / 2)
     draw = np.random.default_rng((clip_seed(params.seed, split, index), 4)).random()

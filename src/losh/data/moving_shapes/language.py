@@ -41,6 +41,10 @@ class Mix:
     shortcut, since the motion alone then finds the object."""
     colour_words: bool = True
     """Whether expressions name colours."""
+    recoloured: float = 0.0
+    """Probability that an object looks like an earlier one but for its colour."""
+    motion_words: bool = True
+    """Whether expressions name motions."""
 
 
 USUAL = Mix()
@@ -88,7 +92,7 @@ def describe_scene(
     kinds[: 2 * twins] = ["ambiguous"] * 2 * twins
     while True:
         scene = sample_scene(
-            rng, seed, num_frames, height, width, twins, mix.distinct_motions, count
+            rng, seed, num_frames, height, width, twins, mix.distinct_motions, count, mix.recoloured
         )
         described = _describe(rng, scene, kinds, mix)
         # A scene whose twins nothing distinguishes is drawn again.
@@ -129,7 +133,7 @@ def _express(
         (kind, anchor)
         for kind in RELATIONS
         for anchor in scene.shapes
-        if has_relation(scene, shape, kind, anchor)
+        if has_relation(scene, shape, kind, anchor) and (mix.motion_words or kind != "past")
     ]
     for kind in (wish, "plain"):
         for _ in range(TRIES):
@@ -166,7 +170,7 @@ def _sample_meaning(
 ) -> Meaning | None:
     """Draw something to say of an object; it may be true of others too."""
     says_motion, says_place, says_relation = rng.random(3) < CHANCES[kind]
-    says_motion |= mix.distinct_motions
+    says_motion = mix.motion_words and (says_motion or mix.distinct_motions)
     if kind == "ambiguous" and not (says_motion or says_place or says_relation):
         return None
     noun = _sample_noun(rng, shape, 1.0 if mix.colour_words else 0.0, size=0.55, texture=0.55)
@@ -198,6 +202,7 @@ def _sample_relation(
     anchors = [s for k, s in true if k == kind]
     anchor = anchors[int(rng.integers(len(anchors)))]
     says_motion = kind != "past" and anchor.look != shape.look and rng.random() < 0.35
+    says_motion = says_motion and mix.motion_words
     noun = _sample_noun(rng, anchor, 0.8 if mix.colour_words else 0.0, size=0.35, texture=0.25)
     relation = Relation(kind, noun, anchor.motion.kind if says_motion else None)
     return relation if anchors_of(scene, relation) == [anchor] else None

@@ -119,6 +119,7 @@ def sample_scene(
     twins: bool = False,
     distinct_motions: bool = False,
     least: int = 3,
+    recoloured: float = 0.0,
 ) -> Scene:
     """Draw a scene; `seed` is kept for its textures.
 
@@ -126,6 +127,7 @@ def sample_scene(
         twins: two objects look exactly alike.
         distinct_motions: no two objects have the same kind of motion.
         least: how many objects the scene has at least, unless it becomes too crowded.
+        recoloured: probability that an object looks like an earlier one but for its colour.
     """
     annotated = _sample_annotated(rng, num_frames)
     attempts = 0
@@ -134,7 +136,7 @@ def sample_scene(
         # A scene that is too crowded is drawn again, after some attempts with fewer objects.
         count = max(least, int(rng.choice((3, 4, 5), p=(0.35, 0.45, 0.2))))
         count = max(2, count - attempts // 20)
-        looks = _sample_looks(rng, count, twins)
+        looks = _sample_looks(rng, count, twins, recoloured)
         kinds = _sample_kinds(rng, count, twins, distinct_motions)
         shapes = _sample_shapes(rng, looks, kinds, twins, annotated, num_frames, height, width)
         attempts += 1
@@ -191,11 +193,14 @@ def _sample_shapes(
     return shapes if all(part > 0.5 for part in visible) else None
 
 
-def _sample_looks(rng: np.random.Generator, count: int, twins: bool) -> list[Appearance]:
+def _sample_looks(
+    rng: np.random.Generator, count: int, twins: bool, recoloured: float = 0.0
+) -> list[Appearance]:
     """Draw the looks of a clip's objects.
 
-    All share two colours, so that colour alone seldom decides. Objects of one colour differ in at
-    least two words, so that the difference is easy to see. With `twins` the first two look alike.
+    All but the `recoloured` share two colours, so that colour alone seldom decides. Objects of one
+    colour differ in at least two words, so that the difference is easy to see. With `twins` the
+    first two look alike.
     """
 
     def sample(colour: str) -> Appearance:
@@ -211,7 +216,11 @@ def _sample_looks(rng: np.random.Generator, count: int, twins: bool) -> list[App
     if twins:
         looks.append(looks[0])
     while len(looks) < count:
-        drawn = sample(main if rng.random() < 0.8 else other)
+        if recoloured and rng.random() < recoloured:  # at 0, no draw: earlier clips stay the same
+            model = looks[int(rng.integers(len(looks)))]
+            drawn = replace(model, colour=str(rng.choice(tuple(COLOURS))))
+        else:
+            drawn = sample(main if rng.random() < 0.8 else other)
         if all(drawn.colour != look.colour or differences(drawn, look) >= 2 for look in looks):
             looks.append(drawn)
     return looks
