@@ -26,6 +26,7 @@ from losh.core.params import TrainParams
 from losh.core.runtime.distributed import Processes, read_later
 from losh.core.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
 from losh.core.runtime.machine import pick_precision, seconds
+from losh.core.runtime.precision import flushed_denormals
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
@@ -362,6 +363,7 @@ class Trainer:
                 )
             raise SystemExit(128 + number)
 
+    @flushed_denormals()
     def _step(self, loaded: list[Any]) -> tuple[list[str], Callable[[], list[float]], str]:
         """Do one optimiser step on this process's share.
 
