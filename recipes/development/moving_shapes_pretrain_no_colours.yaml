@@ -14,5 +14,5 @@ datasets:
     misleading: 0.0
     training_actions: 0.6
     recoloured: 0.0
-    colour_words: false
+    unnamed_colours: [red, green, blue, yellow, purple, orange]
     motion_words: true

@@ -14,5 +14,5 @@ datasets:
     misleading: 0.0
     training_actions: 0.9
     recoloured: 0.0
-    colour_words: true
+    unnamed_colours: []
     motion_words: false

@@ -45,7 +45,7 @@ _AS_BEFORE = {
     "model.cross_attention_start": "zero",
     "flow.neighbours": 1,
     "train.augmentation.pairs.same_action": 0.5,
-    "datasets.moving_shapes.colour_words": True,
+    "datasets.moving_shapes.unnamed_colours": [],
     "datasets.moving_shapes.motion_words": True,
 }
 """Values of newer keys with which a training is the one that was recorded without the key."""

@@ -46,8 +46,8 @@ class MovingShapesParams(Section):
     shortcut."""
     recoloured: Fraction = 0.0
     """Probability that an object looks like another one but for its colour."""
-    colour_words: bool = True
-    """Whether sentences name colours."""
+    unnamed_colours: list[Literal["red", "green", "blue", "yellow", "purple", "orange"]] = []
+    """Colours that no sentence names."""
     motion_words: bool = True
     """Whether sentences name motions."""
 

@@ -46,7 +46,7 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
     mix = Mix(
         params.ambiguous,
         params.misleading,
-        colour_words=params.colour_words,
+        unnamed_colours=tuple(params.unnamed_colours),
         recoloured=params.recoloured,
         motion_words=params.motion_words,
     )

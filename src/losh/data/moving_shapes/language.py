@@ -39,8 +39,8 @@ class Mix:
     distinct_motions: bool = False
     """Whether no two objects move alike, and every expression names its object's motion: a
     shortcut, since the motion alone then finds the object."""
-    colour_words: bool = True
-    """Whether expressions name colours."""
+    unnamed_colours: tuple[str, ...] = ()
+    """Colours that no expression names."""
     recoloured: float = 0.0
     """Probability that an object looks like an earlier one but for its colour."""
     motion_words: bool = True
@@ -173,7 +173,7 @@ def _sample_meaning(
     says_motion = mix.motion_words and (says_motion or mix.distinct_motions)
     if kind == "ambiguous" and not (says_motion or says_place or says_relation):
         return None
-    noun = _sample_noun(rng, shape, 1.0 if mix.colour_words else 0.0, size=0.55, texture=0.55)
+    noun = _sample_noun(rng, shape, mix, colour=1.0, size=0.55, texture=0.55)
     relation = _sample_relation(rng, scene, shape, true, mix) if says_relation else None
     motion = None
     if relation is not None and relation.anchor_motion:
@@ -203,17 +203,17 @@ def _sample_relation(
     anchor = anchors[int(rng.integers(len(anchors)))]
     says_motion = kind != "past" and anchor.look != shape.look and rng.random() < 0.35
     says_motion = says_motion and mix.motion_words
-    noun = _sample_noun(rng, anchor, 0.8 if mix.colour_words else 0.0, size=0.35, texture=0.25)
+    noun = _sample_noun(rng, anchor, mix, colour=0.8, size=0.35, texture=0.25)
     relation = Relation(kind, noun, anchor.motion.kind if says_motion else None)
     return relation if anchors_of(scene, relation) == [anchor] else None
 
 
 def _sample_noun(
-    rng: np.random.Generator, shape: Shape, colour: float, size: float, texture: float
+    rng: np.random.Generator, shape: Shape, mix: Mix, colour: float, size: float, texture: float
 ) -> Noun:
     """Name an object by its shape and, with the given chances, by more."""
-    says = rng.random(3) < (colour, size, texture)
     look = shape.look
+    says = rng.random(3) < (0.0 if look.colour in mix.unnamed_colours else colour, size, texture)
     words = zip((look.colour, look.size, look.texture), says, strict=True)
     return Noun(look.shape, *(word if said else None for word, said in words))
 
