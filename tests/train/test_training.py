@@ -17,7 +17,7 @@ from losh.networks.losh.checkpoint import build_model, load_model
 from losh.train.criterion import Criterion
 from losh.train.curves import draw_curves, write_curves
 from losh.train.inputs import validation_videos
-from losh.train.trainer import make_optimizer, rate_factor
+from losh.train.trainer import make_optimizer, rate_factor, update_weights
 from losh.train.training import train
 
 
@@ -44,6 +44,20 @@ def test_it_writes_weights_curves_and_a_summary(tiny_data: Path, tmp_path: Path)
         assert [line.split()[0] for line in lines[1:]] == ["1", "2", "3"]
     assert (tmp_path / "metrics" / "train" / "curves.png").stat().st_size > 10_000
     assert weights(tmp_path, "model").keys() == weights(tmp_path).keys()
+
+
+def test_denormals_are_flushed_in_a_step_and_nowhere_else(tiny_data: Path, tmp_path, monkeypatch):
+    def is_flushed():
+        return bool(torch.tensor(1e-30) * 1e-10 == 0)
+
+    def watched(*arguments):
+        seen.append(is_flushed())
+        return update_weights(*arguments)
+
+    seen = []
+    monkeypatch.setattr("losh.train.trainer.update_weights", watched)
+    run(tmp_path, tiny_data, train__epochs=1)
+    assert seen and all(seen) and not is_flushed()
 
 
 def test_curves_are_written_in_a_repository_without_a_commit(tmp_path: Path, monkeypatch):

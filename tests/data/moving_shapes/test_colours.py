@@ -1,8 +1,10 @@
-"""Sentences without colour words, and objects that differ in colour alone."""
+"""Sentences that leave out colours or motions, and objects that differ in colour alone."""
 
 import hashlib
 from dataclasses import replace
 from itertools import combinations
+
+import pytest
 
 from losh.core.params import MovingShapesParams
 from losh.data.moving_shapes.generate import mix_of
@@ -11,6 +13,7 @@ from losh.data.moving_shapes.scene import COLOURS
 from losh.data.moving_shapes.truth import referents
 
 SIZES = {"train_videos": 1, "test_videos": 1, "num_frames": 16, "height": 96, "width": 128}
+MOTION_VERBS = {"moving", "going", "circling", "bouncing", "jumping", "still", "past"}
 
 
 def scenes(**changes):
@@ -28,9 +31,18 @@ def test_earlier_parameters_give_the_sentences_of_earlier_releases():
     assert digest[:12] == "b242b7a96ffb"
 
 
-def test_without_colour_words_a_sentence_still_names_one_object():
-    found = scenes(colour_words=False)
-    assert all(COLOURS.keys().isdisjoint(text.split()) for text in texts(found))
+@pytest.mark.parametrize(
+    ("changes", "left_out"),
+    [
+        ({"unnamed_colours": [*COLOURS]}, {*COLOURS}),
+        ({"unnamed_colours": ["red", "green", "blue"]}, {"red", "green", "blue"}),
+        ({"motion_words": False, "training_actions": 1.0}, MOTION_VERBS),
+    ],
+)
+def test_without_some_words_a_sentence_still_names_one_object(changes, left_out):
+    found = scenes(**changes)
+    said = set(" ".join(texts(found)).split())
+    assert not said & left_out and {*COLOURS, "moving"} - left_out <= said
     for scene, described in found:
         for one in described:
             assert [shape.instance for shape in referents(scene, one.meaning)] == [one.instance]

@@ -21,6 +21,8 @@ from evaluate.report.made_by_hand import (
 )
 
 from losh.core.params import load_params
+from losh.evaluate.report.dataset import Case, Workspace
+from losh.evaluate.report.page import write_report
 from losh.evaluate.report.scores import numbers
 
 LOADS = {"src", "href", "xlink:href", "srcset", "poster", "data", "action", "background"}
@@ -123,3 +125,15 @@ def test_the_first_screen_has_each_text_with_its_mask_and_the_oracle_stands_apar
     assert {NASTY, "a <b>man</b>"} <= {*Page(header).text} and "mean IoU of 0.31" in header
     baselines, _, bounds = rest.partition("Upper bound for one frame")
     assert "0.9300" in bounds and "0.9300" not in baselines and ">step</text>" in rest
+
+
+def test_two_runs_stand_side_by_side_and_only_a_pair_gets_wide_pictures(tmp_path):
+    params, out = make_root(tmp_path, SCORES), tmp_path / "page.html"
+    about = {"name": "v/0/00001", "text": "a man"}
+    tiles = [{"label": "truth"}], [{"name": "other", "label": "the other sentence"}]
+    cases = [Case(about, [(tile, "data:,") for tile in some]) for some in tiles]
+    write_report(params, out, Workspace(tmp_path), side_by_side={"moving_shapes": cases})
+    assert re.findall(r'class="(strip both.*?)"', out.read_text()) == [
+        "strip both",
+        "strip both pair",
+    ]

@@ -18,6 +18,7 @@ FLOW_CHECKPOINTS = {
 }
 """RAFT's network -> the names of its checkpoints: ours and ptlflow's."""
 Clips = Annotated[int, Field(ge=1, le=1_000_000)]
+_Colour = Literal["red", "green", "blue", "yellow", "purple", "orange"]
 
 
 class MovingShapesParams(Section):
@@ -46,7 +47,7 @@ class MovingShapesParams(Section):
     shortcut."""
     recoloured: Fraction = 0.0
     """Probability that an object looks like another one but for its colour."""
-    unnamed_colours: list[Literal["red", "green", "blue", "yellow", "purple", "orange"]] = []
+    unnamed_colours: list[_Colour] = Field(default=[])
     """Colours that no sentence names."""
     motion_words: bool = True
     """Whether sentences name motions."""
