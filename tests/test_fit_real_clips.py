@@ -72,7 +72,7 @@ def test_the_defaults_long_stream_learns_to_read_the_short_one(script, tmp_path,
     check = importlib.import_module("check_cross_attention")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("LOSH_WORKERS", "0")
-    clips = script.runs.recipe_params(check.SHIPPED_RECIPE).datasets[check.NAME].model_dump()
+    clips = script.runs.recipe_params(check.RECIPE).datasets[check.NAME].model_dump()
     clips |= {"train_videos": 24, "test_videos": 20}
     found = check._check({"base": "sgmg"}, check.STEPS, {"datasets": {check.NAME: clips}})
     print(found)

@@ -18,7 +18,6 @@ from typing import Any
 import pandas as pd
 import small_runs as runs
 
-from losh.commands.recipe import SHIPPED_RECIPE
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
@@ -29,6 +28,8 @@ from losh.errors import friendly
 from losh.networks.losh.losh import LoSh
 from losh.train.clip_training import validate
 
+RECIPE = "moving_shapes_shortcut"
+"""Its start, `embedded`, has read every word of the short texts."""
 NAME, BLANK = "moving_shapes", "the object"
 STEPS, BASE_STEPS, SCORED = 120, 900, 100
 BRIEF = {
@@ -43,11 +44,11 @@ BRIEF = {
 
 def _train_base(base: str) -> Path:
     """Train a base alone on long and short texts of other clips, without the shortcut."""
-    clips = runs.recipe_params(SHIPPED_RECIPE).datasets[NAME].model_dump()
+    clips = runs.recipe_params(RECIPE).datasets[NAME].model_dump()
     clips |= {"seed": 100, "train_videos": 240, "test_videos": 1, "training_actions": 0.0}
     options = {"datasets": ["others"], "start_from": None, "steps_per_epoch": BASE_STEPS}
     changes = {"datasets": {"others": clips}, "model": {"base": base}, "train": BRIEF | options}
-    params = runs.recipe_params(SHIPPED_RECIPE, changes, runs.BASE_ALONE)
+    params = runs.recipe_params(RECIPE, changes, runs.BASE_ALONE)
     table = runs.prepare_dataset(params, "others")
     short = table[table["alike"].isna()]
     short = short.assign(text=short["short_text"], expression_id=short["expression_id"] + "s")
@@ -66,7 +67,7 @@ def _check(model: dict[str, Any], steps: int, *changes: dict[str, Any]) -> dict[
     options = {"start_from": start, "steps_per_epoch": steps}
     options |= {"schedule": "milestones", "milestones": []}
     changes = ({"model": model, "train": BRIEF | options}, *changes)
-    params = runs.recipe_params(SHIPPED_RECIPE, *changes)
+    params = runs.recipe_params(RECIPE, *changes)
     table = runs.prepare_dataset(params, NAME)
     store, texts = FrameStore(runs.DATA / "frames" / NAME), runs.texts_file(NAME)
     real = [s for s in build_samples(store, read_expressions(texts), False)[0] if not s.alike]
@@ -74,7 +75,7 @@ def _check(model: dict[str, Any], steps: int, *changes: dict[str, Any]) -> dict[
     blank = [replace(one, long=BLANK) for one in real]
     table[table["alike"].isna()].assign(text=BLANK).to_csv(texts, index=False)
     trained = runs.train_model(params, f"{model['base']}_losh")
-    base = runs.model_before_training(runs.recipe_params(SHIPPED_RECIPE, *changes, runs.BASE_ALONE))
+    base = runs.model_before_training(runs.recipe_params(RECIPE, *changes, runs.BASE_ALONE))
     return {
         "steps": steps,
         "samples": len(real),

@@ -18,7 +18,7 @@ from losh.data.moving_shapes.generate import clip_seed
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
 from losh.train.inputs import start_file, start_from
 
-NO_COLOURS = Start("embedded_no_colours").file
+START = Start("embedded_three_colours").file
 LONG = "`losh recipe moving_shapes`"
 
 
@@ -45,18 +45,18 @@ def test_it_is_the_base_alone_of_a_recipe_that_shares_no_clip_with_the_default(s
     assert not seeds(recipe, "train") & (seeds(default(), "train") | seeds(default(), "test"))
 
 
-def test_the_start_without_colours_is_another_file_than_that_of_earlier_releases():
-    notes, state = started(check_params(parse_yaml(recipe_text("moving_shapes_colours"))))
-    assert "pretrain_no_colours" in notes and NO_COLOURS != EMBEDDED_START
-    assert all(torch.equal(state[name], x) for name, x in load_file(NO_COLOURS).items())
+def test_the_default_of_earlier_releases_keeps_its_start():
+    notes, state = started(check_params(parse_yaml(recipe_text("moving_shapes_shortcut"))))
+    assert "moving_shapes_pretrain)" in notes and START != EMBEDDED_START
+    assert all(torch.equal(state[name], x) for name, x in load_file(EMBEDDED_START).items())
     assert sha256_of(EMBEDDED_START).startswith("4455f885f18e")
 
 
 def test_the_default_takes_all_its_weights_says_so_and_adds_all_of_losh():
     params = default()
     notes, state = started(params)
-    assert all(torch.equal(state[name], x) for name, x in load_file(EMBEDDED_START).items())
-    assert "moving_shapes_pretrain" in notes and "cross_blocks" in notes and LONG not in notes
+    assert all(torch.equal(state[name], x) for name, x in load_file(START).items())
+    assert "pretrain_three_colours" in notes and "cross_blocks" in notes and LONG not in notes
     assert params.model.short_stream and params.train.losses.intersection and params.flow_datasets
 
 
@@ -80,7 +80,7 @@ def test_another_network_trains_without_it_and_a_note_names_the_long_recipe(key,
 
 def test_every_row_of_the_ablation_starts_from_it_and_a_note_names_the_long_recipe(capsys):
     for values in plan(default(), [1], []).values():
-        assert start_file(default(**values)) == EMBEDDED_START
+        assert start_file(default(**values)) == START
     assert LONG in capsys.readouterr().err
 
 

@@ -13,7 +13,7 @@ EMBEDDED_START = PACKAGE / "train" / "embedded_start.safetensors"
 """SgMg alone, as the recipe moving_shapes_pretrain trains it."""
 EMBEDDED_RECIPES = {
     "embedded": "moving_shapes_pretrain",
-    "embedded_no_colours": "moving_shapes_pretrain_no_colours",
+    "embedded_three_colours": "moving_shapes_pretrain_three_colours",
 }
 """The starts in the package, each with the recipe that trains it. A name's weights never change."""
 

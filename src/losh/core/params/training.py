@@ -177,9 +177,9 @@ class TrainParams(Section):
 
     start_from: str | None = None
     """Initial weights, or what to score. A model file or checkpoint; embedded or
-    embedded_no_colours: our small SgMg, if the model has its sizes; null: none. A zero-shot name
-    (losh_sam2, grounded_sam2, sam3, clipseg) skips training, and so do another method's masks.
-    Published: a pretraining (ReferFormer, SgMg)"""
+    embedded_three_colours: our small SgMg, if the model has its sizes; null: none. A zero-shot
+    name (losh_sam2, grounded_sam2, sam3, clipseg) skips training, and so do another method's
+    masks. Published: a pretraining (ReferFormer, SgMg)"""
     start_without: list[str] = Field(default=[])
     """Layers that take no weights from start_from. Give prefixes of their names. Published:
     [base.class_heads] (ReferFormer, SgMg)"""
