@@ -59,3 +59,15 @@ def test_recoloured_objects_differ_in_colour_alone():
         ) / len(found)
 
     assert share(scenes()) < 0.3 and share(scenes(recoloured=0.8)) > 0.7
+
+
+@pytest.mark.parametrize("colours", [["red", "blue"], [*COLOURS]])
+def test_objects_have_the_listed_colours(colours):
+    found = scenes(colours=colours, recoloured=0.9)
+    assert {shape.look.colour for scene, _ in found for shape in scene.shapes} == {*colours}
+
+
+@pytest.mark.parametrize("colours", [[], ["red"], ["red", "red"]])
+def test_fewer_than_two_colours_are_refused(colours):
+    with pytest.raises(ValueError, match="two different colours"):
+        scenes(colours=colours)

@@ -45,12 +45,20 @@ class MovingShapesParams(Section):
     training_actions: Fraction = 0.0
     """Share of training clips in which the action alone identifies the object. Test clips lack this
     shortcut."""
-    recoloured: Fraction = 0.0
+    recoloured: float = Field(default=0.0, ge=0, le=0.9)
     """Probability that an object looks like another one but for its colour."""
+    colours: list[_Colour] | None = None
+    """Colours that objects may have; null: all six."""
     unnamed_colours: list[_Colour] = Field(default=[])
     """Colours that no sentence names."""
     motion_words: bool = True
     """Whether sentences name motions."""
+
+    @model_validator(mode="after")
+    def colours_differ(self) -> MovingShapesParams:
+        if self.colours is not None and not 2 <= len(self.colours) == len(set(self.colours)):
+            raise ValueError("a clip needs two different colours. List two or more, each once")
+        return self
 
     @model_validator(mode="after")
     def shares_fit(self) -> MovingShapesParams:

@@ -17,6 +17,7 @@ from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.moving_shapes.language import Described, Mix
 from losh.data.moving_shapes.render import render_clip
+from losh.data.moving_shapes.scene import COLOURS
 from losh.data.moving_shapes.truth import truth_as_json
 
 SPLITS = ("train", "test")  # in the order of A2D's subset numbers
@@ -46,6 +47,7 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
     mix = Mix(
         params.ambiguous,
         params.misleading,
+        colours=tuple(params.colours or COLOURS),
         unnamed_colours=tuple(params.unnamed_colours),
         recoloured=params.recoloured,
         motion_words=params.motion_words,

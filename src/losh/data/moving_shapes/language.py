@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from losh.data.moving_shapes.scene import DIRECTIONS, Scene, Shape, sample_scene
+from losh.data.moving_shapes.scene import COLOURS, DIRECTIONS, Scene, Shape, sample_scene
 from losh.data.moving_shapes.truth import (
     PLACES,
     RELATIONS,
@@ -39,6 +39,8 @@ class Mix:
     distinct_motions: bool = False
     """Whether no two objects move alike, and every expression names its object's motion: a
     shortcut, since the motion alone then finds the object."""
+    colours: tuple[str, ...] = tuple(COLOURS)
+    """Colours that objects may have."""
     unnamed_colours: tuple[str, ...] = ()
     """Colours that no expression names."""
     recoloured: float = 0.0
@@ -92,7 +94,16 @@ def describe_scene(
     kinds[: 2 * twins] = ["ambiguous"] * 2 * twins
     while True:
         scene = sample_scene(
-            rng, seed, num_frames, height, width, twins, mix.distinct_motions, count, mix.recoloured
+            rng,
+            seed,
+            num_frames,
+            height,
+            width,
+            twins,
+            mix.distinct_motions,
+            count,
+            mix.recoloured,
+            mix.colours,
         )
         described = _describe(rng, scene, kinds, mix)
         # A scene whose twins nothing distinguishes is drawn again.

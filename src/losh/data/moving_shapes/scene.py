@@ -120,6 +120,7 @@ def sample_scene(
     distinct_motions: bool = False,
     least: int = 3,
     recoloured: float = 0.0,
+    colours: tuple[str, ...] = tuple(COLOURS),
 ) -> Scene:
     """Draw a scene; `seed` is kept for its textures.
 
@@ -128,6 +129,7 @@ def sample_scene(
         distinct_motions: no two objects have the same kind of motion.
         least: how many objects the scene has at least, unless it becomes too crowded.
         recoloured: probability that an object looks like an earlier one but for its colour.
+        colours: those that objects may have; at least two.
     """
     annotated = _sample_annotated(rng, num_frames)
     attempts = 0
@@ -136,7 +138,7 @@ def sample_scene(
         # A scene that is too crowded is drawn again, after some attempts with fewer objects.
         count = max(least, int(rng.choice((3, 4, 5), p=(0.35, 0.45, 0.2))))
         count = max(2, count - attempts // 20)
-        looks = _sample_looks(rng, count, twins, recoloured)
+        looks = _sample_looks(rng, count, twins, recoloured, colours)
         kinds = _sample_kinds(rng, count, twins, distinct_motions)
         shapes = _sample_shapes(rng, looks, kinds, twins, annotated, num_frames, height, width)
         attempts += 1
@@ -194,7 +196,7 @@ def _sample_shapes(
 
 
 def _sample_looks(
-    rng: np.random.Generator, count: int, twins: bool, recoloured: float = 0.0
+    rng: np.random.Generator, count: int, twins: bool, recoloured: float, colours: tuple[str, ...]
 ) -> list[Appearance]:
     """Draw the looks of a clip's objects.
 
@@ -211,14 +213,14 @@ def _sample_looks(
     def differences(a: Appearance, b: Appearance) -> int:
         return sum(x != y for x, y in zip(astuple(a), astuple(b), strict=True))
 
-    main, other = (str(c) for c in rng.choice(tuple(COLOURS), size=2, replace=False))
+    main, other = (str(c) for c in rng.choice(colours, size=2, replace=False))
     looks = [sample(main)]
     if twins:
         looks.append(looks[0])
     while len(looks) < count:
         if recoloured and rng.random() < recoloured:  # at 0, no draw: earlier clips stay the same
             model = looks[int(rng.integers(len(looks)))]
-            drawn = replace(model, colour=str(rng.choice(tuple(COLOURS))))
+            drawn = replace(model, colour=str(rng.choice(colours)))
         else:
             drawn = sample(main if rng.random() < 0.8 else other)
         if all(drawn.colour != look.colour or differences(drawn, look) >= 2 for look in looks):
