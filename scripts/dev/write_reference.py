@@ -245,14 +245,13 @@ def default() -> str:
         "without the consistency loss": ("-consistency", ""),
         "the base with the short stream": ("short", ""),
         "the base alone": ("base", ""),
-        "the base at twice the rates": ("base", rates(0.001, 0.0012)),
-        "the base at half the rates": ("base", rates(0.00025, 0.0003)),
-        "the base at a fifth of the rates": ("base", rates(0.0001, 0.00012)),
+        "the base at a rate of 1.5e-4": ("base", rates(1.5e-4, 1.5e-4)),
+        "the base at a rate of 5e-5": ("base", rates(5e-5, 5e-5)),
     }
     rows = []
     for name, (row, changes) in runs.items():
         scores = column("ablation.csv", "mean_iou", row=row, changes=changes)
-        rows.append([name, *scores, mean(scores)] if scores[1:] else [name, *scores, "", "", ""])
+        rows.append([name, *scores, mean(scores)])
     return table("mean IoU | seed 0 | seed 1 | seed 2 | mean", rows)
 
 

@@ -17,6 +17,7 @@ from losh.core.runtime.files import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
 from losh.train.inputs import start_file, start_from
+from losh.train.unread import as_stored
 
 START = Start("embedded_three_colours").file
 LONG = "`losh recipe moving_shapes`"
@@ -40,7 +41,8 @@ def seeds(params, split):
 def test_it_is_the_base_alone_of_a_recipe_that_shares_no_clip_with_the_default(start, name):
     recipe = check_params(parse_yaml(recipe_text(name)))
     model, pipeline = sections_of(read_model_file(Start(start).file, weights=False)[0])
-    assert (model, pipeline) == (recipe.model, recipe.pipeline)
+    stored = recipe if start == "embedded" else as_stored(recipe)  # unread keys stayed before 0.9.0
+    assert (model, pipeline) == (stored.model, stored.pipeline)
     assert not (model.short_stream or recipe.train.losses.consistency or recipe.train.start_from)
     assert not seeds(recipe, "train") & (seeds(default(), "train") | seeds(default(), "test"))
 
