@@ -120,7 +120,7 @@ def another(section, name):
         word for part in (field.annotation, *get_args(field.annotation)) for word in get_args(part)
     ]
     word = {"base": "mttr", "chooser": "embedded"}.get(name, "other")
-    containers = [], [1], [96], {"other": "name"}, {"other": 0.5}
+    containers = [], [1], [96], ["red"], {"other": "name"}, {"other": 0.5}
     for new in (word, *listed, True, False, 0.25, 0.5, 2, 3, 96, 128, *containers):
         try:
             if new != old and TypeAdapter(kind).validate_python(new, strict=True) == new:
