@@ -154,8 +154,9 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
     losh, base = (column("ablation.csv", "mean_iou", row=r, changes="") for r in ("all", "base"))
     assert f"gains {mean(losh) - mean(base):.2f} mean IoU" in text
-    best_base = max(column("ablation.csv", "mean_iou", row="base", seed="0"))
-    assert f"only {losh[0] - best_base:.2f} behind" in text
+    rates = {run["changes"] for run in csv.DictReader(recorded("ablation.csv").splitlines())}
+    best = max(mean(column("ablation.csv", "mean_iou", row="base", changes=r)) for r in rates)
+    assert f"and {mean(losh) - best:.2f} over the base at its best" in text
     for row, name in {"all": "**LoSh**", "base": "the base alone"}.items():
         keys = "mean_iou", "right_same_action", "right_other_action"
         means = (mean(column("real_video/losh_jhmdb_sgmg.csv", key, row=row)) for key in keys)
