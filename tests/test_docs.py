@@ -142,7 +142,7 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         return (ROOT / "metrics" / name).read_text("utf-8")
 
     text = " ".join(README.read_text("utf-8").split())
-    runs = csv.DictReader(recorded("ablation.csv").splitlines())
+    runs = list(csv.DictReader(recorded("ablation.csv").splitlines()))
     rows = {run["row"]: run for run in runs if run["seed"] == "0" and not run["changes"]}
     for key in ("map_all_queries", "mean_iou", "overall_iou"):
         assert f".{key} {rows['all'][key]} {rows['base'][key]} " in text
@@ -154,7 +154,7 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
     losh, base = (column("ablation.csv", "mean_iou", row=r, changes="") for r in ("all", "base"))
     assert f"gains {mean(losh) - mean(base):.2f} mean IoU" in text
-    rates = {run["changes"] for run in csv.DictReader(recorded("ablation.csv").splitlines())}
+    rates = {run["changes"] for run in runs}
     best = max(mean(column("ablation.csv", "mean_iou", row="base", changes=r)) for r in rates)
     assert f"and {mean(losh) - best:.2f} over the base at its best" in text
     for row, name in {"all": "**LoSh**", "base": "the base alone"}.items():
