@@ -8,10 +8,12 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
 P = ParamSpec("P")
 R = TypeVar("R")
+Settings = dict[str, Any]
+"""Values of params.yaml by their dotted keys."""
 OUT_OF_MEMORY = re.compile(
     "can(no|')t allocate memory|out of memory|insufficient memory|bad_alloc|can't start new thread"
     "|failed to map segment|_ALLOC(ATION)?_FAILED|failed to CUDA (host )?[cm]?alloc",
@@ -36,11 +38,15 @@ class UserError(Exception):
     """Something the user can put right: which file or key, what was expected, and what to do.
 
     Shown as one line without a traceback; the process exits with 1.
+
+    Args:
+        fixes: settings of params.yaml that would each remove this fault, the best first. The stage
+            check tries them, and prints those that work.
     """
 
-    def __init__(self, what: str, advice: str = "") -> None:
+    def __init__(self, what: str, advice: str = "", *fixes: Settings) -> None:
         super().__init__(f"{what.rstrip('.')}. {advice}".strip() if advice else what)
-        self.what = what
+        self.what, self.fixes = what, fixes
 
 
 def first_line(error: BaseException) -> str:

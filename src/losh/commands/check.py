@@ -21,6 +21,7 @@ from losh.commands.models import (
     is_path,
     loaded_models,
     require_fitting_start,
+    require_scored_window,
     trained_chooser,
     warned,
     zero_shot_models,
@@ -96,6 +97,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         require(file, out.parent / "model")
     _check_scoring(params)
     import_released(params)
+    require_scored_window(params)
     check_features(params)
     fetch_from_libraries(params)
     models = fetch_models(params)

@@ -18,7 +18,14 @@ from losh.core.runtime.dvc_files import STAGES
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
-from losh.networks.losh.header import CHOOSES_FOR, TOKENIZER, config_in, is_zero_shot_file
+from losh.networks.losh.header import (
+    CHOOSES_FOR,
+    FALLBACK,
+    TOKENIZER,
+    config_in,
+    is_zero_shot_file,
+    require_window,
+)
 from losh.train.features.plan import SCENE_NETWORKS
 
 
@@ -124,6 +131,17 @@ def require_fitting_start(params: Params) -> None:
     from losh.train.start_weights import check_start  # imports the networks
 
     check_start(params)
+
+
+def require_scored_window(params: Params) -> None:
+    """Refuse, by a UserError, a `frames.window` at which evaluate would not score a given model."""
+    config = scored_files(params).get("train.start_from", {})
+    if config.get("window") in (None, params.frames.window) or {CHOOSES_FOR, FALLBACK} & {*config}:
+        return
+    from losh.commands.sizes import has_windows  # imports OpenCV
+
+    if any(has_windows(name, params) for name in params.datasets):
+        require_window(config, params.frames.window)
 
 
 def _config_of(path: Path) -> dict[str, Any]:

@@ -117,6 +117,16 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
     return DatasetSizes(survey.unpacked, frames, flow, features, videos, in_train)
 
 
+def has_windows(name: str, params: Params) -> bool:
+    """Whether a dataset's samples are windows around single annotated frames, as A2D's are."""
+    if (kind := params.datasets[name].kind) != "folder":
+        return reader_class(kind).protocol == "a2d"
+    with suppress(*UNREADABLE):  # download says what is wrong
+        survey = _survey(name, params)
+        return bool(survey.videos) and survey.protocol == "a2d"
+    return False
+
+
 def _at_most(count: int, videos: list[_Typical]) -> list[_Typical]:
     """Let the videos stand for at most so many of training, and so many others."""
     of = {kind: sum(v.count for v in videos if v.is_train == kind) for kind in (True, False)}

@@ -143,7 +143,7 @@ def _score_network(data: EvaluationSetup, request: _Request) -> _Scored:
     with tf32_products(data.params.tf32):
         result = protocol.evaluate(setup, expressions, request.name)
         if data.params.untrained and request.start and is_fine_tuned:
-            make = partial(_segmenter, data, request, request.start)
+            make = partial(_start_segmenter, data, request, request.start)
             identity = content_digest(request.start), request.zero_shot.model_dump()
             before = score_untrained(setup, protocol, expressions, make, identity, request.scratch)
             before.add_to(result)
@@ -211,6 +211,14 @@ def _segmenter(data: EvaluationSetup, request: _Request, file: Path) -> Segmente
         **data.params.model_dump(include={option.name for option in fields(Options)}),
     )
     return make_segmenter(file, data.processes.device, options)
+
+
+def _start_segmenter(data: EvaluationSetup, request: _Request, file: Path) -> Segmenter:
+    """Load the weights before training, for the windows that the training gave them."""
+    segmenter = _segmenter(data, request, file)
+    if segmenter.network:
+        segmenter.network.config["window"] = request.config["window"]
+    return segmenter
 
 
 def _expressions(data: EvaluationSetup, request: _Request) -> pd.DataFrame:

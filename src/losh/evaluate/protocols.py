@@ -8,10 +8,10 @@ from typing import Any
 import pandas as pd
 
 from losh.data.clips.samples import build_samples
-from losh.errors import UserError
 from losh.evaluate.annotated_frames import evaluate_samples
 from losh.evaluate.setup import EvaluationSetup, Result
 from losh.evaluate.videos import evaluate_davis, evaluate_own_videos, evaluate_youtube_vos
+from losh.networks.losh.header import require_window
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,13 +52,8 @@ class AnnotatedFrames(Protocol):
 
     def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol. Windows of another length than the network's are refused."""
-        index, network = setup.store.index, setup.segmenter.network
-        if self.windows and network and network.config["window"] != index["window"]:
-            raise UserError(
-                f"{index['name']} is extracted for windows of {index['window']} frames, but the "
-                f"model was trained with {network.config['window']}",
-                "Set frames.window to the model's",
-            )
+        if self.windows and (network := setup.segmenter.network):
+            require_window(network.config, setup.store.index["window"])
         samples, left_out = build_samples(setup.store, expressions, train=False)
         reasons = (f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
         _say(setup, f"{title}: {len(samples)} samples{''.join(reasons)}")

@@ -7,6 +7,8 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
+from losh.errors import UserError
+
 METADATA = "losh"
 CHOOSES_FOR = "chooses_for"
 """Only a chooser's file has this key: it names the model whose candidates the chooser reads."""
@@ -41,3 +43,19 @@ def is_zero_shot_file(path: Path) -> bool:
         config = config_in(file)
         return bool(zero_shot_name(config)) or FALLBACK in config
     return False
+
+
+def require_window(config: dict[str, Any], window: int) -> None:
+    """Refuse, by a UserError, to score a model file on windows of another length than its own."""
+    own = config["window"]
+    if own == window:
+        return
+    what, advice = f"the model was trained with {own}", f"Set frames.window to {own}"
+    if "imported" in config:
+        how = "" if config["imported"].get("window") else ", which was only assumed"
+        what = f"the checkpoint was imported with {own}{how}"
+        advice += (
+            f", or, if it was trained with {window}, import it again by "
+            f"`losh import-checkpoint --window {window}`"
+        )
+    raise UserError(f"frames.window is {window}, but {what}", advice, {"frames.window": own})
