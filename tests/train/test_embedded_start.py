@@ -15,9 +15,9 @@ from losh.core.params import EMBEDDED_START, check_params, parse_yaml
 from losh.core.params.start import EMBEDDED_RECIPES, Start
 from losh.core.runtime.files import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
+from losh.legacy.unread import as_stored
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
 from losh.train.inputs import start_file, start_from
-from losh.train.unread import as_stored
 
 START = Start("embedded_three_colours").file
 LONG = "`losh recipe moving_shapes`"

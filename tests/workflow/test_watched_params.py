@@ -52,10 +52,7 @@ NOT_OF_ITEMS = {
     "compute_flow": ["flow.on_error", "flow.batch_size", "flow.neighbours"],  # it adds pairs
     "compute_features": ["model.text_encoder"],  # the chooser's word vectors are not kept
     "find_candidates": [],
-    "train": [
-        *("train.on_error", "train.checkpoint_blocks", "train.keep_every"),
-        *("sgmg.epochs", "light.epochs", "objects.epochs"),  # a model file stores null
-    ],
+    "train": ["train.on_error", "train.checkpoint_blocks"],
 }
 """The stages with a cache in scratch/ -> the keys that change no finished item."""
 

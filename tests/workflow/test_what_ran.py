@@ -107,21 +107,11 @@ def test_after_a_pull_a_comment_repeats_nothing_and_more_epochs_say_why(root, co
     assert "not the optimiser's state" in dvc(other, "repro", "-s", "train")
 
 
-def test_an_unread_key_repeats_no_stage_and_a_clean_run_gives_the_same_bytes(root):
-    def edit(**changes):
-        values = changed(yaml.safe_load((root / "params.yaml").read_text()), **changes)
-        (root / "params.yaml").write_text(yaml.safe_dump(values))
-
-    dvc(root, "repro", "evaluate")
-    unread = {"zero_shot__threshold": 0.4, "evaluate__candidates": "long"}
-    edit(**unread, train__fallback_clips=3)
-    assert not {"train", "evaluate"} & {*stages_in(dvc(root, "repro", "evaluate"))}
-    taken = (root / "dvc.lock").read_text()
-    assert "threshold: 0.4" in taken
-    dvc(root, "repro", "-f", "-s", "evaluate")
-    assert (root / "dvc.lock").read_text() == taken
-    edit(zero_shot__threshold=0.5, evaluate__threshold=0.6)
-    assert "evaluate" in stages_in(dvc(root, "repro", "evaluate"))
+def test_a_key_without_effect_is_noted_and_trains_the_same_model_again(root, committed):
+    values = changed(yaml.safe_load((root / "params.yaml").read_text()), train__fallback_clips=3)
+    (root / "params.yaml").write_text(yaml.safe_dump(values))
+    said = dvc(root, "repro", "train")
+    assert "train.fallback_clips" in said and "\nepoch 1" in said and model(root) == committed[1]
 
 
 @pytest.mark.parametrize("options", [[], ["--temp"]])

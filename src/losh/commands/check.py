@@ -7,7 +7,7 @@ import os
 import shutil
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -29,13 +29,13 @@ from losh.commands.models import (
 from losh.commands.run_cache import enter_equal_runs
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
-from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode
+from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode, library_versions
 from losh.core.runtime.cache_users import note_checkout, note_experiment, require_writable_cache
-from losh.core.runtime.dvc_files import project_params
 from losh.core.runtime.files import (
     content_digest,
     fingerprint,
     project_folder,
+    read_json,
     resolve_in_repo,
     write_json,
 )
@@ -45,7 +45,6 @@ from losh.core.runtime.machine import check_device, check_numbers, opencv_proble
 from losh.core.runtime.stage import NAMED_FILES, OUTPUTS, TRIAL, missing_params, prune
 from losh.core.runtime.tagger import tagger_digest
 from losh.errors import DISKS, UserError
-from losh.evaluate.report.unread import unread_keys
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.features.check import check_features
 from losh.train.features.plan import recipes
@@ -142,10 +141,21 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         {k: [str(p) for path in v for p in (path, path.resolve())] for k, v in watched.items()},
     )
     check_disk(params, out.parent)
-    # Without a training, the stage train only copies a file, and writes parameters into it.
-    enter_equal_runs(codes.values(), unread_keys(project_params()) if params.train.epochs else ())
+    enter_equal_runs(codes.values())
+    _note_other_torch()
     note_checkout()
     note_experiment()
+
+
+def _note_other_torch(summary: Path = Path("metrics/train.json")) -> None:
+    """Say if the recorded training ran on another version of torch, which DVC does not watch."""
+    now = library_versions("torch").get("torch")
+    with suppress(UserError):  # nothing is trained yet
+        if (then := read_json(summary, "dvc repro").get("torch", now)) != now:
+            print(
+                f"note: the last training ran on torch {then}, and this is {now}. DVC reruns no "
+                "stage for that; `dvc repro -f` does"
+            )
 
 
 def _require_tracked_code(stages: Iterable[StageCode]) -> None:

@@ -1,9 +1,9 @@
 """The part of the stage check that spares DVC a run after an edit that changes no result.
 
-DVC compares the bytes of listed modules, and whole sections of params.yaml. If a recorded run had
-the same digest in data/code/ and differs only in unread keys, it is entered into DVC's run cache
-under today's hashes and values too. DVC still compares the command and the data, then checks the
-outputs out. An entry that it cannot use only means that the stage runs.
+DVC compares the bytes of listed modules. If a recorded run had the same digest in data/code/ and
+the same parameters, it is entered into DVC's run cache under today's hashes too. DVC still compares
+the command and the data, then checks the outputs out. An entry that it cannot use only means that
+the stage runs.
 """
 
 import hashlib
@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode, watched_files
-from losh.core.runtime.code import OF_A_BASE
 from losh.core.runtime.dvc_files import (
     cached_file,
     dvc_cache,
@@ -34,7 +33,10 @@ Run = dict[str, Any]
 
 
 def enter_equal_runs(stages: Iterable[StageCode], unread: Collection[str] = ()) -> None:
-    """Enter the recorded runs that differ from today's in comments, messages or `unread` keys."""
+    """Enter the recorded runs that differ from today's only in comments or messages.
+
+    `unread` is ignored: edited code may read any key.
+    """
     if not Path("dvc.lock").is_file() or not (dvc_cache() / "files").is_dir():
         return
     locks = [locked_stages(text_at(commit, "dvc.lock")) for commit in (None, "HEAD")]
@@ -42,17 +44,16 @@ def enter_equal_runs(stages: Iterable[StageCode], unread: Collection[str] = ()) 
     for code in stages:
         digest = f"{CODE_DIGESTS}/{code.stage}.json"
         program, today = _md5_of(digest), {dep: _md5_of(dep) for dep in code.code_deps()}
-        free = unread if code.stage in OF_A_BASE else ()  # the report shows every key
         runs = [run for lock in locks for run in lock.values()]
         for run in [*runs, *(quick_yaml(text) for text in cached if program in text)]:
             then = {dep["path"]: dep.get("md5") for dep in run.get("deps", ())}
             is_same_code = then.get(digest) == program and today.keys() <= then.keys()
-            if is_same_code and has_params(run, values, free):
+            if is_same_code and has_params(run, values):
                 deps = [
                     dep | {"md5": today[dep["path"]]} if dep["path"] in today else dep
                     for dep in run["deps"]
                 ]
-                if (now := _with_params(run, values) | {"deps": deps}) != run:
+                if (now := run | {"deps": deps}) != run:
                     with suppress(OSError):  # a cache that we may only read
                         _enter(now)
 

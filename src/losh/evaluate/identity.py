@@ -17,7 +17,8 @@ def code_identity(setup: EvaluationSetup, model: Path) -> list[str]:
     """Return the digest of the `cache_key`, with the base of each model file that is run."""
     configs = (read_model_file(file, weights=False)[0] for file in _model_files(setup, model))
     bases = [config.get("model", {}).get("base", "") for config in configs]
-    return [cache_key("evaluate", setup.store.root.name, other_bases=[*bases, TOOL]).digest()]
+    key = cache_key("evaluate", setup.store.root.name, other_bases=[*bases, TOOL])
+    return [key.digest(setup.params.model_dump(include=key.readers.keys() - key.exempt))]
 
 
 def input_identity(setup: EvaluationSetup, model: Path, masks: Path | None) -> list[Any]:
@@ -36,7 +37,7 @@ def input_identity(setup: EvaluationSetup, model: Path, masks: Path | None) -> l
         (model, root, named),
         [content_digest(file) for file in files],
         (masks_digest(masks), setup.params.on_error) if masks else None,  # skip fills their gaps
-        setup.params.model_dump(exclude={"on_error", "untrained"}),  # they change no finished video
+        setup.params.model_dump(exclude={"on_error", "untrained"}),  # see `code_identity`
         (device.type, pick_precision(setup.params.precision, device)),
     ]
 

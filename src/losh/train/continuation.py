@@ -32,7 +32,7 @@ def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
     done = {one.folder: _steps_done(one, steps) for one in similar}
     ahead = [one for one in similar if done[one.folder] > own]
     ahead.sort(key=lambda one: done[one.folder], reverse=True)
-    why_not = {one.folder: _obstacle(one, done[one.folder], params, steps) for one in ahead}
+    why_not = {one.folder: _obstacle(run, one, done[one.folder], params, steps) for one in ahead}
     usable = [one for one in ahead if not why_not[one.folder]]
     if other := next(filter(run.may_follow, usable), None):
         _take_state(run, other, done[other.folder])
@@ -84,8 +84,11 @@ def _steps_done(run: Run, steps: int) -> int:
     return 0
 
 
-def _obstacle(other: Run, done: int, new: TrainParams, steps: int) -> str:
+def _obstacle(run: Run, other: Run, done: int, new: TrainParams, steps: int) -> str:
     """Say why a similar training's `done` steps are not the first of `new`; "" if they are."""
+    for key in run.changed_schedule(other):
+        if files := run.readers.get(key.rpartition(".")[2]):
+            return f"new code in {', '.join(files)} may read {key}"
     values = other.inputs["parameters"]["train"]
     old = new.model_copy(
         update={k: v for k, v in values.items() if SCHEDULE.fullmatch(f"train.{k}")}
@@ -97,6 +100,8 @@ def _obstacle(other: Run, done: int, new: TrainParams, steps: int) -> str:
             return f"under train.schedule {new.schedule} every rate depends on train.epochs"
         if not other.files:  # its best epoch may be one that a longer training does not validate
             return "an earlier release trained it"
+    elif other.is_finished and set(new.kept_epochs) - set(old.kept_epochs):
+        return "it did not keep the epochs of train.keep_every"
     before, now = (max(1, warmup_steps(one.epochs * steps, one)) for one in (old, new))
     if before != now:
         return f"its warm-up took {before} step(s), and this one takes {now}"

@@ -18,13 +18,12 @@ from losh.train.continuation import continue_earlier
 from losh.train.start_weights import start_file
 from losh.train.stopped import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
 from losh.train.trainer import TrainingState
-from losh.train.unread import as_stored, without_unread
 
 KEPT = 4
 """Folders of finished trainings that stay in scratch/train: those that changed last."""
-_FREE = {"checkpoint_blocks", "on_error", "keep_every", "cache_precision"}
+_SAME_WEIGHTS = {"checkpoint_blocks", "on_error"}
 """Keys of `train` that change no finished step. A training that ran out of memory, or met a loss
-that is not finite, resumes with another value. Cached features count among the data."""
+that is not finite, resumes with another value."""
 
 
 class RunFolder:
@@ -133,7 +132,7 @@ def planned_run(params: Params, root: Path = Path("data"), scratch: Path = SCRAT
     inputs = json.loads(json.dumps(_inputs(params, root, key), default=str))
     # An experiment's copy of the repository is temporary, so the folder is in the original.
     folder = resolve_in_repo(scratch / "train") / fingerprint(inputs)
-    run = Run(folder, inputs, key.files, os.environ.get("SLURM_JOB_ID"))
+    run = Run(folder, inputs, key.files, os.environ.get("SLURM_JOB_ID"), readers=key.readers)
     refuse_unattended_start(run)
     return run
 
@@ -150,9 +149,9 @@ def training_fingerprint(params: Params, root: Path, code: str) -> str:
 
 def _inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     """Return the cache key with the data and the initial weights, by names that a user knows."""
-    sections = as_stored(params).by_section()
+    sections, exempt = params.by_section(), key.exempt & _SAME_WEIGHTS
     ours = {name: sections[name] for name in ("model", params.model.base)}
-    ours["train"] = {name: value for name, value in sections["train"].items() if name not in _FREE}
+    ours["train"] = {name: value for name, value in sections["train"].items() if name not in exempt}
     named = (params.model.backbone.checkpoint, params.model.text_encoder)
     paths = [resolve_in_repo(Path(name)) for name in named if name is not None]
     paths += filter(None, [start_file(params)])
@@ -161,7 +160,7 @@ def _inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     checked = read_json(inputs, "dvc repro check") if inputs.is_file() else {}
     files += [digest for part in ("files", "models") for digest in checked.get(part, {}).values()]
     return {
-        "parameters": key.params | without_unread(ours, params),
+        "parameters": key.params | ours,
         "data": read_json(root / "train_data.json", "dvc repro train_data"),
         "weights to start from": sorted(set(files)),
         "code": fingerprint(key.files),

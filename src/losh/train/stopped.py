@@ -25,7 +25,7 @@ _RECORD = "run.json"
 SHOWN = 5
 """Differences that a note names."""
 _LIBRARIES = "versions of libraries"
-SCHEDULE = re.compile(r"train\.(epochs|milestones|gamma)")
+SCHEDULE = re.compile(r"train\.(epochs|milestones|gamma|keep_every)")
 """With the base's epochs, the parameters that may leave the first steps as they are."""
 
 
@@ -42,6 +42,8 @@ class Run:
     """The Slurm job that ran it last."""
     code_changes: list[dict[str, Any]] = field(default_factory=list)
     """Each `step` after which the user went on with other `files`."""
+    readers: dict[str, list[str]] = field(default_factory=dict)
+    """Its `CacheKey.readers`; not stored."""
 
     @classmethod
     def read(cls, folder: Path) -> "Run":
@@ -88,6 +90,11 @@ class Run:
         """Whether a dotted key is in `SCHEDULE`, or the epochs of this training's base."""
         base = self.inputs["parameters"].get("model", {}).get("base")
         return bool(SCHEDULE.fullmatch(key)) or key == f"{base}.epochs"
+
+    def changed_schedule(self, other: "Run") -> list[str]:
+        """Return the keys of `is_schedule` that have another value in another training."""
+        changes = self._changed_values(other, "parameters")
+        return [key for key, *values in changes if self.is_schedule(key) and ABSENT not in values]
 
     def edited_since(self, other: "Run") -> list[str]:
         """Name the source files and libraries that differ from those of another training."""

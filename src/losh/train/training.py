@@ -13,6 +13,7 @@ import torch
 from losh.bases import training_class
 from losh.bases.task import TrainingTask
 from losh.core.params import Params, TrainParams
+from losh.core.runtime.cache_key import library_versions
 from losh.core.runtime.distributed import Processes, Restart, start, stop
 from losh.core.runtime.files import write_json
 from losh.core.runtime.precision import tf32_products
@@ -28,7 +29,6 @@ from losh.train.inputs import take_model
 from losh.train.run_folder import RunFolder
 from losh.train.start_weights import embedded_misfit
 from losh.train.trainer import Trainer, warmup_steps
-from losh.train.unread import as_stored
 
 _LESS_MEMORY = (
     "End other programs on the GPU, or take one with more memory. The same command resumes",
@@ -80,7 +80,7 @@ def _run_training(
     # Data and model. The task holds the samples, the network and the criterion.
     make_task = _training_class(params)
     torch.manual_seed(options.seed)
-    task = make_task(as_stored(params), root)
+    task = make_task(params, root)
     if is_main:
         print(f"train: {task.summary}, {processes.world} process(es) on {processes.device.type}")
     dataset = task.prepare_items(folder.path, processes)
@@ -218,6 +218,7 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
         "epochs": progress.epoch,
         "steps": progress.epoch * trainer.batches.steps,
         "skipped_steps": progress.skipped,
+        **library_versions("torch"),
         **(trainer.micro_batching.chosen if trainer.micro_batching else {}),
         "parameters": {
             "all" if is_whole else "in_model_file": sum(one.numel() for one in weights),

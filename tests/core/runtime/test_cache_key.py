@@ -5,17 +5,19 @@ import random
 import runpy
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 import yaml
 from dvc.repo import Repo
 from fixtures.repository import ROOT, WHOLE_PARAMS
+from fixtures.tiny_training import shipped
 
 from losh.commands.project import project_graph
 from losh.core.configuration import base_names
 from losh.core.runtime import code, loaded_files
-from losh.core.runtime.cache_key import cache_key
+from losh.core.runtime.cache_key import StageCode, cache_key
 from losh.core.runtime.files import content_digest
 from losh.core.runtime.stage import running_stage
 
@@ -164,8 +166,31 @@ def test_workers_start_whatever_the_number_of_known_files(tmp_path):
     assert "read.txt" in loaded_files.read_record(tmp_path / "record")
 
 
-def test_a_search_for_modules_or_libraries_records_no_folder(tmp_path):
+def test_a_search_for_modules_or_libraries_records_no_folder_that_exists(tmp_path):
     loaded_files.listen()
     with loaded_files.recording(tmp_path / "record", [tmp_path, ROOT], []):
         assert base_names() and not glob.glob(f"{tmp_path}/cublas/lib/*")
-    assert not [name for name in loaded_files.read_record(tmp_path / "record") if name[-1] == "/"]
+    record = loaded_files.read_record(tmp_path / "record")
+    assert {n: record[n] for n in record if n[-1] == "/"} == {"cublas/lib/": loaded_files.MISSING}
+
+
+@pytest.mark.parametrize("name", ["optional.txt", "later/table.txt"])
+def test_what_was_missing_counts_once_it_appears(name, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "argv", ["stages/train.py"])
+    Path("params.yaml").write_text(WHOLE_PARAMS.read_text())
+
+    def keys():
+        return cache_key("train").digest(), StageCode("train", shipped()).for_dvc()
+
+    before = keys()
+    loaded_files.listen()
+    with running_stage():
+        for file in ("optional.txt", "own_cache.txt", *glob.glob("later/*.txt")):
+            with suppress(FileNotFoundError):
+                Path(file).read_text()
+        Path("own_cache.txt").write_text("1")
+    assert keys() == before and "DVC cannot see" not in capsys.readouterr().out
+    Path(name).parent.mkdir(exist_ok=True)
+    Path(name).write_text("1")
+    assert all(now != then for now, then in zip(keys(), before, strict=True))

@@ -14,7 +14,7 @@ import os
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from importlib import metadata
 from pathlib import Path
 from typing import Any
@@ -32,9 +32,10 @@ from losh.core.runtime.dvc_files import (
     workflow_folder,
     written_entry,
 )
+from losh.core.runtime.exemptions import new_readers
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import PACKAGE, SCRATCH, SOURCE
-from losh.core.runtime.loaded_files import read_record, unrecorded
+from losh.core.runtime.loaded_files import MISSING, read_record, unrecorded
 from losh.core.runtime.machine import is_restarted, whole_number
 from losh.core.runtime.program import code_digest
 from losh.core.runtime.way_back import ABSENT
@@ -69,6 +70,13 @@ class CacheKey:
     """Digests of the command, the code and the other files, by their names in the project."""
     params: dict[str, Any]
     libraries: dict[str, str]
+    readers: dict[str, list[str]] = field(default_factory=dict)
+    """See `new_readers`."""
+
+    @property
+    def exempt(self) -> set[str]:
+        """The keys of the stage's section whose change may keep finished work."""
+        return {key for key, files in self.readers.items() if not files}
 
     def digest(self, *item: Any) -> str:
         """Return 16 hex digits of the key and of an item's own inputs, which are JSON values."""
@@ -109,7 +117,8 @@ def cache_key(
     keys = (key for key in entry.params if key not in _PER_ITEM.get(stage, ()))
     params = {key: value for key in keys if (value := value_at(values, key)) is not ABSENT}
     libraries = () if stage in ("extract_frames", "compute_flow") else LIBRARIES
-    return CacheKey(files, params | entry.others, library_versions(*libraries))
+    readers = new_readers(stage, code.modules(files))
+    return CacheKey(files, params | entry.others, library_versions(*libraries), readers)
 
 
 def _is_per_item(dep: str, stage: str, dataset: str) -> bool:
@@ -183,13 +192,24 @@ class StageCode:
     def unlisted(self, deps: list[str]) -> list[str]:
         """Return what the stage was seen to read, and what these deps do not hold."""
         held = tuple(f"{dep.rstrip('/')}/" for dep in deps if self.counts_whole(dep))
-        read = (name for name, first in read_record(self.record).items() if first is not None)
+        read = (
+            name
+            for name, first in read_record(self.record).items()
+            if first is not None and (first != MISSING or self.path_of(name).exists())
+        )
         return sorted(name for name in read if not f"{name}/".startswith(held))
 
     def counts_whole(self, dep: str) -> bool:
         """Whether all of a dep counts; in our packages only what is imported or read does."""
         is_package = dep.startswith(SOURCE) and (self.path_of(dep) / "__init__.py").is_file()
         return not is_package or self.stage == "report"  # whose reads are not recorded
+
+    def modules(self, names: Iterable[str]) -> dict[str, Path]:
+        """Return the Python files among these and among the recorded ones, by their names."""
+        paths = {
+            n: self.path_of(n) for n in (*names, *read_record(self.record)) if n.endswith(".py")
+        }
+        return {name: path for name, path in paths.items() if path.is_file()}
 
     def code_deps(self) -> list[str]:
         """Return the stage's deps that are modules, or folders of them."""
@@ -224,6 +244,8 @@ class StageCode:
             if name.endswith("/"):
                 folders.add(Path(name))
                 versions = [{n: v[n] for n in v if name + n not in own} for v in versions]
+            if first == MISSING and versions[1] and not (self._folder / name).exists():
+                versions[1] = ["not in this experiment's copy", versions[1]]
             yield name, fingerprint(versions[0]), fingerprint(versions[1])
 
     def digests(self, names: Iterable[str]) -> dict[str, str]:

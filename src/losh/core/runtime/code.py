@@ -27,6 +27,7 @@ HARMLESS = {
     *(f"core/runtime/{name}.py" for name in ("git", "items", "startup", "stopping", "way_back")),
     *(f"core/runtime/{name}.py" for name in ("cache_key", "dvc_files", "loaded_files")),
     "core/runtime/cache_users.py",
+    "core/runtime/exemptions.py",
 }
 """They decide no result. A name that one of them only passes on counts where it is defined."""
 OF_A_BASE = ("train", "evaluate")

@@ -126,6 +126,5 @@ def settings_mark(stage: str, section: Section, dataset: str = "") -> str:
 
     It is part of their names, so that `check` can count the finished ones.
     """
-    # Flow's weights count by their contents, in the rest of the name.
-    settings = section.model_dump(exclude={"on_error", "batch_size", "checkpoint", "neighbours"})
-    return cache_key(stage, dataset).digest(settings)
+    key = cache_key(stage, dataset)
+    return key.digest(section.model_dump(exclude=key.exempt))

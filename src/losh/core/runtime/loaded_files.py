@@ -1,8 +1,8 @@
 """Record the project's files and folders that a stage reads, and that nothing watches yet.
 
 An audit hook (PEP 578) sees them in the stage's own process and in its workers on this machine. It
-does not see a file that only a C library opens. Each is recorded at once, so that the work of a
-killed stage is covered too.
+does not see `exists()`, or a file that only a C library opens. Each is recorded at once, so that
+the work of a killed stage is covered too. One that was missing counts once it appears.
 """
 
 import json
@@ -19,13 +19,15 @@ from typing import Any
 
 from losh.core.runtime.layout import PACKAGE
 
+MISSING = ""
+"""The recorded version of a file or folder that was not there."""
 _VARIABLE = "_LOSH_LOADED_FILES"
 """Tells worker processes the file that holds the arguments of `recording`."""
 _NO_INPUT = re.compile(
     r"(^|/)(\.(git|dvc|venv|cache|config|local)|__pycache__|site-packages|[^/]*\.egg-info)/"
     r"|(^|/)matplotlibrc$|\.mplstyle$|^(data|src)/$"
     # Every stage checks the whole of params.yaml; a section counts where its class is imported.
-    r"|^src/losh/(core/params/|legacy/|bases/\w+/parameters\.py|core/runtime/precision\.py)"
+    r"|^src/losh/(core/params/|legacy/|bases/\w+/parameters\.py)"
 )
 _seen: dict[str, bool] = {}
 """Absolute path, of a folder with a final slash -> whether it was read before it was written."""
@@ -75,7 +77,9 @@ def _is_for_import(folder: object) -> bool:
 def _note(file: object, is_read: bool = True, end: str = "") -> None:
     if isinstance(file, str | os.PathLike) and not _is_paused.get():
         with suppress(FileNotFoundError):  # the working folder is gone
-            if (path := os.path.abspath(os.fsdecode(file)) + end) not in _seen:
+            path = os.path.abspath(os.fsdecode(file)) + end
+            # A file that the stage misses and then makes, such as a cache, is its own output.
+            if path not in _seen or (_seen[path] and not is_read and not os.path.lexists(path)):
                 _seen[path] = is_read
                 if _VARIABLE in os.environ:
                     _record(path, is_read)
@@ -125,11 +129,17 @@ def _record(path: str, is_read: bool) -> None:
     from losh.core.runtime.code import has_code, version_of  # `listen` comes before any import
 
     is_file = os.path.isfile(path) and (has_code(Path(path)) or not name.startswith("src/losh/"))
-    if is_file or (name.endswith("/") and os.path.isdir(path)) or not is_read:
-        record.parent.mkdir(parents=True, exist_ok=True)
-        line = json.dumps([name, version_of(name, Path(path)) if is_read else None])
-        with record.open("a", encoding="ascii") as file:
-            file.write(f"\n{line}")
+    if not is_read:
+        version = None
+    elif is_file or (name.endswith("/") and os.path.isdir(path)):
+        version = version_of(name, Path(path))
+    elif not (os.path.exists(path) or name.endswith((".py", ">"))):  # generated code has no file
+        version = MISSING
+    else:
+        return
+    record.parent.mkdir(parents=True, exist_ok=True)
+    with record.open("a", encoding="ascii") as file:
+        file.write(f"\n{json.dumps([name, version])}")
 
 
 def read_record(record: Path) -> dict[str, Any]:
@@ -137,5 +147,7 @@ def read_record(record: Path) -> dict[str, Any]:
     first: dict[str, Any] = {}
     for line in record.read_bytes().splitlines() if record.is_file() else ():
         with suppress(ValueError):  # cut off by a kill
-            first.setdefault(*json.loads(line))
+            name, version = json.loads(line)
+            if name not in first or (first[name] == MISSING and version is None):
+                first[name] = version
     return first

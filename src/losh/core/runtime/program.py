@@ -7,6 +7,7 @@ import os
 import re
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
@@ -25,6 +26,7 @@ _PURE = {"len", "str", "repr", "int", "float", "round", "item", "tolist"}
 _ACTING = (ast.Call, ast.NamedExpr, ast.Await, ast.Yield, ast.YieldFrom, ast.Starred)
 _LOOPS = (ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 _PATH = re.compile(r"'(\w[\w.-]*(?:/\w[\w.-]*)*)/?'")
+_MENTION = re.compile(r"(?:attr=\$|'(?:\w+\.)*(?=\w+'))(\w+)")
 _VERSION = hashlib.sha256(Path(__file__).read_bytes() + sys.version.encode()).digest()
 
 
@@ -41,6 +43,8 @@ class Summary(NamedTuple):
     """The strings that could be relative paths."""
     names: list[str]
     """The words of its program."""
+    mentions: dict[str, int]
+    """How often it has each word as an attribute, or in quotes as the end of a dotted key."""
 
 
 def code_digest(path: Path) -> str:
@@ -79,7 +83,8 @@ def _summary(source: bytes) -> Summary:
     with suppress(SyntaxError, ValueError):  # importing it says so
         imports = list(_imports(ast.parse(source), is_lazy=False))
     paths, names = (sorted(set(re.findall(one, text))) for one in (_PATH, r"\$(\w+)"))
-    summary = Summary(hashlib.sha256(text.encode()).hexdigest(), bool(text), imports, paths, names)
+    digest = hashlib.sha256(text.encode()).hexdigest()
+    summary = Summary(digest, bool(text), imports, paths, names, Counter(_MENTION.findall(text)))
     with suppress(OSError), atomic_write(kept) as part:
         part.write_text(json.dumps(summary), encoding="ascii")
     return summary

@@ -9,7 +9,7 @@ from losh.core.params import Params
 from losh.errors import UserError
 from losh.evaluate.report.scores import flat
 from losh.legacy.parameters import translate
-from losh.train.unread import unread_by_training
+from losh.legacy.unread import unread_by_training
 
 NAMED = 3
 """Most keys that a note names."""

@@ -1,4 +1,4 @@
-"""Parameters that a training does not read, given the others. A change of them repeats nothing."""
+"""The keys that 0.9.0 left out of a training's cache key and model file. Today they all count."""
 
 from collections.abc import Iterator
 from typing import Any
