@@ -6,9 +6,9 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.core.runtime.stopping import stop_quietly
+from losh.core.runtime.startup import prepare_process
 
-stop_quietly()  # before the imports that take seconds
+prepare_process()  # before the imports that take seconds
 
 from losh.core.runtime.stage import running_stage
 from losh.evaluate.report.page import write_stage_page

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 
@@ -52,12 +53,17 @@ def file_of(module):
     return next((file for file in (f"{stem}.py", f"{stem}/__init__.py") if file in FILES), None)
 
 
+@cache
+def tree_of(file):
+    return ast.parse(FILES[file].read_text())
+
+
 def imports(file, at_once=False):
     """Yield what a file imports of the package: (module, its file or None).
 
     With `at_once`, imports in functions and for types are left out.
     """
-    tree = ast.parse(FILES[file].read_text())
+    tree = tree_of(file)
     for node in tree.body if at_once else ast.walk(tree):
         if isinstance(node, ast.Import):
             yield from ((a.name, file_of(a.name)) for a in node.names if a.name.startswith("losh."))
@@ -110,7 +116,13 @@ def test_the_tool_masks_a_video_without_train_and_evaluate():
     }
 
 
-@pytest.mark.parametrize("start", ["inference/segmenter.py", "video_tool/predict/inverse.py"])
+@pytest.mark.parametrize(
+    "start",
+    [
+        *("inference/segmenter.py", "video_tool/predict/inverse.py", "data/candidates.py"),
+        *sorted(file for file in FILES if file.startswith(("core/runtime/", "core/reuse/"))),
+    ],
+)
 def test_no_import_leads_back_even_for_a_type(start):
     reached, waiting = set(), [start]
     while waiting:
@@ -118,6 +130,34 @@ def test_no_import_leads_back_even_for_a_type(start):
         waiting += found - reached
         reached |= found
     assert start not in reached
+
+
+def test_the_stages_use_change_tracking_through_a_small_interface():
+    used = {}
+    for file in FILES:
+        if not file.startswith(("core/reuse/", "commands/", "legacy/")):
+            for node in ast.walk(tree_of(file)):
+                if isinstance(node, ast.ImportFrom) and ".reuse" in (node.module or ""):
+                    used.setdefault(node.module.split(".")[-1], set()).update(
+                        alias.name for alias in node.names
+                    )
+    assert {module: " ".join(sorted(names)) for module, names in used.items()} == {
+        "cache_key": "CacheKey cache_key library_versions may_reuse must_recompute say_reused",
+        "items": "gather_output link_item prune_items settings_mark shared_items",
+        "watching": "OUTPUTS RESUME changed_files resume_value watched",
+        "cache_users": "note_experiment",
+        "code": "TOOL imported_code",
+        "digests": "files_below remembered",
+        "dvc_files": "STAGES locked_stages project_params",
+        "loaded_files": "listen",
+        "program": "code_digest",
+    }
+
+
+def test_of_the_runtime_only_a_stages_entry_imports_change_tracking():
+    runtime = (file for file in FILES if file.startswith("core/runtime/"))
+    found = {file for file in runtime for name, _ in imports(file) if ".reuse" in name}
+    assert found == {"core/runtime/stage.py", "core/runtime/startup.py"}
 
 
 def test_only_the_schema_reads_start_from():
@@ -161,7 +201,7 @@ def test_a_users_module_in_a_folder_that_moved_is_imported_and_watched(tmp_path)
     (package / "masking/tracking/mine.py").write_text("WEIGHT = 2\n")
     (tmp_path / "stage.py").write_text(
         "from pathlib import Path\n"
-        "from losh.core.runtime.code import stage_code\n"
+        "from losh.core.reuse.code import stage_code\n"
         "from losh.masking.tracking.mine import WEIGHT\n"
         "assert WEIGHT == 2 and 'masking/tracking/mine.py' in stage_code(Path(__file__), [])\n"
     )

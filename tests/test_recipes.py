@@ -14,11 +14,11 @@ from fixtures.tiny_training import changed
 
 from losh.cli import _recipe_names
 from losh.commands.recipe import FIRST, TEMPLATE, list_recipes, read_recipe, use_recipe
+from losh.core.dotted import flat
 from losh.core.params import Params, check_params, load_params, parse_yaml
 from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.params.write import as_dvc_writes
 from losh.errors import UserError
-from losh.evaluate.report.scores import flat
 from losh.video_tool.predict.settings import READY_MODEL, Settings
 
 ROOT = Path(__file__).parents[1]

@@ -26,10 +26,10 @@ from losh.bases.objects.words import WordVectors
 from losh.commands.ablation.rows import SWITCHES
 from losh.core.configuration import check_params, parse_yaml, read_yaml
 from losh.core.params import Params
-from losh.core.runtime.cache_key import cache_key
-from losh.core.runtime.code import TOOL
-from losh.core.runtime.files import atomic_write
-from losh.core.runtime.stage import SCRATCH, fingerprint
+from losh.core.reuse.cache_key import cache_key
+from losh.core.reuse.code import TOOL
+from losh.core.runtime.files import atomic_write, fingerprint
+from losh.core.runtime.layout import SCRATCH
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.networks.pretrained.weights import find_weights
 from losh.train.training import train

@@ -22,8 +22,8 @@ from losh.commands.ablation.shares import shares
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.core.params import Params
 from losh.core.runtime.files import quoted, sha256_of, write_json
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
-from losh.core.runtime.stage import SCRATCH
 from losh.data.datasets.published.jhmdb_sentences import PERSON, Reader, part_of, source_of
 from losh.data.flow.compute import write_fields
 from losh.errors import UserError, friendly

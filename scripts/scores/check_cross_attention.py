@@ -21,8 +21,8 @@ import small_runs as runs
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
-from losh.core.runtime.stage import SCRATCH
 from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.errors import friendly
 from losh.networks.losh.losh import LoSh

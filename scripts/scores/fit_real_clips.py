@@ -29,8 +29,8 @@ from losh.commands.ablation.shares import shares
 from losh.core.media.drawing import outline, overlay
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
-from losh.core.runtime.stage import SCRATCH
 from losh.data.clips.batches import Batch, make_batch
 from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import build_samples, group_samples, read_expressions

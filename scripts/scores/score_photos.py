@@ -21,11 +21,10 @@ import losh
 from losh.bases.objects.scenes import RIGHT
 from losh.core.media.masks import Box, box_iou, box_of, encode
 from losh.core.media.pictures import read_image
-from losh.core.runtime.files import content_digest, read_json, write_json
-from losh.core.runtime.layout import PACKAGE
+from losh.core.runtime.files import content_digest, fingerprint, read_json, write_json
+from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.data.datasets.published.refcoco import KINDS
 from losh.data.datasets.reader import reader_class
 from losh.data.sampling import draw

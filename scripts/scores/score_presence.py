@@ -16,10 +16,10 @@ from score_photos import run_of
 
 import losh
 from losh.core.media.pictures import read_image
-from losh.core.runtime.files import atomic_write, content_digest, read_json, write_json
+from losh.core.runtime.files import atomic_write, content_digest, fingerprint, read_json, write_json
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.errors import UserError, friendly
 from losh.video_tool.predict.clips import open_clip
 

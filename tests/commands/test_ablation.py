@@ -24,8 +24,8 @@ from losh.commands.ablation.show import (
     summarise,
 )
 from losh.commands.experiments import Experiment, Reference
+from losh.core.dotted import flat
 from losh.core.params import check_params, parse_yaml
-from losh.evaluate.report.scores import flat
 
 PARAMS = check_params(shipped(evaluate__rule="mean"))
 """The rule is the one that the rows start from, whatever params.yaml ships."""

@@ -17,7 +17,7 @@ from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES, shipped
 from losh.commands.check import watch_sources
 from losh.core.media.stores import FrameStore
 from losh.core.params import ZeroShotParams, check_params
-from losh.core.runtime import digests
+from losh.core.reuse import digests
 from losh.data.download import download, prepare
 from losh.data.flow import compute as flow
 from losh.data.frames import extract_frames

@@ -10,13 +10,14 @@ from fixtures.local_hub import hub as hub
 from fixtures.tiny_training import shipped
 from safetensors.numpy import save_file
 
-from losh.commands.check import STAGES, check_inputs, hub_models
+from losh.commands.check import STAGES, check_inputs
 from losh.core.params import check_params
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import content_digest
 from losh.core.runtime.hub import cached_model, fetch_model
 from losh.core.runtime.machine import worker_count
 from losh.errors import UserError
+from losh.legacy.inputs import hub_models
 from losh.networks.pretrained.weights import is_at_hand
 
 NUMBERS = ["LOSH_SAVE_EVERY", "LOSH_WORKERS", "LOSH_PROCESSES", "LOSH_CLIPS_PER_DEVICE"]

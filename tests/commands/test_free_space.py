@@ -13,7 +13,7 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 
 from losh.commands.space import show_space
-from losh.core.runtime.cache_users import note_checkout, note_experiment
+from losh.core.reuse.cache_users import note_checkout, note_experiment
 from losh.core.runtime.git import require_collectable, require_tracked
 
 FAILED = "refs/exps/celery/failed"

@@ -15,8 +15,8 @@ from losh.commands.ablation.results import params_digest
 from losh.commands.ablation.rows import SEED, plan
 from losh.commands.ablation.show import show
 from losh.commands.summary import print_summary
+from losh.core.dotted import flat
 from losh.evaluate.report.dataset import Workspace, dataset_section
-from losh.evaluate.report.scores import flat
 
 SAMPLES, TRAINING = "the scored samples differ", "the training data differ"
 

@@ -16,8 +16,8 @@ from workflow.project import Project
 from losh.commands import experiments
 from losh.commands.report import write_comparison
 from losh.commands.summary import print_summary
+from losh.core.params.unread import unread_keys
 from losh.evaluate.report.provenance import Provenance
-from losh.evaluate.report.unread import unread_keys
 
 SCORES = "metrics/eval/folder.json"
 

@@ -13,11 +13,11 @@ from PIL import Image
 
 import losh
 from losh.commands import check
+from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import read_expressions
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.mask_files import MaskFiles
-from losh.evaluate.report.scores import flat
 from losh.evaluate.side_by_side import SideBySide
 
 FIRST = "valid000000/0/00000.png"

@@ -7,7 +7,7 @@ import pytest
 import torch
 from fixtures.scored_datasets import OUT, outputs, score, take_dataset
 
-from losh.core.runtime import cache_key
+from losh.core.reuse import cache_key
 from losh.evaluate import shards
 from losh.evaluate.finished import FinishedParts
 from losh.inference.predictor import Predictor

@@ -10,8 +10,8 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import tiny_params
 
-from losh.core.runtime import cache_key
-from losh.core.runtime.program import code_digest
+from losh.core.reuse import cache_key
+from losh.core.reuse.program import code_digest
 from losh.errors import UserError
 from losh.train import clip_training, optimizers, trainer, training
 from losh.train.clip_training import ClipTraining

@@ -12,7 +12,7 @@ from fixtures.tiny_training import shipped
 
 from losh import bases
 from losh.core.params import Params
-from losh.core.runtime import cache_key, code
+from losh.core.reuse import cache_key, code
 from losh.core.runtime import stage as stages
 
 ROOT = Path(__file__).parents[2]
@@ -54,7 +54,7 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
     scripts = [str(ROOT / "stages" / f"{name}.py") for name in PIPELINE if name != "check"]
     found = json.loads(subprocess.check_output([sys.executable, "-c", IMPORTS, *scripts]))
     # All stages read the whole of params.yaml.
-    shared = ("core/params/", "core/runtime/precision.py", "data/datasets/published/__init__.py")
+    shared = ("core/params/", "data/datasets/published/__init__.py")
     shared += ("legacy/imports.py", "legacy/parameters.py", *code.HARMLESS)
     for script, files in found.items():
         names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}

@@ -13,7 +13,8 @@ from fixtures.tiny_training import ROOT, tiny_params, tiny_raw
 from safetensors.numpy import save_file
 
 from losh.commands import check
-from losh.core.runtime import cache_key, code, stage
+from losh.core.reuse import cache_key, code
+from losh.core.runtime import stage
 from losh.evaluate.evaluation import evaluate
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED
@@ -140,12 +141,13 @@ def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_
 
 WORKFLOW = (
     *(f"core/media/{name}.py" for name in ("images", "masks", "resizing", "stores", "windows")),
-    *("core/params/", "core/runtime/", "core/configuration.py", "legacy/"),
+    *("core/params/", "core/runtime/", "core/configuration.py", "legacy/", "__init__.py"),
 )
 ALLOWED = {
     "compute_flow": ("data/flow/",),
     "train": (
         *(f"bases/{name}/" for name in (*BASES, "deformable")),
+        "bases/__init__.py",
         *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
         "data/sampling.py",  # chooses the held-out videos
         *(f"inference/{n}.py" for n in ("cached", "overlap", "predictor", "text_cache")),

@@ -20,7 +20,7 @@ from losh.commands.recipe import use_recipe
 from losh.commands.summary import print_summary
 from losh.core.configuration import check_params, print_notes, read_yaml
 from losh.core.params import PublishedParams
-from losh.core.runtime import stage
+from losh.core.runtime import stage, timing
 from losh.core.runtime.files import write_json
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import read_expressions
@@ -48,7 +48,7 @@ def run(*names, dataset="a2d"):
             patch.object(sys, "argv", command),
             patch.object(sys, "path", [*sys.path]),
             patch.dict(os.environ),
-            patch("losh.core.runtime.stopping.stop_quietly"),
+            patch("losh.core.runtime.startup.prepare_process"),
         ):
             runpy.run_path(command[0], run_name="__main__")
 
@@ -88,7 +88,7 @@ def test_the_scripts_of_an_earlier_project_get_no_trial():
 
 def test_items_are_timed_without_the_start_and_without_inner_bars(tmp_path, monkeypatch):
     now = [0.0]
-    monkeypatch.setattr(stage.time, "monotonic", lambda: now[0])
+    monkeypatch.setattr(timing.time, "monotonic", lambda: now[0])
     monkeypatch.setattr(sys, "argv", ["stages/evaluate.py", "d"])
     with stage.recorded(tmp_path):
         for split in ("val", "test"):

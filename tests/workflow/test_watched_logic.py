@@ -6,10 +6,15 @@ from pathlib import Path
 import pytest
 from fixtures.tiny_training import shipped
 
+from losh.bases import pipeline_class
 from losh.core import params
-from losh.core.runtime.cache_key import StageCode
+from losh.core.reuse.cache_key import StageCode
 from losh.core.runtime.distributed import Processes
-from losh.core.runtime.machine import pick_precision
+from losh.core.runtime.files import load_tensors
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.precision import pick_precision
+from losh.core.runtime.startup import tune_process
+from losh.core.runtime.tagger import fetch_tagger
 from losh.data.sampling import draw
 
 ROOT = Path(__file__).parents[2]
@@ -26,6 +31,11 @@ DECIDES = {
     params.EvaluateParams: ["evaluate"],
     params.check_params: ["train"],  # the epochs
     pick_precision: ["find_candidates", "train", "evaluate"],
+    pick_device: ["compute_flow", "train", "evaluate"],
+    tune_process: ["compute_flow", "train", "evaluate"],
+    load_tensors: ["compute_flow", "train"],
+    fetch_tagger: ["parse_text"],
+    pipeline_class: ["train", "evaluate"],
     Processes: ["train", "evaluate"],
 }
 

@@ -25,8 +25,8 @@ from pydantic import TypeAdapter, ValidationError
 from losh.commands import check
 from losh.commands.recipe import merge, read_recipe
 from losh.core.params import Params, Section, check_params, parse_yaml
+from losh.core.reuse.code import Imports
 from losh.core.runtime import stage
-from losh.core.runtime.code import Imports
 from losh.data.flow import compute as flow
 from losh.errors import UserError
 from losh.train.features import compute, plan

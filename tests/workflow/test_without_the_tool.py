@@ -12,7 +12,7 @@ from fixtures.dataset_fixtures import make_a2d
 from fixtures.repository import default_params, recipe_text
 from fixtures.tiny_training import BASES, MODEL, ROOT, changed
 
-from losh.core.runtime.dvc_files import STAGES
+from losh.core.reuse.dvc_files import STAGES
 
 pytestmark = pytest.mark.integration
 
@@ -23,7 +23,7 @@ from unittest.mock import patch
 sys.modules["losh.video_tool"] = None  # every import of the package or of its modules now fails
 for script, *arguments in (line.split("|") for line in sys.argv[1:]):
     sys.argv = [script, *arguments]
-    with patch("losh.core.runtime.stopping.stop_quietly"):
+    with patch("losh.core.runtime.startup.prepare_process"):
         runpy.run_path(script, run_name="__main__")
 """
 BRIEF = {"train.epochs": 1, "train.steps_per_epoch": 1, "train.validation_fraction": 0.3}

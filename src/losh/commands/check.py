@@ -26,11 +26,13 @@ from losh.commands.models import (
     warned,
     zero_shot_models,
 )
-from losh.commands.run_cache import enter_equal_runs
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
-from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode, library_versions
-from losh.core.runtime.cache_users import note_checkout, note_experiment, require_writable_cache
+from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
+from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
+from losh.core.reuse.dvc_files import missing_params
+from losh.core.reuse.run_cache import enter_equal_runs
+from losh.core.reuse.watching import NAMED_FILES, OUTPUTS
 from losh.core.runtime.files import (
     content_digest,
     fingerprint,
@@ -41,8 +43,9 @@ from losh.core.runtime.files import (
 )
 from losh.core.runtime.git import require_tracked
 from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
+from losh.core.runtime.locks import prune
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
-from losh.core.runtime.stage import NAMED_FILES, OUTPUTS, TRIAL, missing_params, prune
+from losh.core.runtime.stage import TRIAL
 from losh.core.runtime.tagger import tagger_digest
 from losh.errors import DISKS, UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -411,11 +414,6 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             "of masks, or null",
             is_masks=bool(params.train.start.masks),
         )
-
-
-def hub_models(params: Params) -> Iterator[str]:
-    """Return the models of the Hugging Face hub that the run will load."""
-    yield from dict.fromkeys(model.name for model in loaded_models(params) if model.is_on_hub)
 
 
 def require(named: NamedFile, replaced: Path) -> None:

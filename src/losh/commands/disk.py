@@ -9,13 +9,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from losh.core.dotted import value_at
 from losh.core.params import Params, Section
-from losh.core.runtime.dvc_files import dvc_cache, locked_stages, project_params, value_at
+from losh.core.reuse.dvc_files import dvc_cache, locked_stages, project_params
+from losh.core.reuse.items import release_items, settings_mark
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.git import text_at
-from losh.core.runtime.items import release_items, settings_mark
+from losh.core.runtime.layout import PARAMS, SCRATCH
 from losh.core.runtime.machine import whole_number
-from losh.core.runtime.stage import PARAMS, SCRATCH
 from losh.errors import DISKS, UserError, disk_of
 from losh.train.stopped import LAST
 

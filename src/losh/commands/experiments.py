@@ -14,14 +14,15 @@ from typing import Any
 import pandas as pd
 from tabulate import tabulate
 
+from losh.core.dotted import flat
+from losh.core.params.unread import NAMED, some_of, unread_keys, unread_notes
 from losh.core.runtime.git import git
 from losh.errors import UserError
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.main_scores import GIVEN, marks_of
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
 from losh.evaluate.report.provenance import Provenance, changed_code
-from losh.evaluate.report.scores import as_text, code_changes, dropped_start, flat, splits_of
-from losh.evaluate.report.unread import NAMED, some_of, unread_keys, unread_notes
+from losh.evaluate.report.scores import as_text, code_changes, dropped_start, splits_of
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"

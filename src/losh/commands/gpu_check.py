@@ -24,7 +24,8 @@ from losh.core.params import Params
 from losh.core.runtime.distributed import launch, processes_wanted
 from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.layout import ROOT
-from losh.core.runtime.machine import pick_device, pick_precision
+from losh.core.runtime.machine import pick_device
+from losh.core.runtime.precision import pick_precision
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.download import download
 from losh.data.flow.compute import compute_flow

@@ -12,9 +12,9 @@ from safetensors import SafetensorError, safe_open
 
 from losh.core.params import Params
 from losh.core.params.zero_shot_models import MODELS
-from losh.core.runtime.cache_key import StageCode
-from losh.core.runtime.code import TOOL
-from losh.core.runtime.dvc_files import STAGES
+from losh.core.reuse.cache_key import StageCode
+from losh.core.reuse.code import TOOL
+from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError

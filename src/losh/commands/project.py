@@ -15,11 +15,11 @@ import yaml
 from losh.commands.models import code_of_stages
 from losh.core.configuration import read_yaml
 from losh.core.params import load_params
-from losh.core.runtime.cache_key import CODE_DIGESTS
+from losh.core.reuse.cache_key import CODE_DIGESTS
+from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import ROOT, SOURCE
-from losh.core.runtime.stage import STAGES
-from losh.core.runtime.stopping import stop_quietly
+from losh.core.runtime.startup import prepare_process
 from losh.core.runtime.way_back import way_back
 from losh.errors import UserError, friendly
 
@@ -152,5 +152,5 @@ def _digest_file(stage: str) -> str:
 
 
 if __name__ == "__main__":
-    stop_quietly()
+    prepare_process()
     friendly(way_back("installed_code")(write_code_digests))()

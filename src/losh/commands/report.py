@@ -6,6 +6,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from losh.commands.experiments import cached_output, references, sample_table
+from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
 from losh.core.params import load_params
 from losh.core.runtime.files import read_json
@@ -17,7 +18,7 @@ from losh.evaluate.report.dataset import Case
 from losh.evaluate.report.earlier import ComparedRun
 from losh.evaluate.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
 from losh.evaluate.report.provenance import Provenance
-from losh.evaluate.report.scores import Intervals, flat
+from losh.evaluate.report.scores import Intervals
 from losh.evaluate.side_by_side import SideBySide
 
 

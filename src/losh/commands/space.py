@@ -10,10 +10,11 @@ from tabulate import tabulate
 
 from losh.commands.disk import SHARED, as_size
 from losh.commands.unused import Unused, find_unused
-from losh.core.runtime.digests import COPIES
-from losh.core.runtime.dvc_files import cached_file, dvc_cache
-from losh.core.runtime.items import release_items
-from losh.core.runtime.stage import SCRATCH, keep_newest
+from losh.core.reuse.digests import COPIES
+from losh.core.reuse.dvc_files import cached_file, dvc_cache
+from losh.core.reuse.items import release_items
+from losh.core.runtime.layout import SCRATCH
+from losh.core.runtime.locks import keep_newest
 from losh.errors import UserError
 from losh.train.stopped import LAST
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from losh.commands.experiments import dvc
 from losh.core.configuration import load_params
 from losh.core.params import Params
-from losh.core.runtime.stage import SCRATCH
+from losh.core.runtime.layout import SCRATCH
 from losh.errors import UserError, friendly
 
 SCRIPT = Path("scripts/slurm/stage.sbatch")

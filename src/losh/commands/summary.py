@@ -8,6 +8,7 @@ from typing import Any
 from tabulate import tabulate
 
 from losh.commands.ablation.results import MAIN_SCORES, params_digest
+from losh.core.dotted import flat
 from losh.core.params import Params, load_params
 from losh.evaluate.main_scores import BRIEF, GIVEN, main_keys, marks_of, parts_of
 from losh.evaluate.report.dataset import Workspace
@@ -19,7 +20,6 @@ from losh.evaluate.report.scores import (
     UNTRAINED,
     code_changes,
     dropped_start,
-    flat,
     kind_score,
     numbers,
     parameter_count,

@@ -14,10 +14,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from losh.commands.run_cache import Run, cached_runs, has_params
-from losh.core.runtime.cache_users import Experiment, noted_checkouts, noted_experiments
-from losh.core.runtime.digests import COPIES
-from losh.core.runtime.dvc_files import cached_file, dvc_cache, quick_yaml
+from losh.core.reuse.cache_users import Experiment, noted_checkouts, noted_experiments
+from losh.core.reuse.digests import COPIES
+from losh.core.reuse.dvc_files import cached_file, dvc_cache, quick_yaml
+from losh.core.reuse.run_cache import Run, cached_runs, has_params
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PARAMS, SCRATCH
 from losh.errors import UserError

@@ -17,25 +17,26 @@ from losh.core.media.decoding import VOID, decode_image
 from losh.core.media.masks import Rle, area
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
-from losh.core.runtime.cache_key import say_reused
-from losh.core.runtime.files import (
-    add_to_zip,
-    atomic_write,
-    quoted,
-    read_json,
-    sha256_of,
-    write_json,
-)
-from losh.core.runtime.items import (
+from losh.core.reuse.cache_key import say_reused
+from losh.core.reuse.items import (
     gather_output,
     link_item,
     prune_items,
     settings_mark,
     shared_items,
 )
+from losh.core.runtime.files import (
+    add_to_zip,
+    atomic_write,
+    fingerprint,
+    quoted,
+    read_json,
+    sha256_of,
+    write_json,
+)
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint
 from losh.data.datasets.reader import UNNAMED, DatasetReader, Video
 from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
 from losh.errors import UserError

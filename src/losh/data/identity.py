@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from losh.core.media.stores import FrameStore
-from losh.core.runtime.stage import fingerprint
+from losh.core.runtime.files import fingerprint
 from losh.data.clips.samples import read_expressions
 
 

@@ -26,7 +26,6 @@ from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, TRUTH, draw_masks, enlarged, grey
 from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
 from losh.inference.interface import Tracker
-from losh.inference.network import JOINT as JOINT
 from losh.inference.overlap import areas_of, iou
 from losh.inference.segmenter import SampleSet
 from losh.inference.shorter_chunks import within_memory

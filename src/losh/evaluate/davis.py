@@ -16,11 +16,8 @@ import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.j_and_f import JF as JF
-from losh.core.media.j_and_f import TOLERANCE as TOLERANCE
-from losh.core.media.j_and_f import boundary_map as boundary_map
 from losh.core.media.j_and_f import j_and_f as j_and_f
 from losh.core.media.j_and_f import pairwise_j_and_f as pairwise_j_and_f
-from losh.core.media.j_and_f import tolerance_of as tolerance_of
 
 
 def mean_scores(scores: Iterable[JF]) -> dict[str, float]:

@@ -18,23 +18,17 @@ from losh.core.runtime.distributed import require_shared_folder, stop
 from losh.core.runtime.distributed import start as start_processes
 from losh.core.runtime.files import content_digest, resolve_in_repo
 from losh.core.runtime.hub import model_file
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import tf32_products
-from losh.core.runtime.stage import (
-    SCRATCH,
-    scratch_of,
-)
+from losh.core.runtime.stage import scratch_of
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.main_scores import GIVEN
 from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
-from losh.evaluate.protocols import WHOLE_VIDEOS as WHOLE_VIDEOS
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.result_files import rounded as rounded
-from losh.evaluate.result_files import write_plots as write_plots
 from losh.evaluate.result_files import write_result
-from losh.evaluate.result_files import write_rows as write_rows
-from losh.evaluate.setup import DIGITS as DIGITS
 from losh.evaluate.setup import EvaluationSetup, Result
 from losh.evaluate.shards import resumable
 from losh.evaluate.subset import mark_trial

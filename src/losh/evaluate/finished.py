@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.cache_key import must_recompute
+from losh.core.reuse.cache_key import must_recompute
 from losh.core.runtime.distributed import Processes, require_shared_folder
-from losh.core.runtime.files import add_to_zip, atomic_write
-from losh.core.runtime.stage import fingerprint, keep_newest, locked
+from losh.core.runtime.files import add_to_zip, atomic_write, fingerprint
+from losh.core.runtime.locks import keep_newest, locked
 
 KEPT = 8
 """Stopped evaluations that stay: the newest."""

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.cache_key import cache_key
-from losh.core.runtime.code import TOOL
+from losh.core.reuse.cache_key import cache_key
+from losh.core.reuse.code import TOOL
 from losh.core.runtime.files import content_digest, read_json, resolve_in_repo
-from losh.core.runtime.machine import pick_precision
+from losh.core.runtime.precision import pick_precision
 from losh.evaluate.mask_files import masks_digest
 from losh.evaluate.setup import EvaluationSetup
 from losh.networks.losh.checkpoint import read_model_file

@@ -18,7 +18,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
-from losh.core.runtime.digests import files_below, remembered
+from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
 from losh.errors import UserError, reason
 from losh.evaluate.run_lengths import decode_run_lengths, read_run_lengths

@@ -14,10 +14,11 @@ import pandas as pd
 
 from losh.core.media.masks import decode
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.files import resolve_in_repo
+from losh.core.runtime.files import fingerprint, resolve_in_repo
 from losh.core.runtime.git import text_at
+from losh.core.runtime.layout import PARAMS
+from losh.core.runtime.locks import keep_newest
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import PARAMS, fingerprint, keep_newest
 from losh.data.clips.samples import Sample
 from losh.errors import UserError
 from losh.evaluate.finished import Part, finished_parts

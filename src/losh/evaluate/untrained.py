@@ -9,10 +9,10 @@ from typing import Any
 
 import pandas as pd
 
-from losh.core.runtime.cache_key import cache_key, must_recompute, say_reused
-from losh.core.runtime.code import TOOL
+from losh.core.reuse.cache_key import cache_key, must_recompute, say_reused
+from losh.core.reuse.code import TOOL
 from losh.core.runtime.files import read_json, resolve_in_repo, sha256_of, write_json
-from losh.core.runtime.stage import keep_newest
+from losh.core.runtime.locks import keep_newest
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle
 from losh.inference.segmenter import Segmenter

@@ -16,7 +16,7 @@ from losh.core.params.zero_shot import ChoiceRule
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import read_json, resolve_in_repo
 from losh.core.runtime.hub import model_file
-from losh.core.runtime.machine import pick_precision
+from losh.core.runtime.precision import pick_precision
 from losh.errors import UserError
 from losh.inference.cached import UncachedSize, open_features
 from losh.inference.network import NetworkSegmenter

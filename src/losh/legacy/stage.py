@@ -1,15 +1,17 @@
 """Names that `losh.runtime.stage` had in earlier releases."""
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable
+from pathlib import Path
 from typing import Any
 
+from losh.core.dotted import ABSENT, value_at
 from losh.core.params import Params
-from losh.core.runtime.cache_key import StageCode, cache_key
-from losh.core.runtime.code import TOOL
-from losh.core.runtime.dvc_files import value_at, written_entry
+from losh.core.reuse.cache_key import StageCode, cache_key
+from losh.core.reuse.code import TOOL, Imports
+from losh.core.reuse.dvc_files import written_entry
 from losh.core.runtime.files import fingerprint
-from losh.core.runtime.way_back import ABSENT
+from losh.core.runtime.stage import dataset_stage, running_stage
 
 CODE = ("stages/", "src/")
 
@@ -55,3 +57,20 @@ def warn_if_changed(digest: str, stage: str, **sections: Any) -> None:
             "it had been used. Run the stage again with `dvc repro -f` to be sure.",
             file=sys.stderr,
         )
+
+
+def run_stage(work: Callable[[Params], object]) -> None:
+    """Run a stage without arguments, with the parameters of params.yaml."""
+    with running_stage() as params:
+        work(params)
+
+
+def run_dataset_stage(work: Callable[[Params, str], object]) -> None:
+    """Run a stage whose only argument is the name of a dataset in params.yaml."""
+    with dataset_stage() as (params, name):
+        work(params, name)
+
+
+def stage_code(script: Path, base_names: Collection[str], without: Iterable[str] = ()) -> set[str]:
+    """Return the package's code that a stage's script runs with these base pipelines."""
+    return Imports(without).follow_stage(script, base_names).in_package()

@@ -1,8 +1,11 @@
 """Names under which releases 0.4.0 and 0.5.0 compared the head with the untrained model."""
 
+from pathlib import Path
 from statistics import fmean
 from typing import Any
 
+from losh.core.params import Params
+from losh.inference.predictor import Predictor
 from losh.legacy.targets import Syllabus
 from losh.video_tool.trained_head.selection import ASSUMED
 from losh.video_tool.trained_head.subjects import MARGIN, Baseline
@@ -39,3 +42,8 @@ def estimate_for_others(trained: dict[str, float], untrained: dict[str, float]) 
         return UNCHECKED
     is_better = any(score > untrained[name] + MARGIN for name, score in trained.items())
     return fmean(trained.values()) if is_better else 0.0
+
+
+def compare_with_fallback(params: Params, predictor: Predictor, root: Path) -> dict[str, Any]:
+    """Return what a model file says of its fallback: the subjects, and the training footage."""
+    return Validation(params, root).run(predictor)[0]

@@ -4,7 +4,6 @@ import re
 from itertools import takewhile
 
 from losh.short_text import words as lists
-from losh.short_text.openings import opening as opening
 from losh.short_text.words import (
     NOUN_TAGS,
     VERB_TAGS,

@@ -7,7 +7,6 @@ import re
 from functools import lru_cache
 
 from losh.short_text import words as lists
-from losh.short_text.classes import PEOPLE as PEOPLE
 from losh.short_text.classes import class_of as class_of
 from losh.short_text.colours import BASIC_COLOURS as BASIC_COLOURS
 from losh.short_text.colours import COMMON_COLOURS as COMMON_COLOURS

@@ -6,12 +6,12 @@ The new training links the files of the other, which stays as it is: each file i
 import os
 from contextlib import suppress
 
+from losh.core.dotted import edits, value_at
 from losh.core.params import TrainParams
-from losh.core.runtime.dvc_files import locked_stages, project_params, value_at
+from losh.core.reuse.dvc_files import locked_stages, project_params
+from losh.core.reuse.watching import RESUME
 from losh.core.runtime.files import UNREADABLE, link, load_tensors
 from losh.core.runtime.git import text_at
-from losh.core.runtime.stage import RESUME
-from losh.core.runtime.way_back import edits
 from losh.errors import UserError
 from losh.train.stopped import BEST, MICRO_BATCH, SCHEDULE, STATE, Run, note_start, recently_stopped
 from losh.train.trainer import rate_factor, warmup_steps

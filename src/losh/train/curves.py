@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from losh.core.runtime.files import atomic_write
-from losh.core.runtime.loaded_files import unrecorded
+from losh.core.runtime.unrecorded import unrecorded
 
 if TYPE_CHECKING:
     from dvclive import Live

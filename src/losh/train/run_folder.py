@@ -8,11 +8,12 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.params import Params
-from losh.core.runtime.cache_key import CacheKey, cache_key, may_reuse, must_recompute, say_reused
-from losh.core.runtime.cache_users import note_experiment
+from losh.core.reuse.cache_key import CacheKey, cache_key, may_reuse, must_recompute, say_reused
+from losh.core.reuse.cache_users import note_experiment
 from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import content_digest, fingerprint, link, read_json, resolve_in_repo
-from losh.core.runtime.stage import SCRATCH, keep_newest, locked, prune
+from losh.core.runtime.layout import SCRATCH
+from losh.core.runtime.locks import keep_newest, locked, prune
 from losh.errors import UserError
 from losh.train.continuation import continue_earlier
 from losh.train.start_weights import start_file
@@ -129,7 +130,7 @@ def planned_run(params: Params, root: Path = Path("data"), scratch: Path = SCRAT
         UserError: a job would start over unattended.
     """
     key = cache_key("train", sections=params.by_section())
-    inputs = json.loads(json.dumps(_inputs(params, root, key), default=str))
+    inputs = json.loads(json.dumps(run_inputs(params, root, key), default=str))
     # An experiment's copy of the repository is temporary, so the folder is in the original.
     folder = resolve_in_repo(scratch / "train") / fingerprint(inputs)
     run = Run(folder, inputs, key.files, os.environ.get("SLURM_JOB_ID"), readers=key.readers)
@@ -137,17 +138,7 @@ def planned_run(params: Params, root: Path = Path("data"), scratch: Path = SCRAT
     return run
 
 
-def training_inputs(params: Params, root: Path, code: str) -> dict[str, Any]:
-    """Return all that decides a training's result, with `code` as the digest of its files."""
-    return _inputs(params, root, cache_key("train", sections=params.by_section())) | {"code": code}
-
-
-def training_fingerprint(params: Params, root: Path, code: str) -> str:
-    """Return 16 hex digits of `training_inputs`."""
-    return fingerprint(training_inputs(params, root, code))
-
-
-def _inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
+def run_inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     """Return the cache key with the data and the initial weights, by names that a user knows."""
     sections, exempt = params.by_section(), key.exempt & _SAME_WEIGHTS
     ours = {name: sections[name] for name in ("model", params.model.base)}

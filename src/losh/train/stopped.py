@@ -8,11 +8,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.cache_key import may_reuse
+from losh.core.dotted import ABSENT, edits
+from losh.core.reuse.cache_key import may_reuse
+from losh.core.reuse.watching import RESUME, changed_files, resume_value
 from losh.core.runtime.files import write_json
+from losh.core.runtime.locks import locked
 from losh.core.runtime.machine import is_restarted
-from losh.core.runtime.stage import RESUME, changed_files, locked, resume_value
-from losh.core.runtime.way_back import ABSENT, edits
 from losh.errors import UserError
 
 STATE = "state.pt"
@@ -35,7 +36,7 @@ class Run:
 
     folder: Path
     inputs: dict[str, Any]
-    """Its `training_inputs`; empty for the first releases."""
+    """Its `run_inputs`; empty for the first releases."""
     files: dict[str, str] = field(default_factory=dict)
     """Its `CacheKey.files`; empty up to 0.6.0."""
     job: str | None = None
@@ -193,7 +194,7 @@ def note_start(work: Path, inputs: dict[str, Any]) -> None:
 
     Args:
         work: the training's folder.
-        inputs: its `training_inputs`.
+        inputs: its `run_inputs`.
     """
     write_json(work / INPUTS, inputs)
     run = Run.read(work)

@@ -13,12 +13,12 @@ import torch
 from losh.bases import training_class
 from losh.bases.task import TrainingTask
 from losh.core.params import Params, TrainParams
-from losh.core.runtime.cache_key import library_versions
+from losh.core.reuse.cache_key import library_versions
 from losh.core.runtime.distributed import Processes, Restart, start, stop
 from losh.core.runtime.files import write_json
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH
 from losh.data.clips.batches import GlobalBatches
 from losh.data.identity import name_training_data
 from losh.data.validation import VALID

@@ -24,7 +24,7 @@ from losh.bases.objects.files import load_chooser
 from losh.bases.objects.inputs import Question
 from losh.bases.objects.mirror import mirror
 from losh.bases.objects.task import Training
-from losh.core.runtime import cache_key
+from losh.core.reuse import cache_key
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.evaluate.evaluation import evaluate

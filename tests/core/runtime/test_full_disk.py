@@ -16,7 +16,7 @@ from safetensors import SafetensorError
 
 from losh.core.params import PublishedParams
 from losh.core.runtime.files import atomic_write
-from losh.core.runtime.stage import recorded
+from losh.core.runtime.timing import recorded
 from losh.data import frames
 from losh.data.download import download
 from losh.data.flow import compute

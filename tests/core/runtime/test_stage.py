@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from losh.core.runtime.stage import read_records, recorded
+from losh.core.runtime.timing import read_records, recorded
 
 
 @pytest.mark.parametrize(

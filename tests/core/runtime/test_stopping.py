@@ -45,7 +45,7 @@ def launched(_):
 if __name__ == "__main__":
     run_stage({run})
 """
-QUIETLY = "from losh.core.runtime.stopping import stop_quietly; stop_quietly()"
+QUIETLY = "from losh.core.runtime.startup import prepare_process; prepare_process()"
 
 
 def started(*arguments, cwd=None):

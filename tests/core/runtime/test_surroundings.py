@@ -11,11 +11,11 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import ROOT
 
-from losh.core.runtime.cache_users import require_writable_cache
+from losh.core.reuse.cache_users import require_writable_cache
 
 
 def test_a_kernels_backend_is_ignored():
-    code = "from losh.core.runtime.stopping import stop_quietly; stop_quietly(); import matplotlib"
+    code = "from losh.core.runtime.startup import prepare_process as p; p(); import matplotlib"
     variables = {"MPLBACKEND": "of_another_environment", "PYTHONPATH": str(ROOT / "src")}
     subprocess.run([sys.executable, "-c", code], env=os.environ | variables, check=True)
 

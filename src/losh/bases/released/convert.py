@@ -16,6 +16,7 @@ import torch
 from torch import Tensor
 
 from losh.bases.released.formats import FORMATS, ReleasedFormat, Shapes
+from losh.core.reuse.program import code_digest
 from losh.core.runtime.files import (
     UNREADABLE,
     atomic_write,
@@ -23,7 +24,6 @@ from losh.core.runtime.files import (
     reason_of,
     sha256_of,
 )
-from losh.core.runtime.program import code_digest
 from losh.errors import UserError
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
 from losh.networks.backbones.weights import misfits

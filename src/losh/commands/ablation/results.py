@@ -13,10 +13,11 @@ import yaml
 from losh import bases
 from losh.commands.ablation.rows import BASE, PREFIX, ROWS, RULE, SEED, SWITCHES, WEIGHTS, name_of
 from losh.commands.experiments import Experiment, cached_output
-from losh.core.runtime.stage import fingerprint
+from losh.core.dotted import flat
+from losh.core.runtime.files import fingerprint
 from losh.errors import UserError
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
-from losh.evaluate.report.scores import as_text, flat
+from losh.evaluate.report.scores import as_text
 
 GROUP = ["base", "row", "changes", "weights", "dataset"]
 """Columns that identify a run except its seed."""

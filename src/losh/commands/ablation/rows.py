@@ -10,14 +10,14 @@ from typing import Any
 from losh import bases
 from losh.commands.ablation.settings import OF_LOSH, settings_of_losh
 from losh.commands.experiments import dvc, references
+from losh.core.dotted import flat
 from losh.core.params import Params, load_params, parse_yaml
 from losh.core.params.start import Start
-from losh.core.runtime.dvc_files import project_params
-from losh.core.runtime.files import atomic_write
+from losh.core.reuse.dvc_files import project_params
+from losh.core.runtime.files import atomic_write, fingerprint
 from losh.core.runtime.git import git
-from losh.core.runtime.stage import fingerprint
 from losh.errors import UserError
-from losh.evaluate.report.scores import as_text, flat
+from losh.evaluate.report.scores import as_text
 
 BASE, SEED, RULE = "model.base", "train.seed", "evaluate.rule"
 SWITCHES = {

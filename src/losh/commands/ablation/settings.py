@@ -8,10 +8,10 @@ from functools import cache
 from typing import Any
 
 from losh.commands.recipe import RECIPES, TEMPLATE, merge, read_recipe, recipe_files, with_defaults
+from losh.core.dotted import flat
 from losh.core.params import Params, check_params, parse_yaml
 from losh.core.runtime.layout import ROOT
 from losh.errors import UserError
-from losh.evaluate.report.scores import flat
 
 OF_LOSH = (
     *("flow.", "model.cross_attention_", "train.consistency.", "train.losses."),

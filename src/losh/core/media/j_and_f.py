@@ -14,15 +14,12 @@ paper leaves open are those of the benchmark's public evaluation
   harmonic mean. If both boundaries are empty F = 1; if one is, or nothing matches, F = 0.
 """
 
-from collections.abc import Callable
 from math import ceil, hypot
 
 import cv2
 import numpy as np
 
 from losh.core.media.masks import iou
-from losh.core.media.stores import FrameStore
-from losh.core.media.videos import Size
 
 TOLERANCE = 0.008  # of the image's diagonal
 JF = tuple[float, float]
@@ -33,21 +30,6 @@ def j_and_f(prediction: np.ndarray, truth: np.ndarray, void: np.ndarray | None =
     """Return J and F of one object in one frame; see `pairwise_j_and_f`."""
     j, f = pairwise_j_and_f(prediction[None], truth[None], void)
     return j.item(), f.item()
-
-
-def stored_j_and_f(
-    store: FrameStore, video: str, t: int, instance: str, mask: Callable[[Size], np.ndarray]
-) -> float:
-    """Return J&F in an annotated frame, which may lack the instance.
-
-    Args:
-        mask: returns the prediction at the annotation's size.
-    """
-    masks, void, row = store.masks(video, t), store.void(video, t), store.videos[video]
-    drawn = [*masks.values(), *([] if void is None else [void])]
-    height, width = drawn[0].shape if drawn else (row["height"], row["width"])
-    truth = masks.get(instance, np.zeros((height, width), bool))
-    return sum(j_and_f(mask((height, width)), truth, void)) / 2
 
 
 def pairwise_j_and_f(

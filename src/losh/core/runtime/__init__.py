@@ -1,4 +1,1 @@
-"""How things run: files, machine, processes, resuming.
-
-Stages watch the files here unless `code.HARMLESS` names them.
-"""
+"""How things run: files, the machine, processes, a stage's entry point."""

@@ -26,8 +26,8 @@ import torch.multiprocessing as mp
 from tqdm import tqdm
 
 from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
-from losh.core.runtime.stage import recorded
 from losh.core.runtime.stopping import Stopped, say_stopped
+from losh.core.runtime.timing import recorded
 from losh.errors import AFTER_A_KILL, UserError, failure_line, first_line
 
 RENDEZVOUS = "LOSH_RENDEZVOUS"

@@ -20,7 +20,7 @@ from urllib.parse import quote
 
 from safetensors import SafetensorError
 
-from losh.core.runtime.loaded_files import unrecorded
+from losh.core.runtime.unrecorded import unrecorded
 from losh.errors import UserError, full_disk_error
 
 ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)

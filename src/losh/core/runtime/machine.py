@@ -1,6 +1,6 @@
 """What the machine offers: cores, devices, memory; and the variables that limit it.
 
-Read from the machine and the environment, never from params.yaml: results do not depend on it.
+Read from the machine and the environment, never from params.yaml.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ import sys
 from typing import TYPE_CHECKING
 
 from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
-from losh.core.runtime.precision import pick_precision as pick_precision
 from losh.errors import UserError
 
 if TYPE_CHECKING:

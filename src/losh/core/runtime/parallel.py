@@ -25,7 +25,7 @@ from typing import Any, TypeVar
 import cv2
 
 from losh.core.runtime.files import content_digest
-from losh.core.runtime.layout import PACKAGE
+from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.machine import (
     core_count,
     keep_freed_memory,
@@ -34,7 +34,6 @@ from losh.core.runtime.machine import (
     whole_number,
     worker_count,
 )
-from losh.core.runtime.stage import SCRATCH
 from losh.errors import UserError, first_line
 
 Item = TypeVar("Item")

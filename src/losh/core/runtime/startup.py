@@ -5,7 +5,18 @@ import os
 import sys
 from importlib.util import find_spec
 
+from losh.core.reuse.loaded_files import listen
+from losh.core.runtime.stopping import handle_ctrl_c
+
 _NEEDED = ("yaml", "pydantic", "safetensors", "torch", "dvc", "ptlflow")
+
+
+def prepare_process() -> None:
+    """Set up a stage's process; its script calls this before the imports that take seconds."""
+    tune_process()
+    listen()
+    handle_ctrl_c()
+    require_libraries()
 
 
 def require_libraries() -> None:

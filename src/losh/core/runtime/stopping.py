@@ -5,9 +5,6 @@ import signal
 import sys
 from typing import Any
 
-from losh.core.runtime.loaded_files import listen
-from losh.core.runtime.startup import require_libraries, tune_process
-
 LINE = "stopped by Ctrl-C; finished work is kept, and the same command goes on"
 
 
@@ -18,10 +15,8 @@ class Stopped(SystemExit):
         super().__init__(128 + signal.SIGINT)
 
 
-def stop_quietly() -> None:
+def handle_ctrl_c() -> None:
     """From now on let Ctrl-C print LINE and raise `Stopped`; a second one kills the process."""
-    tune_process()
-    listen()
     # A worker imports the stage's script too.
     main = None if "--multiprocessing-fork" in sys.orig_argv else os.getpid()
 
@@ -37,7 +32,6 @@ def stop_quietly() -> None:
 
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:  # a background job has none
         signal.signal(signal.SIGINT, stop)
-    require_libraries()  # here, since the scripts of earlier projects call only this early enough
 
 
 def say_stopped() -> None:

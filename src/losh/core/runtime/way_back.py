@@ -1,16 +1,15 @@
 """After a stage's error: say what DVC has changed before it, and how to take that back."""
 
-import json
 import re
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 from ruamel.yaml import YAMLError
 
 from losh.core.configuration import parse_yaml
+from losh.core.dotted import as_edit, edits
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.git import text_at, untracked_files
 from losh.errors import UserError
@@ -19,7 +18,6 @@ RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one
 """DVC removes a stage's outputs before it runs the stage; its cache or git still has them."""
 PERSISTENT = ("check", "installed_code")
 """The stages whose outputs DVC leaves."""
-ABSENT = object()
 NAMED = 3
 """Most changed keys that a message names."""
 
@@ -82,22 +80,3 @@ def _kept_values(fault: str) -> str:
         f"The change of {listed}{more} stays in params.yaml, also one of `-S`: edit it there, or "
         f"undo {undone} with `git checkout params.yaml`"
     )
-
-
-def edits(key: str, old: Any, new: Any) -> Iterator[tuple[str, Any, Any]]:
-    """Yield the dotted keys below `key` that differ, with both values; one may be ABSENT."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        for name in old | new:
-            yield from edits(_below(key, name), old.get(name, ABSENT), new.get(name, ABSENT))
-    elif old != new:
-        yield key, old, new
-
-
-def _below(key: str, name: object) -> str:
-    return f"{key}.{name}" if key else str(name)
-
-
-def as_edit(key: str, old: Any) -> str:
-    """Write a changed key with its old value."""
-    is_plain = old is not ABSENT and not isinstance(old, dict)
-    return f"{key} (was {json.dumps(old, default=str)})" if is_plain else key

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import yaml
 
-from losh.core.runtime.digests import remembered
+from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import read_json, resolve_in_repo, write_json
-from losh.core.runtime.stage import SCRATCH
+from losh.core.runtime.layout import SCRATCH
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
 from losh.errors import UserError
 

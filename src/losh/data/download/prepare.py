@@ -15,7 +15,7 @@ from losh.core.params import (
     PublishedParams,
 )
 from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, write_csv, write_json
-from losh.core.runtime.stage import locked
+from losh.core.runtime.locks import locked
 from losh.data.datasets.folder import Reader as FolderReader
 from losh.data.datasets.reader import DatasetReader, Expression, Video, reader_class
 from losh.data.datasets.sources import (

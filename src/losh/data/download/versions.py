@@ -8,7 +8,7 @@ data/inputs/sources/<name>.json, on which download depends.
 from pathlib import Path
 
 from losh.core.params import FolderParams, PairsParams, PublishedParams
-from losh.core.runtime.digests import files_below, remembered
+from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.folder import CLASS, MASKS, TABLE, VIDEOS
 from losh.data.datasets.reader import reader_class

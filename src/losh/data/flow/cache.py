@@ -11,10 +11,9 @@ import numpy as np
 
 from losh.core.media.stores import UNREADABLE, FrameStore
 from losh.core.params import FlowParams
-from losh.core.runtime.cache_key import say_reused
-from losh.core.runtime.files import quoted, read_json, sha256_of
-from losh.core.runtime.items import link_item, prune_items, settings_mark
-from losh.core.runtime.stage import fingerprint
+from losh.core.reuse.cache_key import say_reused
+from losh.core.reuse.items import link_item, prune_items, settings_mark
+from losh.core.runtime.files import fingerprint, quoted, read_json, sha256_of
 from losh.errors import UserError
 
 Pair = tuple[int, int]

@@ -21,19 +21,19 @@ import numpy as np
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
+from losh.core.reuse.items import (
+    gather_output,
+    shared_items,
+)
 from losh.core.runtime.files import (
     atomic_write,
     read_ahead,
     sha256_of,
     write_json,
 )
-from losh.core.runtime.items import (
-    gather_output,
-    shared_items,
-)
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH
 from losh.data.flow.cache import FlowCache, Pair, Task
 from losh.errors import UserError
 

@@ -9,6 +9,7 @@ from typing import Any
 import pandas as pd
 from markupsafe import Markup
 
+from losh.core.params.unread import unread_keys, unread_notes
 from losh.core.runtime.files import read_json
 from losh.evaluate.main_scores import GIVEN, SUBSET, main_keys, marks_of
 from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
@@ -33,7 +34,6 @@ from losh.evaluate.report.scores import (
     splits_of,
 )
 from losh.evaluate.report.subjects import SubjectTable, subject_table
-from losh.evaluate.report.unread import unread_keys, unread_notes
 
 HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
 """The score of a dataset that is published, by protocol; of several splits, the first one's."""

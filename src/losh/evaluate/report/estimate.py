@@ -12,9 +12,10 @@ import pandas as pd
 from tabulate import tabulate
 
 from losh.core.params import Params
+from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import read_json
 from losh.core.runtime.machine import worker_count
-from losh.core.runtime.stage import STAGES, StageRecord
+from losh.core.runtime.timing import StageRecord
 
 SINGLE_FRAMES = ("a2d", "refcoco")
 """The protocols that have a sample per annotated frame; the others have windows of a video."""

@@ -11,9 +11,9 @@ from markupsafe import Markup
 
 from losh.core.configuration import without_trial
 from losh.core.params import Params
-from losh.core.runtime.dvc_files import STAGES
+from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import atomic_write, read_json
-from losh.core.runtime.stage import read_records
+from losh.core.runtime.timing import read_records
 from losh.errors import UserError
 from losh.evaluate.report.charts import Points, line_chart
 from losh.evaluate.report.dataset import Case, Workspace, dataset_section, read_points

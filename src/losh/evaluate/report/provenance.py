@@ -14,9 +14,9 @@ from typing import Any
 from ruamel.yaml import YAMLError
 
 from losh.core.configuration import add_defaults, parse_yaml
+from losh.core.dotted import edits
+from losh.core.reuse.watching import OUTPUTS
 from losh.core.runtime.git import git, text_at
-from losh.core.runtime.stage import OUTPUTS
-from losh.core.runtime.way_back import edits
 
 MODEL = "data/model"
 CODE = "data/code/"

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from losh.core.configuration import add_defaults
+from losh.core.dotted import flat
 from losh.evaluate.report.likeness import OTHER_SAMPLES, SCORED
 
 SCORES = {
@@ -266,17 +267,6 @@ def changed_params(before: dict[str, Any], now: dict[str, Any]) -> list[tuple[st
     )
     pairs = [(key, old.get(key, ABSENT), new.get(key, ABSENT)) for key in old | new]
     return [(key, was, value) for key, was, value in pairs if was != value]
-
-
-def flat(values: dict[str, Any], prefix: str = "") -> dict[str, Any]:
-    """Nested mappings as one, by dotted key."""
-    flattened: dict[str, Any] = {}
-    for key, value in values.items():
-        if isinstance(value, dict):
-            flattened |= flat(value, f"{prefix}{key}.")
-        else:
-            flattened[f"{prefix}{key}"] = value
-    return flattened
 
 
 def as_text(value: Any) -> str:

@@ -5,7 +5,8 @@ from contextlib import AbstractContextManager, nullcontext
 import torch
 
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.machine import cpu_has_bfloat16, pick_precision
+from losh.core.runtime.machine import cpu_has_bfloat16
+from losh.core.runtime.precision import pick_precision
 
 
 def is_best(params: ZeroShotParams, device: torch.device) -> bool:

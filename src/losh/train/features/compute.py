@@ -21,21 +21,23 @@ from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.media.tiles import Tiling
 from losh.core.params import BackboneParams, Params, ZeroShotParams
-from losh.core.runtime.cache_key import cache_key, say_reused
-from losh.core.runtime.code import imported_code
+from losh.core.reuse.cache_key import cache_key, say_reused
+from losh.core.reuse.code import imported_code
+from losh.core.reuse.items import gather_output, link_item, shared_items
 from losh.core.runtime.files import (
     atomic_write,
+    fingerprint,
     reason_of,
     resolve_in_repo,
     sha256_of,
     write_json,
 )
-from losh.core.runtime.items import gather_output, link_item, shared_items
-from losh.core.runtime.layout import PACKAGE
-from losh.core.runtime.machine import pick_device, pick_precision
+from losh.core.runtime.layout import PACKAGE, SCRATCH
+from losh.core.runtime.locks import keep_newest
+from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
+from losh.core.runtime.precision import pick_precision
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint, keep_newest
 from losh.data.clips.samples import fold_text, read_expressions
 from losh.data.clips.scale import video_scales
 from losh.errors import UserError, full_disk_error

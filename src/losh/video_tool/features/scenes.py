@@ -18,10 +18,9 @@ from losh.bases.objects.words import WordVectors, words_of
 from losh.core.media.masks import box_of, decode
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
-from losh.core.runtime.files import atomic_write, read_json, sha256_of
+from losh.core.runtime.files import atomic_write, fingerprint, read_json, sha256_of
 from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import fingerprint
 from losh.data.clips.samples import read_expressions
 from losh.data.sampling import draw
 from losh.errors import UserError

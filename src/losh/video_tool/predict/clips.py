@@ -32,7 +32,6 @@ from losh.core.media.decoding import (
     one_size_advice,
     video_notes,
 )
-from losh.core.media.decoding import DEFAULT_RATE as DEFAULT_RATE
 from losh.core.media.pictures import Pictures, frame_count, is_raw, picture_notes
 from losh.core.media.resizing import resize_frame
 from losh.core.media.tiffs import is_tiff, open_tiff

@@ -39,7 +39,6 @@ from losh.video_tool.predict.settings import (
     check_sentences,
     default_model,
 )
-from losh.video_tool.predict.writers import UNCALIBRATED as UNCALIBRATED
 from losh.video_tool.predict.writers import check_sizes, write_outputs
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.tracking.cuts import ChangeMeter

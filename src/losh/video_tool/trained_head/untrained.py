@@ -20,10 +20,10 @@ from losh.core.media.j_and_f import j_and_f
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
-from losh.core.runtime.cache_key import cache_key, must_recompute
+from losh.core.reuse.cache_key import cache_key, must_recompute
 from losh.core.runtime.files import quoted, read_json, resolve_in_repo, write_json
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.stage import SCRATCH
 from losh.data.clips.samples import read_expressions
 from losh.data.sampling import draw
 from losh.data.validation import VALID, held_out_videos

@@ -184,11 +184,6 @@ class Validation:
         return scenes, alike
 
 
-def compare_with_fallback(params: Params, predictor: Predictor, root: Path) -> dict[str, Any]:
-    """Return what a model file says of its fallback: the subjects, and the training footage."""
-    return Validation(params, root).run(predictor)[0]
-
-
 def _footage_threshold(
     subjects: Mapping[str, Subject],
     evidence: Mapping[str, Evidence],

@@ -12,14 +12,13 @@ from typing import TYPE_CHECKING, Any
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.cache_key import cache_key, say_reused
-from losh.core.runtime.files import link, quoted, read_json, write_json
-from losh.core.runtime.items import prune_items, shared_items
+from losh.core.reuse.cache_key import cache_key, say_reused
+from losh.core.reuse.items import prune_items, shared_items
+from losh.core.runtime.files import fingerprint, link, quoted, read_json, write_json
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements, map_items
 from losh.core.runtime.progress import Progress
-from losh.core.runtime.stage import SCRATCH, fingerprint
-from losh.data.candidates import write_no_candidates
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
@@ -84,7 +83,7 @@ def find_candidates(
     """
     out = root / "candidates" / name
     if model is None:
-        write_no_candidates(out)
+        write_json(out / "index.json", {"model": None})
         return
     store = FrameStore(root / "frames" / name)
     table = read_expressions(root / "short_text" / f"{name}.csv")

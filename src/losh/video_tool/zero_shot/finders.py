@@ -16,7 +16,7 @@ from torchvision.ops import box_iou
 from losh.core.media.masks import Rle, box_of, encode
 from losh.core.media.videos import Video
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.machine import pick_precision
+from losh.core.runtime.precision import pick_precision
 from losh.core.runtime.progress import Progress
 from losh.networks.pretrained.weights import find_weights, set_existing
 from losh.video_tool.candidates.candidate import Candidate, Candidates, Chooser, Expressions

@@ -14,19 +14,19 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.cache_key import CODE_DIGESTS, StageCode, watched_files
-from losh.core.runtime.dvc_files import (
+from losh.core.dotted import ABSENT, edits, value_at
+from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode
+from losh.core.reuse.code import watched_files
+from losh.core.reuse.dvc_files import (
     cached_file,
     dvc_cache,
     locked_stages,
     project_params,
     quick_yaml,
-    value_at,
     write_to_cache,
 )
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import PARAMS
-from losh.core.runtime.way_back import ABSENT, edits
 
 Run = dict[str, Any]
 """A stage as dvc.lock has it: cmd, deps, params and outs."""

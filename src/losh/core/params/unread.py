@@ -5,9 +5,9 @@ from typing import Any
 
 from losh import bases
 from losh.core.configuration import check_params
+from losh.core.dotted import flat
 from losh.core.params import Params
 from losh.errors import UserError
-from losh.evaluate.report.scores import flat
 from losh.legacy.parameters import translate
 from losh.legacy.unread import unread_by_training
 

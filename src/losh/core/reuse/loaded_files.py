@@ -11,13 +11,13 @@ import re
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
-from contextvars import ContextVar
 from functools import cache, lru_cache
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import Any
 
 from losh.core.runtime.layout import PACKAGE
+from losh.core.runtime.unrecorded import is_paused, unrecorded
 
 MISSING = ""
 """The recorded version of a file or folder that was not there."""
@@ -31,25 +31,14 @@ _NO_INPUT = re.compile(
 )
 _seen: dict[str, bool] = {}
 """Absolute path, of a folder with a final slash -> whether it was read before it was written."""
-_is_paused = ContextVar("is_paused", default=False)
 
 
 def listen() -> None:
     """Note the files that this process loads from now on."""
     _seen.clear()
     if _VARIABLE in os.environ:  # a worker: `_record` must not import while another import runs
-        import losh.core.runtime.code  # noqa: F401
+        import losh.core.reuse.code  # noqa: F401
     _add_hook()
-
-
-@contextmanager
-def unrecorded() -> Iterator[None]:
-    """Leave out what this thread reads in the block, which only digests files or draws."""
-    token = _is_paused.set(True)
-    try:
-        yield
-    finally:
-        _is_paused.reset(token)
 
 
 @cache
@@ -75,7 +64,7 @@ def _is_for_import(folder: object) -> bool:
 
 
 def _note(file: object, is_read: bool = True, end: str = "") -> None:
-    if isinstance(file, str | os.PathLike) and not _is_paused.get():
+    if isinstance(file, str | os.PathLike) and not is_paused.get():
         with suppress(FileNotFoundError):  # the working folder is gone
             path = os.path.abspath(os.fsdecode(file)) + end
             # A file that the stage misses and then makes, such as a cache, is its own output.
@@ -126,7 +115,7 @@ def _record(path: str, is_read: bool) -> None:
     name = _name_in(folders, path)
     if not name or f"{name}/".startswith(known) or _NO_INPUT.search(name):
         return
-    from losh.core.runtime.code import has_code, version_of  # `listen` comes before any import
+    from losh.core.reuse.code import has_code, version_of  # `listen` comes before any import
 
     is_file = os.path.isfile(path) and (has_code(Path(path)) or not name.startswith("src/losh/"))
     if not is_read:

@@ -16,7 +16,7 @@ from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import FolderParams, PublishedParams, ZeroShotParams
-from losh.core.runtime import cache_key, digests
+from losh.core.reuse import cache_key, digests
 from losh.core.runtime.files import write_json
 from losh.data import frames
 from losh.data.clips.samples import read_expressions

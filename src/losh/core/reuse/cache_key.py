@@ -19,26 +19,25 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime import layout
-from losh.core.runtime.code import TOOL, Imports, has_code, version_of
-from losh.core.runtime.code import watched_files as watched_files
-from losh.core.runtime.digests import remembered
-from losh.core.runtime.dvc_files import (
+from losh.core.dotted import ABSENT, value_at
+from losh.core.reuse.code import TOOL, Imports, has_code, version_of, watched_files
+from losh.core.reuse.digests import remembered
+from losh.core.reuse.dvc_files import (
     STAGES,
     project_params,
     resolved_entry,
     stage_definitions,
-    value_at,
     workflow_folder,
     written_entry,
 )
-from losh.core.runtime.exemptions import new_readers
+from losh.core.reuse.exemptions import new_readers
+from losh.core.reuse.loaded_files import MISSING, read_record
+from losh.core.reuse.program import code_digest
+from losh.core.runtime import layout
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import PACKAGE, SCRATCH, SOURCE
-from losh.core.runtime.loaded_files import MISSING, read_record, unrecorded
 from losh.core.runtime.machine import is_restarted, whole_number
-from losh.core.runtime.program import code_digest
-from losh.core.runtime.way_back import ABSENT
+from losh.core.runtime.unrecorded import unrecorded
 
 CODE_DIGESTS = "data/code"
 LIBRARIES = (

@@ -2,8 +2,8 @@
 
 import pytest
 
-from losh.core.runtime import code
-from losh.core.runtime.program import code_digest
+from losh.core.reuse import code
+from losh.core.reuse.program import code_digest
 
 SOURCE = '''"""A loss."""
 WEIGHT = 1.0

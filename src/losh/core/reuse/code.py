@@ -12,24 +12,21 @@ from os.path import dirname, isfile
 from pathlib import Path
 from typing import Any
 
+from losh.core.reuse.program import code_digest, summary_of
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.layout import EARLIER_READERS, PACKAGE, SOURCE
-from losh.core.runtime.program import code_digest, summary_of
 from losh.legacy.imports import current_name, left_behind, successors
 
+_SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/section.py")
+"""They gather all sections. The data stages get only checked values from them, and must not depend
+on every section; for the stages `OF_A_BASE` their code counts."""
 HARMLESS = {
-    *("__init__.py", "errors.py", "bases/__init__.py", "core/params/zero_shot_models.py"),
-    *("core/configuration.py", "core/params/__init__.py", "core/params/section.py"),
-    "data/datasets/published/__init__.py",
-    *(f"core/runtime/{name}.py" for name in ("code", "files", "gpus", "hub", "layout", "limits")),
-    *(f"core/runtime/{name}.py" for name in ("machine", "memory", "parallel", "progress")),
-    *(f"core/runtime/{name}.py" for name in ("digests", "program", "stage", "tagger")),
-    *(f"core/runtime/{name}.py" for name in ("git", "items", "startup", "stopping", "way_back")),
-    *(f"core/runtime/{name}.py" for name in ("cache_key", "dvc_files", "loaded_files")),
-    "core/runtime/cache_users.py",
-    "core/runtime/exemptions.py",
+    *(f"core/reuse/{file.name}" for file in Path(__file__).parent.glob("*.*")),
+    *(f"core/runtime/{name}.py" for name in ("git", "locks", "progress", "timing", "way_back")),
+    *("errors.py", "core/dotted.py", "legacy/imports.py", "data/datasets/published/__init__.py"),
+    *_SCHEMA,
 }
-"""They decide no result. A name that one of them only passes on counts where it is defined."""
+"""They track, lock, report or list names. What one only passes on counts where it is defined."""
 OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
 _OF_EACH_BASE = ("__init__.py", "parameters.py", "network.py", "task.py")
@@ -64,12 +61,12 @@ class Imports:
 
     def follow_stage(self, script: Path, base_names: Collection[str]) -> "Imports":
         """Add the code that a stage's script runs with these base pipelines."""
+        self.follow([PACKAGE / "__init__.py"])
         if script.stem not in OF_A_BASE:
             return self.follow([script])
         for name in filter(None, base_names):
             self.follow(PACKAGE / "bases" / name / file for file in _OF_EACH_BASE)
-        if script.stem == "train":  # these derive train.epochs and the kind of training
-            self.found |= {f"{PACKAGE}/core/{n}.py" for n in ("configuration", "params/__init__")}
+        self.found |= {f"{PACKAGE}/{name}" for name in _SCHEMA}
         return self.follow([script], () if TOOL in base_names else OF_THE_TOOL)
 
     def follow(self, files: Iterable[Path], unless_lazy: tuple[str, ...] = ()) -> "Imports":
@@ -110,7 +107,7 @@ class Imports:
         """Yield the files and folders that a module names in quotes, from its own folder."""
         if (folder := dirname(file)) == os.getcwd():  # "data" or "metrics" would count whole
             return
-        beside = set(os.listdir(folder))
+        beside = {name for name in os.listdir(folder) if not _STRAY.fullmatch(name)}
         for text in self._summary(file).paths:
             self.tried.add(path := f"{folder}/{text}")
             is_there = text.partition("/")[0] in beside and os.path.exists(path)
@@ -153,11 +150,6 @@ class Imports:
         path = os.path.join(folder, *module.split("."))
         self.tried.update(files := (os.path.join(path, "__init__.py"), f"{path}.py"))
         return next(filter(isfile, files), None)
-
-
-def stage_code(script: Path, base_names: Collection[str], without: Iterable[str] = ()) -> set[str]:
-    """Return the package's code that a stage's script runs with these base pipelines."""
-    return Imports(without).follow_stage(script, base_names).in_package()
 
 
 def imported_code(files: Iterable[Path], without: Iterable[str] = ()) -> set[str]:

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from losh.core.runtime.dvc_files import dvc_cache, locked_stages, project_params
+from losh.core.reuse.dvc_files import dvc_cache, locked_stages, project_params
 from losh.core.runtime.files import fingerprint, project_folder, quoted, write_json
 from losh.core.runtime.git import git, text_at
 from losh.core.runtime.layout import PARAMS

@@ -11,13 +11,13 @@ from fixtures.tiny_training import ROOT, shipped, tiny_params
 
 from losh import bases
 from losh.commands.check import check_inputs
-from losh.core.runtime.cache_key import cache_key
-from losh.core.runtime.code import TOOL
-from losh.core.runtime.items import settings_mark
+from losh.core.reuse.cache_key import cache_key
+from losh.core.reuse.code import TOOL
+from losh.core.reuse.items import settings_mark
 from losh.train.run_folder import planned_run
 from losh.train.training import train
 
-OFF = {"train.schedule": "cosine", "model.short_stream": False, "train.losses.consistency": 0.0}
+OFF = {"train__schedule": "cosine", "model.short_stream": False, "train.losses.consistency": 0.0}
 
 
 @pytest.fixture

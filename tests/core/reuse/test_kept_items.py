@@ -15,8 +15,9 @@ from fixtures.fake_estimator import FakeEstimator
 from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES
 
 from losh.core.params import PublishedParams
-from losh.core.runtime import cache_key
-from losh.core.runtime.stage import keep_newest, locked, stage_digest, stage_params
+from losh.core.reuse import cache_key
+from losh.core.runtime.locks import keep_newest, locked
+from losh.core.runtime.stage import stage_digest, stage_params
 from losh.data.download import download
 from losh.data.flow import compute
 from losh.data.frames import extract_frames

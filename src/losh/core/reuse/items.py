@@ -8,7 +8,7 @@ from os.path import isdir
 from pathlib import Path
 
 from losh.core.params import Section
-from losh.core.runtime.cache_key import cache_key, must_recompute
+from losh.core.reuse.cache_key import cache_key, must_recompute
 from losh.core.runtime.files import (
     copy_file,
     link,
@@ -17,7 +17,7 @@ from losh.core.runtime.files import (
     sha256_of,
     write_json,
 )
-from losh.core.runtime.stage import locked, prune
+from losh.core.runtime.locks import locked, prune
 
 
 @contextmanager

@@ -8,8 +8,8 @@ import tomllib
 from functools import cache
 from pathlib import Path
 
+from losh.core.reuse.program import summary_of
 from losh.core.runtime.layout import SOURCE
-from losh.core.runtime.program import summary_of
 
 
 @cache

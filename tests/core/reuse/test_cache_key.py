@@ -16,8 +16,8 @@ from fixtures.tiny_training import shipped
 
 from losh.commands.project import project_graph
 from losh.core.configuration import base_names
-from losh.core.runtime import code, loaded_files
-from losh.core.runtime.cache_key import StageCode, cache_key
+from losh.core.reuse import code, loaded_files
+from losh.core.reuse.cache_key import StageCode, cache_key
 from losh.core.runtime.files import content_digest
 from losh.core.runtime.stage import running_stage
 
@@ -160,7 +160,7 @@ def test_a_copy_of_a_module_in_the_package_changes_no_key(tmp_path, monkeypatch)
 def test_workers_start_whatever_the_number_of_known_files(tmp_path):
     (tmp_path / "read.txt").touch()
     known = [tmp_path / f"{number:060}" for number in range(3000)]
-    worker = "from losh.core.runtime.loaded_files import listen; listen(); open('read.txt')"
+    worker = "from losh.core.reuse.loaded_files import listen; listen(); open('read.txt')"
     with loaded_files.recording(tmp_path / "record", [tmp_path], known):
         subprocess.run([sys.executable, "-c", worker], cwd=tmp_path, check=True)
     assert "read.txt" in loaded_files.read_record(tmp_path / "record")

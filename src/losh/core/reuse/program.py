@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from losh.core.runtime.digests import SETTLED
+from losh.core.reuse.digests import SETTLED
 from losh.core.runtime.files import atomic_write, content_digest, folder_files
 
 _PRINTS = ("print", "tqdm.write", "bar.write", "warnings.warn")

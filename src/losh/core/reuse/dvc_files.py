@@ -10,10 +10,10 @@ from typing import Any
 import yaml
 
 from losh.core.configuration import read_text, read_yaml
+from losh.core.dotted import ABSENT, value_at
 from losh.core.runtime import layout
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.layout import PARAMS
-from losh.core.runtime.way_back import ABSENT
 from losh.errors import UserError, first_line
 
 STAGES = (
@@ -109,17 +109,6 @@ def project_params() -> dict[str, Any]:
     return read_yaml(PARAMS) if PARAMS.is_file() else {}
 
 
-def value_at(values: Any, key: str) -> Any:
-    """Return the value of a dotted key, whose parts may index lists; ABSENT if there is none."""
-    for part in key.split("."):
-        if isinstance(values, list | dict):
-            items = enumerate(values) if isinstance(values, list) else values.items()
-            values = {str(name): value for name, value in items}.get(part, ABSENT)
-        else:
-            return ABSENT
-    return values
-
-
 def locked_stages(text: str | None) -> dict[str, Any]:
     """Return the stages of a dvc.lock's text, which callers must not change."""
     return quick_yaml(text or "").get("stages") or {}
@@ -178,3 +167,10 @@ def _cache_of(folder: Path) -> Path:
             with suppress(ConfigError):
                 return Path(Config(str(root / ".dvc"))["cache"].get("dir", root / ".dvc/cache"))
     return folder
+
+
+def missing_params(values: dict[str, Any]) -> list[str]:
+    """Return the keys that stages depend on and the values of a params.yaml lack."""
+    base = values.get("model", {}).get("base", "")
+    keys = {key for stage in STAGES for key in written_entry(stage, base).params}
+    return sorted(key for key in keys if "${" not in key and value_at(values, key) is ABSENT)

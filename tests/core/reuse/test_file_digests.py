@@ -5,7 +5,7 @@ import time
 from types import SimpleNamespace
 from unittest.mock import Mock
 
-from losh.core.runtime import digests
+from losh.core.reuse import digests
 
 
 def test_new_inodes_cost_nothing_but_swapped_folders_are_read(tmp_path, monkeypatch):

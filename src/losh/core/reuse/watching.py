@@ -1,0 +1,169 @@
+"""Watch a running stage: record what it reads, and refuse its result after an edit meanwhile."""
+
+import contextlib
+import hashlib
+import os
+import re
+import sys
+import tempfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from losh.core.configuration import read_yaml
+from losh.core.dotted import as_edit, edits, value_at
+from losh.core.reuse import loaded_files
+from losh.core.reuse.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key
+from losh.core.reuse.cache_users import note_experiment
+from losh.core.reuse.code import HARMLESS
+from losh.core.reuse.dvc_files import (
+    STAGES,
+    cached_file,
+    resolved_entry,
+    stage_definitions,
+    write_to_cache,
+    written_entry,
+)
+from losh.core.runtime.files import fingerprint, project_folder, read_json
+from losh.core.runtime.git import require_tracked
+from losh.core.runtime.layout import PARAMS, SCRATCH, SOURCE
+from losh.core.runtime.unrecorded import unrecorded
+from losh.errors import UserError
+
+RESUME = "LOSH_RESUME"
+"""Environment variable by which a user lets a training go on after an edit: `resume_value`."""
+NAMED_FILES = SCRATCH / "watched_by_check.json"
+"""The `files` and `datasets` that the stage check watches, because parameters name them."""
+OUTPUTS = (
+    "inputs",
+    "code",
+    "raw",
+    "frames",
+    "flow",
+    "features",
+    "short_text",
+    "candidates",
+    "model",
+    "evaluate",
+)
+"""Folders of data/ that our stages write."""
+_TOOLS_FOLDERS = re.compile(r"LOSH_\w+|(HF|TORCH|TRITON|CUDA|XDG)\w*_(HOME|CACHE|DIR)|MPLCONFIGDIR")
+"""Variables that may put a dataset or a library's cache into the project."""
+
+
+@contextlib.contextmanager
+def watched(values: dict[str, Any]) -> Iterator[None]:
+    """Make DVC's record of the block true: it reads parameters and deps when a stage has ended.
+
+    Args:
+        values: of params.yaml, as the stage has read them.
+
+    Raises:
+        UserError: they or a file were edited meanwhile, or an experiment would lose a file.
+    """
+    stage, dataset = Path(sys.argv[0]).stem, "".join(sys.argv[1:2])
+    if stage == "check" or stage not in stage_definitions():
+        yield
+        return
+    note_experiment()
+    code, environment = StageCode.as_checked(stage, values), dict(os.environ)
+    before, reporting = _inputs_of(code, dataset, values), code.reporting()
+    with unrecorded():
+        entry = resolved_entry(stage, code.base, dataset)
+    projects = [Path.cwd(), project_folder()] if stage in STAGES and stage != "report" else []
+    known = [name for name in code.for_dvc() if not name.endswith("/")]
+    known += [*code.imports.found, *filter(code.counts_whole, entry.deps), *entry.others]
+    with loaded_files.recording(code.record, projects, [*known, *entry.outs, *_no_inputs(stage)]):
+        yield
+    _require_unedited(stage, before, _inputs_of(code, dataset, read_yaml(PARAMS)))
+    if code.reporting() != reporting:
+        _draw_again(stage, environment)
+    if os.environ.get("RANK", "0") != "0":
+        return
+    if unlisted := code.unlisted(entry.deps):
+        folders = {Path(name) for name in unlisted if name.endswith("/")}
+        outer = [name for name in unlisted if folders.isdisjoint(Path(name).parents)]
+        print(
+            f"note: {stage} read {len(outer)} file(s) or folder(s) that DVC cannot see in other "
+            "clones. Add to its deps in dvc.yaml: "
+            + ", ".join(f"`- {name.rstrip('/')}`" for name in outer[:10])
+        )
+        require_tracked(unlisted)
+    if (digest := f"{CODE_DIGESTS}/{stage}.json") in entry.deps:
+        _update_digest(code, Path(digest))
+
+
+def _update_digest(code: StageCode, path: Path) -> None:
+    """Write the digest of the code that ran: `dvc repro -s` runs without the stage check."""
+    checked = path.is_file() and path.read_bytes()
+    code.write_digest()
+    if (content := path.read_bytes()) != checked:
+        with contextlib.suppress(OSError):  # `dvc checkout` replaces only what the cache holds
+            write_to_cache(cached_file(hashlib.md5(content).hexdigest()), content)
+
+
+def _no_inputs(stage: str) -> list[str]:
+    """Return the files and folders that are watched in another way, or decide no result."""
+    named = read_json(NAMED_FILES, "dvc repro check") if NAMED_FILES.is_file() else {}
+    sources = ["data/sources", *named.get("datasets", [])]
+    return [
+        *named.get("files", []),
+        *(sources if stage in ("download", "extract_frames") else []),
+        *(f"data/{name}" for name in (*OUTPUTS, "train_data.json", "sources-unpacked")),
+        *(f"{SOURCE}/{name}" for name in HARMLESS),
+        *(str(SCRATCH), str(PARAMS), "dvc.yaml", "dvc.lock", ".dvcignore", ".gitignore", "metrics"),
+        *(sys.prefix, tempfile.gettempdir()),
+        *(value for name, value in os.environ.items() if _TOOLS_FOLDERS.fullmatch(name)),
+    ]
+
+
+def _inputs_of(code: StageCode, dataset: str, values: dict[str, Any]) -> CacheKey:
+    """Return a stage's key with all its parameters, also those that it adds item by item."""
+    key = cache_key(code.stage, dataset, values, code.other_bases)
+    names = written_entry(code.stage, code.base, dataset).params
+    return replace(key, params=key.params | {name: value_at(values, name) for name in names})
+
+
+def _require_unedited(stage: str, before: CacheKey, now: CacheKey) -> None:
+    edited = [as_edit(key, old) for key, old, _ in edits("", before.params, now.params)]
+    advice = (
+        "Undo that and run it again to take the finished work from scratch/, or run it again with "
+        "the change"
+    )
+    if files := changed_files(before.files, now.files):
+        if stage == "train" and not edited:
+            value = resume_value(fingerprint(before.files), fingerprint(now.files))
+            advice = (
+                f"`{RESUME}={value} dvc repro` keeps the finished training and records the edit; "
+                "`dvc repro` trains again"
+            )
+        edited.append(f"{', '.join(files)} of the code")
+    if edited:
+        raise UserError(
+            f"{', '.join(edited)} changed while {stage} ran, so DVC must not record its result",
+            advice,
+        )
+
+
+def _draw_again(stage: str, environment: dict[str, str]) -> None:
+    """Replace this process by a new run of the stage, which reuses the work and draws it anew."""
+    what = f"note: code that logs or draws changed while {stage} ran"
+    if "RANK" not in environment:
+        print(f"{what}, so its curves are drawn again", flush=True)
+        os.execve(sys.executable, [sys.executable, *sys.argv], environment | {"LOSH_REUSE": "1"})
+    elif environment["RANK"] == "0":  # torchrun's processes cannot meet a second time
+        print(f"{what}. `dvc repro -f -s {stage}` draws its curves again, without training")
+
+
+def changed_files(before: dict[str, str], now: dict[str, str]) -> list[str]:
+    """Return the names in which two `CacheKey.files` differ."""
+    return sorted({name for name, _ in before.items() ^ now.items()})
+
+
+def resume_value(before: str, now: str) -> str:
+    """Name one edit by the fingerprints of `CacheKey.files` before and after it.
+
+    A variable that stays set, as in a requeued job, then accepts no later edit.
+    """
+    return f"{before[:8]}-{now[:8]}"
