@@ -1,7 +1,6 @@
 """The recipes that train on JHMDB, through `dvc repro` on a few real clips, with real weights."""
 
 import json
-import re
 import shutil
 import sys
 
@@ -89,8 +88,7 @@ def test_sgmg_trains_end_to_end_on_pairs_that_are_joined_as_they_load(tmp_path, 
     raw["evaluate"]["pictures"] = 2
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     said = call(root, sys.executable, "-m", "dvc", "repro")
-    untrained = re.findall(r"base\.[\w.]+", "".join(re.findall("no loss trains.*", said)))
-    assert all(".layer4." in name for name in untrained), "only the stage that it leaves out"
+    assert "no loss trains" not in said
     loss = json.loads((root / "metrics/train.json").read_text())["loss"]
     assert loss["consistency"] > 0 and loss["intersection"] > 0
     steps = pd.read_table(root / "metrics/train/plots/steps/loss/total.tsv")["total"]

@@ -25,7 +25,7 @@ from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached import open_features
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule
-from losh.networks.losh.losh import LoSh, skip_options
+from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import (
     Clips,
     FrameSizes,
@@ -77,7 +77,7 @@ class Predictor:
     """Height and width of the training's frames, each with its scale (`losh.core.media.tiles`).
     Empty where the model file does not say."""
     neighbour_levels: int | None = None
-    """For `run`, as in `LoSh.forward`."""
+    """Ignored, as in `LoSh.forward`."""
 
     def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
         """See `losh.core.media.tiles.likely_scales`."""
@@ -94,8 +94,7 @@ class Predictor:
         with self.autocast(clips.frames.device):
             texts = self.texts.inputs(long), self.texts.inputs(short)
             joint = self.rule != "long"
-            skip = skip_options(self.model, self.neighbour_levels)
-            return self.model(clips, *texts, video, joint=joint, last_only=True, **skip)
+            return self.model(clips, *texts, video, joint=joint, last_only=True)
 
     def autocast(self, device: torch.device) -> torch.autocast:
         """Return the context of mixed precision."""
@@ -201,7 +200,7 @@ class Predictor:
 
     def _predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
         batch = make_batch(loaded, self.texts.device, self.model.base.window_format())
-        output = replace(self, neighbour_levels=0).run(batch.clips, batch.long, batch.short)
+        output = self.run(batch.clips, batch.long, batch.short)
         return batch, self.predictions(output, best_only)
 
     def _halved(self, plan: list[list[list[Sample]]]) -> list[list[list[Sample]]]:

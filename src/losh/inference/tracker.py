@@ -6,7 +6,7 @@ that carries a state from frame to frame, becomes a class with the same `start`.
 
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import accumulate, islice
 from typing import Any, Literal, cast
 
@@ -23,6 +23,7 @@ from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
 from losh.inference.interface import TrackedObject
 from losh.inference.predictor import Prediction, Predictor, best_query
+from losh.legacy.networks import call_encode_video
 from losh.networks.losh.structures import Clips, FrameSizes, VideoFeats, size_of
 from losh.networks.pretrained.frozen.store import FeatureStore
 
@@ -198,7 +199,5 @@ class WholeVideoTracker:
         clips = Clips(pixels, pad, torch.arange(len(images), device=device)[None])
         model.eval()
         with self.predictor.autocast(device):
-            if cached:
-                features = tuple(x[None].to(device) for x in cached)
-                return clips, model.base.adapt(features, pixels, pad)
-            return clips, model.base.encode_video(pixels, pad)
+            features = tuple(x[None].to(device) for x in cached)
+            return clips, call_encode_video(model.base, replace(clips, features=features))

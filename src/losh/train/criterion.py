@@ -10,8 +10,9 @@ from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import ConsistencyParams, LossParams
+from losh.legacy.networks import EarlierCriterion
 from losh.networks.losh.contract import RVOSPipeline
-from losh.networks.losh.losh import Text, skip_options
+from losh.networks.losh.losh import Text
 from losh.networks.losh.losses import (
     Loss,
     frame_chunks,
@@ -46,7 +47,7 @@ class StreamTargets:
         return ~torch.tensor(self.counted).to(device, non_blocking=True)
 
 
-class Criterion:
+class Criterion(EarlierCriterion):
     """Matching and losses of LoSh on a base pipeline.
 
     Args:
@@ -62,11 +63,6 @@ class Criterion:
         self.objective = pipeline.objective()
         self.weights = losses
         self.consistency = consistency
-
-    @property
-    def neighbour_levels(self) -> int:
-        """How many backbone levels the losses read of frames without a target, from the finest."""
-        return max(self.consistency.levels) + 1 if self.weights.consistency else 0
 
     def count(self, targets: list[Targets], flow: ClipFlow | None) -> Counts:
         """Count what the losses of one (micro-)batch are divided by."""
@@ -257,8 +253,7 @@ class TrainingStep(nn.Module):
         counts: Counts,
     ) -> dict[str, Tensor]:
         """Return the losses of a (micro-)batch, see `Criterion`; `counts` are the whole step's."""
-        skip = skip_options(self.model, self.criterion.neighbour_levels)
-        return self.criterion(self.model(clips, long, short, **skip), targets, flow, counts)
+        return self.criterion(self.model(clips, long, short), targets, flow, counts)
 
 
 def assign(costs: list[Tensor]) -> list[Indices]:

@@ -136,7 +136,7 @@ def test_levels_are_timms() -> None:
 def test_timm_models_that_do_not_fit_are_refused() -> None:
     with pytest.raises(UserError, match="swin_tiny"):  # frames of 224 px alone
         made("timm/swin_tiny_patch4_window7_224")
-    whole = made("timm/test_efficientnet")  # its blocks do not end at the levels
+    whole = made("timm/test_vit")  # its blocks do not end at the levels
     with pytest.raises(UserError, match=r"train\.backbone_frozen_stages"):
         whole.freeze_stages(1)
     whole.freeze_stages(3)
@@ -148,3 +148,15 @@ def test_an_unknown_name_is_refused_with_the_nearest_ones() -> None:
         made("timm/convnext_tinny")
     with pytest.raises(UserError, match=r"model\.backbone"):
         build_backbone(BackboneParams(name="timm/test_convnext", checkpoint="torchvision"))
+
+
+@pytest.mark.parametrize("name", ["resnet18", "efficientnet_b0", "mobilenetv3_small_100"])
+def test_a_random_backbone_learns_in_every_block_after_a_frozen_stage(name: str) -> None:
+    model = made(f"timm/{name}")
+    model.freeze_stages(1)
+    levels = model(torch.nn.functional.interpolate(torch.randn(2, 3, 8, 8), (64, 64))[None])
+    assert all(0.01 < level.std() < 10 for level in levels)
+    levels[-1].square().mean().backward()
+    first, *others = ([p for m in stage for p in m.parameters()] for stage in model.stage_modules())
+    assert all(p.grad is None for p in first)
+    assert all(p.grad.any() for stage in others for p in stage)

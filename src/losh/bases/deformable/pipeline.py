@@ -120,11 +120,6 @@ class DeformablePipeline(RVOSPipeline):
                 first.
         """
 
-    @property
-    def levels_read(self) -> int:
-        """See RVOSPipeline: the finest level, and those that the encoder takes."""
-        return 1 + self.input_projections.num_backbone_levels
-
     def _video_feats(self, levels: list[Tensor], pad: Tensor) -> VideoFeats:
         # In one memory format: else convolutions would sum a repeated batch in another order than
         # one stream alone, and the two would differ in their last digits.
@@ -142,10 +137,7 @@ class DeformablePipeline(RVOSPipeline):
 
         M = B * K rows of S = sum of h * w tokens.
         """
-        return self._tokens(self.fused([x.flatten(0, 1) for x in video.maps], text), video)
-
-    def _tokens(self, maps: list[Tensor], video: VideoFeats) -> Tokens:
-        """Lay the result of `fused` out as the encoder's input."""
+        maps = self.fused([x.flatten(0, 1) for x in video.maps], text)
         pads = [resize_pad(video.pad, x.shape[-2:]).flatten(0, 1) for x in maps]
         positions = [
             sine_position(pad, self.d_model, CENTRE) + level[:, None, None]

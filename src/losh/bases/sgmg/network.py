@@ -11,8 +11,6 @@ of a cell.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
-from typing import cast
 
 import torch
 import torch.nn.functional as F
@@ -22,7 +20,8 @@ from losh.bases.deformable.objective import Grid, OneObject
 from losh.bases.deformable.pipeline import DeformablePipeline
 from losh.bases.sgmg.parameters import Losses, Parameters
 from losh.core.params import ModelParams
-from losh.networks.losh.contract import StraightToOriginal, inherits
+from losh.legacy.networks import EarlierRefiner
+from losh.networks.losh.contract import StraightToOriginal
 from losh.networks.losh.layers import TextProjection
 from losh.networks.losh.losses import Loss, matched_masks, matched_pairs
 from losh.networks.losh.structures import (
@@ -31,7 +30,6 @@ from losh.networks.losh.structures import (
     LayerPred,
     Targets,
     TextFeats,
-    Tokens,
     VideoFeats,
 )
 from losh.networks.losh.text_encoder import TextEncoder
@@ -74,32 +72,9 @@ class SgMg(DeformablePipeline):
         words = self.word_projection(text.words)
         return TextFeats(words, text.pad, self.sentence_projection(text.sentence))
 
-    def project(self, video: VideoFeats) -> VideoFeats:
-        """Also do what needs no words: the first modulation, and the refiner's view of the levels.
-
-        All expressions of a frame and both streams then share this work. A subclass with its own
-        `project`, `fuse` or `fused` gets the maps without it.
-        """
-        video, clips = super().project(video), video.pad.shape[:2]
-        if not inherits(self, SgMg, "project", "fuse", "fused"):
-            return video
-        maps = _modulated(self.before_words, [x.flatten(0, 1) for x in video.maps])
-        with torch.autocast(video.pad.device.type, enabled=False):  # as the losses refine
-            terms = self.refiner.level_terms(*(x.flatten(0, 1).float() for x in video.levels[:2]))
-        maps, terms = ([x.unflatten(0, clips).contiguous() for x in xs] for xs in (maps, terms))
-        return replace(video, maps=maps, extra=terms)
-
-    def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
-        """See DeformablePipeline; it goes on from where `project` stopped."""
-        if not video.extra:
-            return super().fuse(video, text)
-        return self._tokens(self._attend([x.flatten(0, 1) for x in video.maps], text), video)
-
     def fused(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
         """See DeformablePipeline: attention to the words between two modulations."""
-        return self._attend(_modulated(self.before_words, maps), text)
-
-    def _attend(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
+        maps = _modulated(self.before_words, maps)
         return _modulated(self.after_words, [self.fusion(x, text) for x in maps])
 
     def mask_features(self, memory: list[Tensor], video: VideoFeats, text: TextFeats) -> Tensor:
@@ -109,8 +84,8 @@ class SgMg(DeformablePipeline):
     def refine(self, pred: LayerPred, rows: Tensor, queries: Tensor, video: VideoFeats) -> Tensor:
         """See RVOSPipeline: from stride 2 to the input's own size."""
         masks = pred.masks[rows, :, queries]  # [P, K, h, w]
-        fine, coarse = (x[rows].flatten(0, 1) for x in video.extra or video.levels[:2])
-        refined = self.refiner(patches_of(masks.flatten(0, 1)), fine, coarse, bool(video.extra))
+        fine, coarse = (x[rows].flatten(0, 1) for x in video.levels[:2])
+        refined = self.refiner(patches_of(masks.flatten(0, 1)), fine, coarse)
         return masks_of(refined).unflatten(0, masks.shape[:2]).float()
 
     def objective(self) -> SgMgObjective:
@@ -147,7 +122,7 @@ class SgMgObjective(OneObject):
         }
 
 
-class MaskRefiner(nn.Module):
+class MaskRefiner(EarlierRefiner, nn.Module):
     """Refine the chosen query's patch mask from stride 8 to 4, with the two finest levels."""
 
     def __init__(self, channels: Sequence[int]) -> None:
@@ -165,34 +140,22 @@ class MaskRefiner(nn.Module):
             nn.Conv2d(PATCH_CHANNELS, PATCH_CHANNELS, 3, padding=1),
         )
 
-    def level_terms(self, fine: Tensor, coarse: Tensor) -> list[Tensor]:
-        """Convolve each level with its part of a block's first layer: [M, 16, ., .] each.
-
-        That layer reads patches and level concatenated, so it is a sum of one term for each.
-        """
-        firsts = (cast(nn.Conv2d, block[1]) for block in (self.fine, self.coarse))
-        return [
-            F.conv2d(x.relu(), first.weight[:, PATCH_CHANNELS:], first.bias, padding=1)
-            for x, first in zip((fine, coarse), firsts, strict=True)
-        ]
-
     def forward(
         self, patches: Tensor, fine: Tensor, coarse: Tensor, are_terms: bool = False
     ) -> Tensor:
         """Refine patches [M, 16, h, w] with the backbone's levels -> [M, 16, h', w'].
 
-        The levels are [M, Cf, h', w'] and [M, Cc, h, w], or with `are_terms` their `level_terms`.
+        The levels are [M, Cf, h', w'] and [M, Cc, h, w]. `are_terms`: see `EarlierRefiner`.
         """
-        if not are_terms:
-            fine, coarse = self.level_terms(fine, coarse)
-        patches = patches + self._change(self.coarse, patches, coarse)
+        if are_terms or self.has_own_terms:
+            return self._from_terms(patches, fine, coarse, are_terms)
+        # In the other memory format, a CPU reorders the input and output of every convolution.
+        patches, fine, coarse = (
+            x.contiguous(memory_format=torch.channels_last) for x in (patches, fine, coarse)
+        )
+        patches = patches + self.coarse(torch.cat([patches, coarse], 1))
         patches = F.interpolate(patches, size=fine.shape[-2:], mode="bilinear", align_corners=False)
-        return patches + self._change(self.fine, patches, fine)
-
-    @staticmethod
-    def _change(block: nn.Sequential, patches: Tensor, level_term: Tensor) -> Tensor:
-        weight = cast(nn.Conv2d, block[1]).weight[:, :PATCH_CHANNELS]
-        return block[2:](F.conv2d(patches.relu(), weight, padding=1) + level_term)
+        return patches + self.fine(torch.cat([patches, fine], 1))
 
 
 def summed(levels: Sequence[Tensor]) -> Tensor:
@@ -286,9 +249,9 @@ class LowFrequencyModulation(nn.Module):
             # The mean of a convolution is the convolution of the means that its taps see.
             edges = self.laplace(_tap_means(shape[0], x) @ (x @ _tap_means(shape[1], x).T))
             strength = self.strength(edges.flatten(1))[..., None, None]  # [M, 1, 1, 1]
-            spectrum = torch.fft.fft2(x) * (1 - strength * damping)
-            mixed = self.mix(torch.cat([spectrum.real, spectrum.imag], 1))
-            real, imaginary = mixed.chunk(2, 1)
+            # [M, 2 C, h, w]: the real parts, then the imaginary ones
+            spectrum = torch.view_as_real(torch.fft.fft2(x)).movedim(-1, 1).flatten(1, 2)
+            real, imaginary = self.mix(spectrum * (1 - strength * damping)).chunk(2, 1)
             return x + torch.fft.ifft2(torch.complex(real, imaginary)).real, damping
 
 

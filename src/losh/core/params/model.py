@@ -22,6 +22,9 @@ class BackboneParams(Section):
     """Initial weights: embedded, torchvision, timm, a path, or null (random). embedded is our
     video_swin; torchvision has ImageNet or Kinetics weights. dinov2 and siglip take a hub
     name@commit or a folder."""
+    stages: int | None = Field(default=None, ge=2, le=4)
+    """Most stages to keep (not video_swin); null: all that the base takes. MTTR takes 3,
+    ReferFormer and SgMg 4. Those that no layer reads only take time."""
     embed_dim: int = Field(default=96, ge=1, le=4096)
     """Channels of the first stage (video_swin), or of the adapter (dinov2, siglip)."""
     depths: list[Blocks] = Field(default=[2, 2, 6])
@@ -65,7 +68,9 @@ class BackboneParams(Section):
 
     def levels(self, pipeline: PipelineParams | type[PipelineParams]) -> int:
         """Count the feature maps that `pipeline` gets, 0 the finest, without building it."""
-        return len(self.depths) if self.name == "video_swin" else pipeline.backbone_stages
+        if self.name == "video_swin":
+            return len(self.depths)
+        return min(self.stages or pipeline.backbone_stages, pipeline.backbone_stages)
 
 
 class ModelParams(Section):

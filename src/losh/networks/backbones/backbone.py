@@ -1,6 +1,7 @@
 """The interface of a visual backbone, torchvision's ResNets, any of timm, and our motion branch."""
 
 import difflib
+from contextlib import ExitStack
 from typing import Any, cast
 
 import torch
@@ -24,14 +25,17 @@ class Backbone(nn.Module):
     origin: str | None = None
     """`checkpoint_identity` of the pretrained weights that it had before any training of ours."""
     runs_by_level: bool = False
-    """True if it sees every frame by itself, and `level` computes one level from the one before."""
+    """True if `forward` calls `level` for each level."""
 
     def forward(self, frames: Tensor) -> list[Tensor]:
         """Compute all levels of normalised frames [B, T, 3, H, W], of any size.
 
         Level i is [B, T, C_i, ceil(H / s_i), ceil(W / s_i)], not always contiguous.
         """
-        raise NotImplementedError
+        levels = [frames]
+        for index in range(len(self.channels)):
+            levels.append(self.level(index, levels[-1]))
+        return levels[1:]
 
     def level(self, index: int, x: Tensor) -> Tensor:
         """Compute one level [B, T, C, h, w] from the level before it; level 0 from the frames."""
@@ -58,11 +62,13 @@ class Backbone(nn.Module):
             raise UserError(
                 f"train.backbone_frozen_stages is {count}, and this backbone has {levels}",
                 f"Take 0 to {levels}",
+                {"train.backbone_frozen_stages": 0},
             )
         if 0 < count < levels != len(stages):
             raise UserError(
                 f"train.backbone_frozen_stages is {count}, but this backbone cannot be cut",
                 f"Take 0 or {levels}",
+                {"train.backbone_frozen_stages": 0},
             )
         for stage in stages[:count]:
             for module in stage:
@@ -93,19 +99,11 @@ class ResNet(Backbone):
         self.channels = [256, 512, 1024, 2048][:stages]
         self.strides = [4, 8, 16, 32][:stages]
 
-    def forward(self, frames: Tensor) -> list[Tensor]:
-        levels = [frames]
-        for index in range(len(self.stages)):
-            levels.append(self.level(index, levels[-1]))
-        return levels[1:]
-
     def level(self, index: int, x: Tensor) -> Tensor:
         maps = x.flatten(0, 1)  # [B, T, C, h, w] -> [B * T, C, h, w]
         if index == 0:
             maps = self.maxpool(self.relu(self.bn1(self.conv1(maps))))
-        for block in getattr(self, self.stages[index]):
-            maps = block(maps)
-        return maps.unflatten(0, x.shape[:2])
+        return getattr(self, self.stages[index])(maps).unflatten(0, x.shape[:2])
 
     def checkpoint_blocks(self) -> None:
         recompute(block for stage in self.stages for block in getattr(self, stage))
@@ -168,6 +166,8 @@ class TimmBackbone(Backbone):
         self.channels, self.strides = list(info.channels()), list(info.reduction())
         self.ends = [module.replace(".", "_") for module in info.module_name()]
         self.channels_last = getattr(net, "output_fmt", "NCHW") == "NHWC"
+        if not pretrained:
+            _calibrate_norms(net)
         self.net: Any = freeze_batch_norm_2d(net)
         # Such a model runs its children one after the other.
         is_chain = isinstance(net, FeatureListNet) and not self.channels_last
@@ -179,6 +179,8 @@ class TimmBackbone(Backbone):
         self.register_buffer("shift", (given[0] - taken[0]) / taken[1], persistent=False)
 
     def forward(self, frames: Tensor) -> list[Tensor]:
+        if self.runs_by_level:
+            return super().forward(frames)
         levels = self.net(frames.flatten(0, 1) * self.scale + self.shift)
         if self.channels_last:
             levels = [level.permute(0, 3, 1, 2) for level in levels]
@@ -196,21 +198,50 @@ class TimmBackbone(Backbone):
 
     def checkpoint_blocks(self) -> None:
         """See Backbone; nothing changes where timm does not offer it."""
-        if hasattr(self.net, "set_grad_checkpointing"):
-            self.runs_by_level = False  # timm checkpoints only in its own forward pass
+        if self.runs_by_level:
+            # Not single layers: an activation may overwrite the input that it would need again.
+            recompute(module for module in self.net.children() if [*module.children()])
+        elif hasattr(self.net, "set_grad_checkpointing"):
             self.net.set_grad_checkpointing()
 
     def stage_modules(self) -> list[list[nn.Module]]:
         """See Backbone; one stage where timm does not cut the model at its levels."""
         children = dict(self.net.named_children())
+        if "blocks" in children and "blocks" not in self.ends:  # EfficientNet and MobileNet
+            children |= {f"blocks_{i}": one for i, one in enumerate(children.pop("blocks"))}
         if not children.keys() >= set(self.ends):
             return [[self.net]]
         stages: list[list[nn.Module]] = [[]]
         for name, module in children.items():
             stages[-1].append(module)
-            if name in self.ends[:-1]:
+            if name in self.ends:
                 stages.append([])
-        return stages
+        return stages[:-1]
+
+
+@torch.no_grad()
+def _calibrate_norms(net: nn.Module) -> None:
+    """Prepare the batch norms of random weights for being frozen (ours).
+
+    A scale that timm starts at zero would stay there, and cut its block off from the gradient.
+    Without statistics, the features of a depthwise network would vanish within a few blocks.
+    """
+    norms = [module for module in net.modules() if isinstance(module, nn.BatchNorm2d)]
+    closed = [norm for norm in norms if norm.affine and not norm.weight.any()]
+    for norm in closed:
+        norm.weight.fill_(len(closed) ** -0.5)
+
+    def to_unit_scale(norm: Any, inputs: tuple[Tensor, ...]) -> None:
+        # One factor for all channels: centring them one by one makes gradients explode with depth.
+        norm.running_var.fill_(inputs[0].square().mean())
+
+    # Flat areas with edges, and more contrast than frames have: gates amplify any excess.
+    blocks = torch.randn(4, 3, 4, 4, generator=torch.Generator().manual_seed(0))
+    with ExitStack() as hooks:
+        for norm in norms:
+            hooks.enter_context(norm.register_forward_pre_hook(to_unit_scale))
+        net.eval()(F.interpolate(2 * blocks, scale_factor=16))
+    net.train()
 
 
 DILATIONS = (1, 2, 2)

@@ -34,6 +34,8 @@ class FrozenBackbone(Backbone):
     def frozen_features(self, frames: Tensor, pad: Tensor) -> tuple[Tensor, ...]:
         """Run the encoders on frames [B, T, 3, H, W] without their padding [B, T, H, W].
 
+        With `train.cache_features`, the stage compute_features calls `encoders.encode` instead.
+
         Returns:
             What a batch holds of the cache, see `Clips.features`.
         """
@@ -54,14 +56,8 @@ class FrozenBackbone(Backbone):
         """Turn frozen features [B, T, h, w, C] of an input of `size` (H, W) into the levels."""
         # The same channels in a whole clip, whose frames the consistency loss compares.
         ones = torch.ones_like(patches[:, :1, :1, :1], dtype=torch.float32)
-        kept, (linear, norm) = F.dropout(ones, self.dropout, self.training), self.project
-        assert isinstance(linear, nn.Linear)
-        # Dropping columns of the small weight saves a pass over the large features.
-        clips = [
-            F.linear(clip.float(), linear.weight * channels.flatten(), linear.bias)
-            for clip, channels in zip(patches, kept, strict=True)
-        ]
-        x = norm(torch.cat(clips)).permute(0, 3, 1, 2)
+        kept = F.dropout(ones, self.dropout, self.training)
+        x = self.project((patches * kept).flatten(0, 1)).permute(0, 3, 1, 2)
         levels = []
         for layer, stride in zip(self.rescale, self.strides, strict=True):
             level, (rows, columns) = layer(x), (-(-side // stride) for side in size)
@@ -70,9 +66,12 @@ class FrozenBackbone(Backbone):
             levels.append(level.unflatten(0, patches.shape[:2]))
         return levels
 
-    def forward(self, frames: Tensor) -> list[Tensor]:
-        pad = torch.zeros_like(frames[:, :, 0], dtype=torch.bool)
-        return self.adapt(self.frozen_features(frames, pad)[0], frames.shape[-2:])
+    def forward(self, frames: Tensor, features: tuple[Tensor, ...] = ()) -> list[Tensor]:
+        """See Backbone; `features` are the frames' `frozen_features`, if they are at hand."""
+        if not features:
+            pad = torch.zeros_like(frames[:, :, 0], dtype=torch.bool)
+            features = self.frozen_features(frames, pad)
+        return self.adapt(features[0], frames.shape[-2:])
 
     def stage_modules(self) -> list[list[nn.Module]]:
         first, *others = self.rescale

@@ -16,6 +16,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from losh.core.params import ModelParams, PipelineParams
+from losh.legacy.networks import EarlierPipeline
 from losh.networks.backbones.backbone import Backbone
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.backbones.weights import build_backbone
@@ -24,7 +25,6 @@ from losh.networks.losh.layers import recompute
 from losh.networks.losh.losses import Loss, resized
 from losh.networks.losh.structures import (
     IMAGENET,
-    Clips,
     FrameSizes,
     Indices,
     InputFormat,
@@ -37,14 +37,6 @@ from losh.networks.losh.structures import (
 )
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.weights import text_weights
-
-
-def inherits(instance: object, owner: type, *methods: str) -> bool:
-    """Return True if these methods of `instance` are those of `owner`, not a subclass's own.
-
-    A shortcut past them is exact only then.
-    """
-    return all(getattr(type(instance), name, None) is getattr(owner, name) for name in methods)
 
 
 class Objective(ABC):
@@ -108,7 +100,7 @@ class Objective(ABC):
         return {}
 
 
-class RVOSPipeline(nn.Module, ABC):
+class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
     """A base pipeline for referring video object segmentation. `B` below may be a doubled batch.
 
     It builds and owns its backbone and text encoder. Buffers that change in training must be
@@ -159,7 +151,7 @@ class RVOSPipeline(nn.Module, ABC):
 
     def make_backbone(self, model: ModelParams) -> Backbone:
         """Make the visual backbone with its pretrained weights."""
-        return build_backbone(model.backbone, self.params.backbone_stages)
+        return build_backbone(model.backbone, model.backbone.levels(self.params))
 
     def checkpoint_blocks(self) -> None:
         """Make what needs most memory run again in the backward pass, see `recompute`."""
@@ -196,57 +188,23 @@ class RVOSPipeline(nn.Module, ABC):
         """
         return True
 
-    def encode_video(self, frames: Tensor, pad: Tensor) -> VideoFeats:
-        """Encode frames [B, T, 3, H, W] with pad [B, T, H, W] -> features of all T frames.
+    def encode_video(
+        self, frames: Tensor, pad: Tensor, features: tuple[Tensor, ...] = ()
+    ) -> VideoFeats:
+        """Encode frames [B, T, 3, H, W] with pad [B, T, H, W] -> all levels of all T frames.
 
-        The backbone does not mask padding (released behaviour). `encode_clips` is a shortcut past
-        this method and `select_frames`, unless a subclass overrides one of them.
-        """
-        if isinstance(self.backbone, FrozenBackbone):
-            return self.adapt(self.backbone.frozen_features(frames, pad), frames, pad)
-        return self._video_feats(self.backbone(frames), pad)
-
-    @property
-    def levels_read(self) -> int:
-        """How many of the backbone's levels the pipeline reads, from the finest; by default all."""
-        return len(self.backbone.channels)
-
-    def encode_clips(
-        self, clips: Clips, neighbour_levels: int | None = None
-    ) -> tuple[VideoFeats, VideoFeats]:
-        """Return the results of `encode_video` and of `select_frames`.
+        The backbone does not mask padding (released behaviour).
 
         Args:
-            neighbour_levels: how many levels of all T frames the caller reads, from the finest;
-                None: all. A 2-D backbone computes the others for the annotated frames alone, and
-                only up to `levels_read`.
+            features: those of a frozen backbone, if they are cached; see `Clips.features`.
         """
-        is_plain = inherits(self, RVOSPipeline, "encode_video", "select_frames")
-        if clips.features:
-            video = self.adapt(clips.features, clips.frames, clips.pad)
-        elif neighbour_levels is not None and is_plain and self.backbone.runs_by_level:
-            return self._encode_by_level(clips, neighbour_levels)
-        else:
-            video = self.encode_video(clips.frames, clips.pad)
-        return video, self.select_frames(video, clips.annotated, clips.rows)
-
-    def _encode_by_level(self, clips: Clips, of_all: int) -> tuple[VideoFeats, VideoFeats]:
-        """Compute the first `of_all` levels of all frames, and the rest of the annotated ones."""
-        maps = [clips.frames]  # the input, then the levels
-        for index in range(min(of_all, len(self.backbone.channels))):
-            maps.append(self.backbone.level(index, maps[-1]))
-        video = self._video_feats(maps[1:], clips.pad)
-        rows = torch.arange(len(clips.frames), device=clips.frames.device)[:, None]
-        maps = [x[rows, clips.annotated] for x in maps]
-        for index in range(len(video.levels), self.levels_read):
-            maps.append(self.backbone.level(index, maps[-1]))
-        selected = self.project(self._video_feats(maps[1:], clips.pad[rows, clips.annotated]))
-        return video, selected if clips.rows is None else selected.pick(clips.rows)
+        if isinstance(self.backbone, FrozenBackbone):
+            return self.adapt(features or self.backbone.frozen_features(frames, pad), frames, pad)
+        return self._video_feats(self.backbone(frames), pad)
 
     def adapt(self, features: tuple[Tensor, ...], frames: Tensor, pad: Tensor) -> VideoFeats:
         """Finish `encode_video` from a frozen backbone's features, see `Clips.features`."""
-        assert isinstance(self.backbone, FrozenBackbone)
-        return self._video_feats(self.backbone.adapt(features[0], frames.shape[-2:]), pad)
+        return self._video_feats(self.backbone(frames, features), pad)
 
     def _video_feats(self, levels: list[Tensor], pad: Tensor) -> VideoFeats:
         pads = [resize_pad(pad, x.shape[-2:]) for x in levels]

@@ -16,7 +16,7 @@ from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.networks.losh.header import METADATA, config_in
 
-FORMAT = 8
+FORMAT = 9
 """The configuration's `format`. Formats 1 to 3 lack that key (docs/reference/upgrading.md)."""
 FROZEN = "frozen_encoders"
 ADVICE = (

@@ -4,7 +4,8 @@ from torch import Tensor, nn
 
 from losh.core.params import ModelParams
 from losh.errors import UserError
-from losh.networks.losh.contract import RVOSPipeline, inherits
+from losh.legacy.networks import call_encode_video
+from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.layers import recompute
 from losh.networks.losh.streams import TwoStreams
 from losh.networks.losh.structures import (
@@ -76,8 +77,7 @@ class LoSh(TwoStreams):
             joint: False: no predictions of the short stream. It then runs only as far as the long
                 stream depends on it.
             last_only: only the last decoder layer's predictions.
-            neighbour_levels: how many levels of the output's `video` the caller reads, from the
-                finest; None: all. A 2-D backbone then skips work, see `base.encode_clips`.
+            neighbour_levels: ignored; the output has all levels of all frames.
 
         Returns:
             Predictions of both streams in the K annotated frames, and the visual encoder's features
@@ -93,9 +93,10 @@ class LoSh(TwoStreams):
                 f"least {self.base.min_side}",
                 "Raise train.short_side, and train.long_side for wide clips",
             )
-        if video is None:
-            video, selected = self.base.encode_clips(clips, neighbour_levels)
+        if video is None and self.base.has_own_encode_clips:
+            video, selected = self.base.encode_clips(clips, None)
         else:
+            video = video or call_encode_video(self.base, clips)
             selected = self.base.select_frames(video, clips.annotated, clips.rows)
         texts = [self._text(long)]
         if self.short_stream and short is None:
@@ -144,11 +145,3 @@ class LoSh(TwoStreams):
         if last_only:
             return layers, ()
         return layers, self.base.encoder_outputs(memory, tokens, video.pad.shape[0])
-
-
-def skip_options(model: object, neighbour_levels: int | None) -> dict[str, int | None]:
-    """Return `neighbour_levels` as a keyword argument, unless `model` has its own `forward`.
-
-    That may read every frame's features, and need not know the argument.
-    """
-    return {"neighbour_levels": neighbour_levels} if inherits(model, LoSh, "forward") else {}
