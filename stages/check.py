@@ -13,10 +13,11 @@ from losh.core.runtime.startup import prepare_process
 
 prepare_process()  # before the imports that take seconds
 
-from losh.commands.check import check_inputs
+from losh.commands.advice import advising
+from losh.commands.check import check_inputs, require_runnable
 from losh.core.runtime.stage import running_stage
 
 if __name__ == "__main__":
-    with running_stage() as params:
+    with running_stage(advising(require_runnable)) as params:
         check_inputs(params)
         print("check: the parameters, and the files that they name, are in order")

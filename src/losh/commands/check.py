@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.commands.added import BASELINE, require_stored
+from losh.commands.building import build_networks
 from losh.commands.disk import check_disk
 from losh.commands.models import (
     code_of_stages,
@@ -20,17 +21,18 @@ from losh.commands.models import (
     is_flow_file,
     is_path,
     loaded_models,
-    require_fitting_start,
-    require_scored_window,
     trained_chooser,
     warned,
     zero_shot_models,
 )
+from losh.commands.stage_needs import require_scored_model, require_scoring, require_training_data
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
+from losh.core.params.risks import risk_notes
+from losh.core.params.unread import unread_keys, unread_notes
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
 from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
-from losh.core.reuse.dvc_files import missing_params
+from losh.core.reuse.dvc_files import missing_params, project_params
 from losh.core.reuse.run_cache import enter_equal_runs
 from losh.core.reuse.watching import NAMED_FILES, OUTPUTS
 from losh.core.runtime.files import (
@@ -47,6 +49,7 @@ from losh.core.runtime.locks import prune
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
 from losh.core.runtime.stage import TRIAL
 from losh.core.runtime.tagger import tagger_digest
+from losh.core.runtime.way_back import uncommitted_values
 from losh.errors import DISKS, UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.features.check import check_features
@@ -78,7 +81,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         UserError: a file is missing, a model cannot be fetched, an environment variable is not a
             number, OpenCV cannot be imported, a folder of outputs is a link out of the
             repository, edits of a file under `dvc add` are not stored, a disk is too small, or
-            `train.start_from` does not fit the model.
+            the networks cannot be built with their weights.
     """
     require_watched_params()
     _prepare_trial(params)
@@ -90,29 +93,8 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
         raise UserError(f"OpenCV {problem}")
     refuse_links(out.parent)
     require_writable_cache()
-    if trained_chooser(params) or params.caches_scenes:
-        from losh.video_tool.zero_shot.find import refuse_part_of_text  # imports OpenCV
-
-        refuse_part_of_text(params.evaluate.candidates)
-    named = list(named_files(params))
-    for file in named:
-        require(file, out.parent / "model")
-    _check_scoring(params)
-    import_released(params)
-    require_scored_window(params)
-    check_features(params)
-    fetch_from_libraries(params)
-    models = fetch_models(params)
-    require_fitting_start(params)
-    codes = code_of_stages(params)
-    _require_tracked_code(codes.values())
-    read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
-    digest_of = {
-        file.key: _checked_masks(file.path, out.parent)
-        if file.is_masks
-        else content_digest(read.get(file.key) or file.path)
-        for file in named
-    }
+    named, digest_of, models, codes = _checked_run(params, out.parent)
+    _note_changes(params)
     for stage in STAGES:
         content: dict[str, Any] = {
             "files": {file.key: digest_of[file.key] for file in named if stage in file.stages}
@@ -150,6 +132,52 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     note_experiment()
 
 
+def require_runnable(params: Params) -> None:
+    """Raise the UserError by which these parameters cannot run here; write no output."""
+    _checked_run(params, Path("data"), must_fetch=True)
+
+
+def _checked_run(
+    params: Params, data: Path, must_fetch: bool = False
+) -> tuple[list["NamedFile"], dict[str, str], dict[str, dict[str, str]], dict[str, StageCode]]:
+    """Refuse what cannot run; return the named files, their digests, the models and the code."""
+    if trained_chooser(params) or params.caches_scenes:
+        from losh.video_tool.zero_shot.find import refuse_part_of_text  # imports OpenCV
+
+        refuse_part_of_text(params.evaluate.candidates)
+    named = list(named_files(params))
+    for file in named:
+        require(file, data / "model")
+    require_scoring(params)
+    require_training_data(params)
+    import_released(params)
+    require_scored_model(params)
+    check_features(params)
+    fetch_from_libraries(params, must_fetch)
+    models = fetch_models(params)
+    codes = code_of_stages(params)
+    _require_tracked_code(codes.values())
+    read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
+    digest_of = {
+        file.key: _checked_masks(file.path, data)
+        if file.is_masks
+        else content_digest(read.get(file.key) or file.path)
+        for file in named
+    }
+    for note in build_networks(params, codes, (digest_of, models)):
+        print(note)
+    return named, digest_of, models, codes
+
+
+def _note_changes(params: Params) -> None:
+    """Warn of settings that may ruin the training, and name the changed keys without effect."""
+    for note in risk_notes(params):
+        print(f"warning: {note}")
+    if changed := uncommitted_values("HEAD"):
+        for note in unread_notes(changed, unread_keys(project_params())):
+            print(f"note: {note}")
+
+
 def _note_other_torch(summary: Path = Path("metrics/train.json")) -> None:
     """Say if the recorded training ran on another version of torch, which DVC does not watch."""
     now = library_versions("torch").get("torch")
@@ -176,26 +204,6 @@ def _require_tracked_code(stages: Iterable[StageCode]) -> None:
             missing = (path for path in code.imports.tried if not os.path.exists(path))
             used |= set(map(code.name_of, missing))
     require_tracked(name for name in used if not (name in listed and os.path.exists(name)))
-
-
-def _check_scoring(params: Params) -> None:
-    """Refuse before the training an epoch or an input size that evaluate could not score."""
-    scoring, train = params.evaluate, params.train
-    if train.start.masks:
-        return
-    if isinstance(scoring.epoch, int) and scoring.epoch not in train.kept_epochs:
-        raise UserError(
-            f"params.yaml: evaluate.epoch is {scoring.epoch}, but train.keep_every keeps no such "
-            f"epoch (kept: {', '.join(map(str, train.kept_epochs[:20])) or 'none'})",
-            "Name a kept one, last, or null for the best",
-        )
-    for key in ("short_side", "long_side") if train.epochs else ():
-        if (side := getattr(scoring, key)) and side < params.pipeline.min_side:
-            raise UserError(
-                f"params.yaml: evaluate.{key} is {side} px, but {params.model.base} needs at "
-                f"least {params.pipeline.min_side}",
-                "Raise it",
-            )
 
 
 def _checked_masks(path: Path, data: Path) -> str:

@@ -22,7 +22,13 @@ from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.main_scores import GIVEN, marks_of
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
 from losh.evaluate.report.provenance import Provenance, changed_code
-from losh.evaluate.report.scores import as_text, code_changes, dropped_start, splits_of
+from losh.evaluate.report.scores import (
+    as_text,
+    code_changes,
+    dropped_start,
+    partial_start,
+    splits_of,
+)
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
@@ -382,7 +388,7 @@ def _experiment(
         code=changed_code("HEAD") if rev == "workspace" else changed_code(start, rev),
         parameters=(training.get("parameters") or {}).get("all"),
         is_given=any(GIVEN in metrics[f"{EVAL}{dataset}.json"] for dataset in of_runs),
-        remarks=[*remarks, *filter(None, [code_changes(training)])],
+        remarks=[*remarks, *filter(None, [partial_start(training), code_changes(training)])],
     )
 
 

@@ -3,7 +3,7 @@
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -20,11 +20,9 @@ from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
 from losh.networks.losh.header import (
     CHOOSES_FOR,
-    FALLBACK,
     TOKENIZER,
     config_in,
     is_zero_shot_file,
-    require_window,
 )
 from losh.train.features.plan import SCENE_NETWORKS
 
@@ -121,29 +119,6 @@ def code_of_stages(params: Params) -> dict[str, StageCode]:
     return {name: StageCode(name, sections, others.get(name, ())) for name in STAGES[1:]}
 
 
-def require_fitting_start(params: Params) -> None:
-    """Refuse, by a UserError, a model file in `train.start_from` that train would refuse."""
-    start = params.train.start
-    if start.file is None or params.train.epochs == 0 or not params.pipeline.reads_frames:
-        return
-    if start.is_embedded and not params.train.start_without:
-        return  # it is dropped where its parameters differ, and the default should begin at once
-    from losh.train.start_weights import check_start  # imports the networks
-
-    check_start(params)
-
-
-def require_scored_window(params: Params) -> None:
-    """Refuse, by a UserError, a `frames.window` at which evaluate would not score a given model."""
-    config = scored_files(params).get("train.start_from", {})
-    if config.get("window") in (None, params.frames.window) or {CHOOSES_FOR, FALLBACK} & {*config}:
-        return
-    from losh.commands.sizes import has_windows  # imports OpenCV
-
-    if any(has_windows(name, params) for name in params.datasets):
-        require_window(config, params.frames.window)
-
-
 def _config_of(path: Path) -> dict[str, Any]:
     """Return a model file's configuration. What is wrong with it is left for loading to say."""
     with suppress(OSError, SafetensorError, KeyError, ValueError), safe_open(path, "np") as file:
@@ -172,10 +147,11 @@ def _timm_name(params: Params) -> str | None:
     return found if found and found.startswith("timm/") else None
 
 
-def fetch_from_libraries(params: Params) -> None:
+def fetch_from_libraries(params: Params, must: bool = False) -> None:
     """Let torchvision, timm and ptlflow download the weights that the run takes from them.
 
-    Their hosts may be closed to a machine that only prepares data, so a failure is a warning.
+    Their hosts may be closed to a machine that only prepares data, so a failure is a warning;
+    with `must` it is a UserError.
     """
     if params.train.epochs == 0 or os.environ.get("HF_HUB_OFFLINE") == "1":
         return
@@ -183,12 +159,12 @@ def fetch_from_libraries(params: Params) -> None:
     if params.pipeline.reads_frames and backbone.checkpoint in ("torchvision", "timm"):
         from losh.networks.backbones.weights import build_backbone
 
-        with warned("train"):
+        with nullcontext() if must else warned("train"):
             build_backbone(backbone)
     if params.flow_datasets and flow.checkpoint != "embedded" and not is_flow_file(flow.checkpoint):
         from losh.data.flow.raft import load_network
 
-        with warned("compute_flow"):
+        with nullcontext() if must else warned("compute_flow"):
             load_network(flow.model, flow.checkpoint, flow.iterations)
 
 

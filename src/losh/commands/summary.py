@@ -23,6 +23,7 @@ from losh.evaluate.report.scores import (
     kind_score,
     numbers,
     parameter_count,
+    partial_start,
     predictor_name,
     skipped_steps,
     splits_of,
@@ -100,7 +101,7 @@ def print_summary(brief: bool = False) -> None:
             _print_effect(base, alone, scores, RunData.of(scores, training))
     if note := skipped_steps(training):
         print(f"\n{note}")
-    if note := dropped_start(training):
+    if note := dropped_start(training) or partial_start(training):
         print(f"\nThe model was {note}.")
     if note := code_changes(training):
         print(f"\nThe training was {note}.")

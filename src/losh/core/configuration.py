@@ -15,7 +15,7 @@ from pydantic_core import to_jsonable_python
 from ruamel.yaml import YAML, YAMLError
 
 from losh.core.params import Params, PipelineParams
-from losh.core.params.section import Section, explain
+from losh.core.params.section import Section, refusal
 from losh.core.params.start import Start
 from losh.errors import UserError
 from losh.legacy.parameters import translate
@@ -125,7 +125,7 @@ def check_params(raw: Any, where: str = "params.yaml") -> Params:
                 sections["train"] = train | {"epochs": epochs}
         params = Params.model_validate(sections)
     except ValidationError as error:
-        raise UserError(f"{where}: {explain(error)}") from None
+        raise refusal(error, where) from None
     return _shortened(params) if params.trial and params.train.epochs else params
 
 
@@ -150,6 +150,8 @@ def print_notes(params: Params) -> None:
         if (start := without_trial().train.start.name) != train.start.name:
             print(f"note: the trial trains without {start}, which the whole run needs")
         return
+    if params.flow_datasets and params.frames.window == 1:
+        print("note: no effect of train.losses.consistency here: frames.window is 1")
     late = [epoch for epoch in train.milestones if epoch > train.epochs > 0]
     if late and train.schedule == "milestones":
         print(f"note: train.epochs is {train.epochs}, so train.milestones {late} are not reached")
@@ -176,7 +178,7 @@ def check_pipeline(name: str, raw: Any, where: str) -> PipelineParams:
     try:
         return parameters_class(name).model_validate(raw)
     except ValidationError as error:
-        raise UserError(f"{where}: {explain(error, name)}") from None
+        raise refusal(error, where, name) from None
 
 
 def _no_pipeline(base: Any, where: str) -> UserError:

@@ -1,7 +1,11 @@
 """Read and compare nested values, such as those of params.yaml, by dotted keys."""
 
+import copy
 import json
-from collections.abc import Iterator
+import re
+import shlex
+from collections.abc import Iterator, Mapping
+from functools import reduce
 from typing import Any
 
 ABSENT = object()
@@ -46,3 +50,26 @@ def flat(values: dict[str, Any], prefix: str = "") -> dict[str, Any]:
         else:
             flattened[f"{prefix}{key}"] = value
     return flattened
+
+
+def with_values(values: dict[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy with other values at dotted keys."""
+    values = copy.deepcopy(values)
+    for key, value in changes.items():
+        *parents, last = key.split(".")
+        reduce(lambda part, name: part.setdefault(name, {}), parents, values)[last] = value
+    return values
+
+
+def as_options(changes: Mapping[str, Any]) -> str:
+    """Write values by their dotted keys as options of `dvc exp run`, quoted for a shell."""
+    return " ".join(f"-S {shlex.quote(f'{key}={_override(x)}')}" for key, x in changes.items())
+
+
+def _override(value: Any) -> str:
+    """Write a value in Hydra's grammar, by which DVC reads `-S`."""
+    if isinstance(value, list):
+        return f"[{','.join(map(_override, value))}]"
+    if isinstance(value, str) and re.fullmatch(r"[A-Za-z/][\w./@-]*", value, re.ASCII):
+        return value
+    return json.dumps(value, ensure_ascii=False)

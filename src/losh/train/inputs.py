@@ -28,7 +28,7 @@ from losh.networks.losh.checkpoint import (
     METADATA,
     read_model_file,
 )
-from losh.networks.losh.header import GIVEN_MASKS
+from losh.networks.losh.header import GIVEN_MASKS, require_base
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import SentenceFeatures
 from losh.short_text.sides import mirror_words
@@ -202,13 +202,7 @@ def take_model(params: Params, out: Path, metrics: Path) -> dict[str, Any]:
     """
     start = params.train.start
     if path := start.file:
-        base = read_model_file(path)[0]["model"]["base"]
-        if base != params.model.base:
-            raise UserError(
-                f"train.start_from: {path} is a model of {base}, and model.base is "
-                f"{params.model.base}",
-                f"Set model.base to {base}",
-            )
+        require_base(path, read_model_file(path)[0], params.model.base)
     with atomic_write(out / "model.safetensors") as part:
         if path:
             shutil.copyfile(path, part)  # not a link: DVC protects its outputs

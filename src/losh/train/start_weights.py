@@ -9,17 +9,16 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from losh.core.dotted import as_options
 from losh.core.params import Params
 from losh.core.params.start import EMBEDDED_RECIPES
 from losh.core.runtime.files import resolve_in_repo
-from losh.errors import UserError
+from losh.errors import Settings, UserError
 from losh.legacy.model_files import match_cross_blocks
 from losh.networks.backbones.weights import checkpoint_identity
 from losh.networks.losh.checkpoint import (
-    build_model,
     read_model_file,
     require_same_encoders,
-    without_backbone_weights,
 )
 from losh.networks.losh.header import ORIGINS, TOKENIZER
 from losh.networks.losh.losh import LoSh
@@ -33,48 +32,62 @@ _EMBEDDED_TITLE = "the embedded SgMg without LoSh (recipe {})"
 EMBEDDED_NAME = _EMBEDDED_TITLE.format(EMBEDDED_RECIPES["embedded"])
 _BACKBONE, _TEXT = "base.backbone", "base.text_encoder"
 _CHECKPOINT, _ENCODER = "model.backbone.checkpoint", "model.text_encoder"
+_NO_START: Settings = {"train.start_from": None, "train.start_without": []}
 _MOTION = "model.backbone.motion_channels"
 
 
 def start_file(params: Params) -> Path | None:
     """Return the model file that `train.start_from` names; None if no file is started from.
 
-    The embedded one counts only where it fits, so that the default also runs with other sizes.
+    The embedded one does not count after an `embedded_misfit`.
     """
     return None if embedded_misfit(params) else params.train.start.file
 
 
 def embedded_misfit(params: Params) -> str | None:
-    """Say in which parameter the embedded start differs, if it is named and training follows.
+    """Name the embedded start's base or width, if the model has another and so can use no layer."""
+    changes = _embedded_changes(params)
+    keys = ("model.base", f"{params.model.base}.d_model")
+    return next((f"{key} {changes[key][0]}" for key in keys if key in changes), None)
 
-    Sizes of single parts do not count once `train.start_without` names parts: the user then wants
-    the rest, and `start_from` checks it as that of any file.
-    """
+
+def start_remarks(params: Params) -> dict[str, str]:
+    """Return what metrics/train.json says of an embedded start that does not fit as a whole."""
+    if misfit := embedded_misfit(params):
+        return {"dropped_start": misfit}
+    had = [f"{key} {there}" for key, (there, _) in _embedded_changes(params).items()]
+    return {"partial_start": ", ".join(had)} if had else {}
+
+
+def _embedded_changes(params: Params) -> dict[str, tuple[Any, Any]]:
+    """Return the `_changes` against the embedded start, if it is named and training follows."""
     start = params.train.start
     if not (start.is_embedded and start.file) or params.train.epochs == 0:
-        return None
-    config, without = read_model_file(start.file, weights=False)[0], params.train.start_without
-    for key, (there, _) in _changes(config, params).items():
-        if key.startswith("model.backbone.") and key not in (_CHECKPOINT, "model.backbone.name"):
-            counts = not any(_is_of(part, [_BACKBONE]) for part in without)
-        else:
-            counts = not without or key.startswith("model.") or key.endswith(".d_model")
-        if counts:
-            return f"{key} {there}"
-    return None
+        return {}
+    return _changes(read_model_file(start.file, weights=False)[0], params)
 
 
-def check_start(params: Params) -> None:
-    """Raise now, before the data stages, the UserError that `start_from` would raise in train."""
-    if path := start_file(params):
-        _require_fitting_parameters(path, read_model_file(path, weights=False)[0], params)
-        start_from(build_model(without_backbone_weights(params.model), params.pipeline), params)
+def _without_other_encoders(params: Params, changed: Collection[str]) -> Params:
+    """Add the backbone and the text encoder to `train.start_without`, if `changed` keys are theirs.
+
+    A user who names parts of a resized backbone there wants the rest of it.
+    """
+    without = list(params.train.start_without)
+    is_resized = any(key.startswith("model.backbone.") for key in changed)
+    has_parts = any(_is_of(part, [_BACKBONE]) for part in without)
+    if _CHECKPOINT in changed or "model.backbone.name" in changed or (is_resized and not has_parts):
+        without.append(_BACKBONE)
+    if _ENCODER in changed:
+        without.append(_TEXT)
+    train = params.train.model_copy(update={"start_without": without})
+    return params.model_copy(update={"train": train})
 
 
 def start_from(model: LoSh, params: Params) -> list[str]:
     """Load the weights of `train.start_from` into `model`, without `train.start_without`.
 
     This includes backbone and text encoder, which a pretraining may have changed (published).
+    Where parameters differ from an embedded start's, it gives the weights that still fit.
 
     Returns:
         Lines that say which weights were loaded, which were left out, and which start afresh.
@@ -84,14 +97,18 @@ def start_from(model: LoSh, params: Params) -> list[str]:
             weights that it was not made from; a part is new, gone or resized, and
             `start_without` does not name it; or a name there is of no part.
     """
+    resized = _embedded_changes(params)
     if misfit := embedded_misfit(params):
+        options = as_options({key: here for key, (_, here) in resized.items()})
         return [
             f"note: the embedded start has {misfit}, so this model trains without it. That takes "
-            "more clips and steps than the quick default has: `losh recipe moving_shapes`"
+            "more clips and steps than the quick default has: `losh recipe moving_shapes`, then "
+            f"`dvc exp run {options}`"
         ]
     if (path := params.train.start.file) is None:
         return []
     config, state = read_model_file(path)
+    params = _without_other_encoders(params, resized)
     _require_fitting_parameters(path, config, params)
     _require_same_text_encoder(path, config, state, model.text_encoder, params)
     without = params.train.start_without
@@ -100,6 +117,11 @@ def start_from(model: LoSh, params: Params) -> list[str]:
     current = model.state_dict()
     changes = _changes(config, params)
     sizes = "; ".join(_said(k, *changes[k]) for k in changes if k not in (_CHECKPOINT, _ENCODER))
+    if resized:
+        without = without + [
+            x for parts in _misfits(state, current, without).values() for x in parts
+        ]
+        wanted = {name for name in wanted if not _is_of(name, without)}
     _require_fitting_weights(path, state, current, without, sizes)
     taken = {name: state[name] for name in wanted & current.keys()}
     model.load_state_dict(taken, strict=False)
@@ -170,6 +192,10 @@ def _network(model: dict[str, Any], pipeline: dict[str, Any]) -> dict[str, Any]:
     }
 
 
+def _leaving_out(params: Params, part: str) -> Settings:
+    return {"train.start_without": [*params.train.start_without, part]}
+
+
 def _said(key: str, there: Any, here: Any) -> str:
     return f"{key} {there}, and params.yaml has {here}"
 
@@ -181,12 +207,15 @@ def _require_fitting_parameters(path: Path, config: dict[str, Any], params: Para
     except (KeyError, TypeError, AttributeError):
         raise UserError(f"train.start_from: {path} holds no network", "Name another") from None
     for key, values in changes.items():
+        if params.train.start.is_embedded and not key.startswith("model."):
+            continue
         if key in ("model.base", "model.backbone.name") or key.endswith(".num_heads"):
-            advice = ADVICE
+            advice, fixes = ADVICE, [{key: values[0]}, _NO_START]
             if key.startswith("model.backbone."):
                 advice += f". To take the rest of it, add {_BACKBONE} to train.start_without"
+                fixes.insert(0, _leaving_out(params, _BACKBONE))
             raise UserError(
-                f"train.start_from: {path} was trained with {_said(key, *values)}", advice
+                f"train.start_from: {path} was trained with {_said(key, *values)}", advice, *fixes
             )
     require_same_encoders(config, params.model)
     backbone = params.model.backbone
@@ -198,6 +227,8 @@ def _require_fitting_parameters(path: Path, config: dict[str, Any], params: Para
             f"the backbone of {path} was not made from these weights",
             f"To use them, add {_BACKBONE} to train.start_without. To use the start's backbone, "
             f"set {_CHECKPOINT} to null",
+            _leaving_out(params, _BACKBONE),
+            {_CHECKPOINT: None},
         )
 
 
@@ -233,6 +264,8 @@ def _require_same_text_encoder(
         f"{_ENCODER} names {ours}, but train.start_from would replace its weights: the text "
         f"encoder of {path} was made from {other}",
         f"To use {ours}, add {_TEXT} to train.start_without. To use the start's encoder, {keep}",
+        _leaving_out(params, _TEXT),
+        {_ENCODER: theirs},
     )
 
 
@@ -275,25 +308,16 @@ def _require_fitting_weights(
         state, current: the weights of the file and of the model.
         sizes: the parameters that differ, in words.
     """
-    names, common = state.keys() | current.keys(), state.keys() & current.keys()
+    names = state.keys() | current.keys()
     for part in without:
         if not any(_is_of(name, [part]) for name in names):
             raise UserError(
                 f"train.start_without names {part!r}, and neither {path} nor this model has such "
                 "weights",
                 f"Their parts are {', '.join(sorted(_parts(names)))}",
+                {"train.start_without": [one for one in without if one != part]},
             )
-    fitting = {name for name in common if state[name].shape == current[name].shape}
-    kinds = {
-        "new": {n for n in current.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
-        "only in the file": {n for n in state.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
-        "of another size": common - fitting,
-    }
-    faults = {
-        kind: parts
-        for kind, found in kinds.items()
-        if (parts := _largest_parts((n for n in found if not _is_of(n, without)), fitting))
-    }
+    faults = _misfits(state, current, without)
     if not faults:
         return
     parts = sorted({part for found in faults.values() for part in found})
@@ -305,7 +329,26 @@ def _require_fitting_weights(
     raise UserError(
         f"train.start_from: {path} does not fit this model ({listed}){cause}",
         f"To start without these parts, set train.start_without to [{', '.join(without + parts)}]",
+        {"train.start_without": without + parts},
     )
+
+
+def _misfits(
+    state: Mapping[str, Tensor], current: Mapping[str, Tensor], without: list[str]
+) -> dict[str, list[str]]:
+    """Return the parts outside `without` in which a file and a model differ, by how they differ."""
+    common = state.keys() & current.keys()
+    fitting = {name for name in common if state[name].shape == current[name].shape}
+    kinds = {
+        "new": {n for n in current.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
+        "only in the file": {n for n in state.keys() - common if not _is_of(n, PARTS_OF_LOSH)},
+        "of another size": common - fitting,
+    }
+    return {
+        kind: parts
+        for kind, found in kinds.items()
+        if (parts := _largest_parts((n for n in found if not _is_of(n, without)), fitting))
+    }
 
 
 def _largest_parts(names: Iterable[str], kept: Collection[str]) -> list[str]:

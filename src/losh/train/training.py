@@ -27,7 +27,7 @@ from losh.train.clip_training import ClipTraining
 from losh.train.curves import draw_curves, write_curves, write_step_curves
 from losh.train.inputs import take_model
 from losh.train.run_folder import RunFolder
-from losh.train.start_weights import embedded_misfit
+from losh.train.start_weights import start_remarks
 from losh.train.trainer import Trainer, warmup_steps
 
 _LESS_MEMORY = (
@@ -231,5 +231,5 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
             for name in trainer.params.datasets
         },
         **({"held_out": held_out} if held_out else {}),
-        **({"dropped_start": misfit} if (misfit := embedded_misfit(params)) else {}),
+        **start_remarks(params),
     }

@@ -71,11 +71,12 @@ class DeformablePipeline(RVOSPipeline):
         mask_layers: tuple[int, ...],
     ) -> None:
         super().__init__(params, model, text_encoder)
-        if self.backbone.strides != [4 * 2**i for i in range(len(self.backbone.strides))]:
+        if self.backbone.strides != [4 * 2**i for i in range(max(2, len(self.backbone.strides)))]:
             raise UserError(
                 f"{model.backbone.name} has the strides {self.backbone.strides}, but {model.base} "
                 "needs 4, 8, 16, ...",
                 "Take another model.backbone.name, or model.base: mttr",
+                {"model.base": "mttr"},
             )
         width, levels, layers = params.d_model, params.feature_levels, params.decoder_layers
         self.input_projections = InputProjections(self.backbone.channels, levels, width)

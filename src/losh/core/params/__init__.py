@@ -27,7 +27,7 @@ from losh.core.params.model import (
     OneObjectLosses,
     PipelineParams,
 )
-from losh.core.params.section import Fraction, NotNegative, Section, explain
+from losh.core.params.section import Conflict, Fraction, NotNegative, Section, explain
 from losh.core.params.start import EMBEDDED_START, RELEASED
 from losh.core.params.training import (
     AugmentationParams,
@@ -41,6 +41,9 @@ from losh.core.params.zero_shot import ZeroShotParams
 
 if TYPE_CHECKING:
     from losh.core.configuration import check_params, check_pipeline, load_params, parse_yaml
+
+_BACKBONE_OF = {"embedded": "video_swin", "torchvision": "video_swin_t", "timm": "timm/resnet18"}
+"""Each source of pretrained weights, with a backbone that it has."""
 
 
 class Params(Section):
@@ -137,14 +140,17 @@ class Params(Section):
             )
         for name in self.train.datasets:
             if name not in self.datasets:
-                raise ValueError(
+                raise Conflict(
                     f"train.datasets names {name!r}, which `datasets` does not have "
-                    f"({', '.join(self.datasets)})"
+                    f"({', '.join(self.datasets)})",
+                    {"train.datasets": [*self.datasets][:1]},
                 )
         if self.train.augmentation.clips == "sparse" and self.frames.window == 2:
-            raise ValueError(
+            raise Conflict(
                 "train.augmentation.clips is sparse, and frames.window is 2: a sparse clip has a "
-                "frame, one before and one after it. Set frames.window to 3 or more, or to 1"
+                "frame, one before and one after it. Set frames.window to 3 or more, or to 1",
+                {"frames.window": 3},
+                {"train.augmentation.clips": "windows"},
             )
         return self
 
@@ -154,14 +160,18 @@ class Params(Section):
         if count == 1 or not self.flow_datasets:
             return self
         if self.frames.window < 2 * count:
-            raise ValueError(
+            raise Conflict(
                 f"flow.neighbours is {count}, but frames.window {self.frames.window} has no frame "
-                f"so far from its middle. Set frames.window to {2 * count + 1}"
+                f"so far from its middle. Set frames.window to {2 * count + 1}",
+                {"frames.window": 2 * count + 1},
+                {"flow.neighbours": max(1, self.frames.window // 2)},
             )
         if clips.clips == "sparse" and clips.reach < count:
-            raise ValueError(
+            raise Conflict(
                 f"flow.neighbours is {count}, but a sparse clip's neighbours are at most "
-                f"{clips.reach} frame(s) away. Set train.augmentation.reach to {count}"
+                f"{clips.reach} frame(s) away. Set train.augmentation.reach to {count}",
+                {"train.augmentation.reach": count},
+                {"flow.neighbours": clips.reach},
             )
         return self
 
@@ -171,9 +181,11 @@ class Params(Section):
             return self
         kinds = {self.datasets[name].kind for name in self.train.datasets}
         if "jhmdb_sentences" not in kinds or self.caches_frames or self.pipeline.is_dense:
-            raise ValueError(
+            raise Conflict(
                 "train.augmentation.pairs needs a training dataset of the kind jhmdb_sentences, "
-                "and neither cached features nor a dense head. Set its probability to 0"
+                "and neither cached features nor a dense head. Set its probability to 0",
+                {"train.cache_features": False},
+                {"train.augmentation.pairs.probability": 0.0},
             )
         return self
 
@@ -181,15 +193,19 @@ class Params(Section):
     def sizes_fit_the_base(self) -> Params:
         base, pipeline = self.model.base, self.pipeline
         if self.model.blocks_inside > pipeline.encoder_layers:
-            raise ValueError(
+            raise Conflict(
                 "model.cross_attention_blocks is at most "
-                f"{base}.encoder_layers ({pipeline.encoder_layers})"
+                f"{base}.encoder_layers ({pipeline.encoder_layers})",
+                {"model.cross_attention_blocks": pipeline.encoder_layers},
+                {f"{base}.encoder_layers": self.model.blocks_inside},
             )
         highest = max(self.model.cross_attention_levels or [0])
         if highest >= pipeline.encoder_levels:
-            raise ValueError(
+            raise Conflict(
                 f"model.cross_attention_levels names {highest}, but the encoder of {base} has "
-                f"levels 0 to {pipeline.encoder_levels - 1}. Take these, or null"
+                f"levels 0 to {pipeline.encoder_levels - 1}. Take these, or null",
+                {"model.cross_attention_levels": None},
+                {f"{base}.feature_levels": highest + 1},
             )
         changes = self.train.augmentation
         for key, sides in {
@@ -198,9 +214,11 @@ class Params(Section):
             "augmentation.crop.final_short_sides": changes.crop.final_short_sides,
         }.items():
             if min(sides, default=pipeline.min_side) < pipeline.min_side:
-                raise ValueError(
+                raised = sorted({max(side, pipeline.min_side) for side in sides})
+                raise Conflict(
                     f"train.{key} is {min(sides)} px, but {base} needs at least "
-                    f"{pipeline.min_side}. Raise it"
+                    f"{pipeline.min_side}. Raise it",
+                    {f"train.{key}": raised[0] if key == "short_side" else raised},
                 )
         return self
 
@@ -231,9 +249,10 @@ class Params(Section):
                 "as model.backbone.aligned and model.text_encoder. See `losh recipe losh_jhmdb`"
             )
         if self.fallback_model and not self.pipeline.is_dense:
-            raise ValueError(
+            raise Conflict(
                 "train.fallback needs model.base light with light.head dense. Set it to null, or "
-                "see `losh recipe my_videos`"
+                "see `losh recipe my_videos`",
+                {"train.fallback": None},
             )
         if backbone.is_frozen:
             return self
@@ -242,13 +261,14 @@ class Params(Section):
                 f"{self.model.base}.head dense needs the backbone dinov2 or siglip. See `losh "
                 "recipe my_videos`"
             )
-        missing, instead = "embedded", "torchvision"
-        if name == "video_swin":
-            missing, instead = instead, missing
-        if checkpoint == missing:
-            raise ValueError(
-                f"model.backbone.checkpoint: there are no {missing} weights of {name}. Set it to "
-                f"{instead}, a file's path or null"
+        own, is_built = backbone.own_weights, self.train.epochs > 0 and self.pipeline.reads_frames
+        if is_built and checkpoint in _BACKBONE_OF and checkpoint != own:
+            raise Conflict(
+                f"model.backbone.checkpoint: there are no {checkpoint} weights of {name}. Set it "
+                f"to {own}, a file's path or null",
+                {"model.backbone.checkpoint": own},
+                {"model.backbone.checkpoint": None},
+                {"model.backbone.name": _BACKBONE_OF[checkpoint]},
             )
         return self
 
@@ -257,18 +277,25 @@ class Params(Section):
         levels = self.model.backbone.levels(self.pipeline)
         for level in self.train.consistency.levels:
             if level >= levels:
-                raise ValueError(
+                raise Conflict(
                     f"train.consistency.levels names {level}, but {self.model.backbone.name} has "
-                    f"levels 0 to {levels - 1}"
+                    f"levels 0 to {levels - 1}",
+                    {"train.consistency.levels": [levels - 1]},
+                    {"model.backbone.stages": None},
                 )
         if self.train.backbone_frozen_stages > levels:
-            raise ValueError(
+            raise Conflict(
                 f"train.backbone_frozen_stages is {self.train.backbone_frozen_stages}, but "
-                f"{self.model.backbone.name} has {levels} stages"
+                f"{self.model.backbone.name} has {levels} stages",
+                {"train.backbone_frozen_stages": levels - 1},
             )
         if self.flow_datasets and not self.train.consistency_has_weights:
-            raise ValueError(
-                "train.losses.consistency is above 0, but all that it trains is frozen. Set it to 0"
+            raise Conflict(
+                "train.losses.consistency is above 0, but all that it trains is frozen. "
+                "Set it to 0",
+                {"train.consistency.levels": [self.train.backbone_frozen_stages]},
+                {"train.backbone_frozen_stages": max(self.train.consistency.levels)},
+                {"train.losses.consistency": 0.0},
             )
         return self
 

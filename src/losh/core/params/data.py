@@ -7,7 +7,16 @@ from typing import Annotated, Literal
 
 from pydantic import Field, model_validator
 
-from losh.core.params.section import BatchSize, Fraction, JpegQuality, OnError, Section, Seed, Side
+from losh.core.params.section import (
+    BatchSize,
+    Conflict,
+    Fraction,
+    JpegQuality,
+    OnError,
+    Section,
+    Seed,
+    Side,
+)
 from losh.data.datasets import published
 
 DATASET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
@@ -26,17 +35,17 @@ class MovingShapesParams(Section):
 
     kind: Literal["moving_shapes"]
     """Which dataset this is; other kinds have other keys."""
-    seed: Seed
+    seed: Seed = 0
     """Seed of the generator."""
-    train_videos: Clips
+    train_videos: Clips = 84
     """Clips generated for training."""
-    test_videos: Clips
+    test_videos: Clips = 48
     """Clips generated for testing."""
-    num_frames: int = Field(ge=8, le=10_000)
+    num_frames: int = Field(default=16, ge=8, le=10_000)
     """Frames per clip."""
-    height: int = Field(ge=64, le=320, multiple_of=8)
+    height: int = Field(default=96, ge=64, le=320, multiple_of=8)
     """Frame height in px."""
-    width: int = Field(ge=64, le=576, multiple_of=8)
+    width: int = Field(default=128, ge=64, le=576, multiple_of=8)
     """Frame width in px."""
     ambiguous: float = Field(default=0.33, ge=0, le=0.5)
     """Share of sentences whose object looks the same as another one."""
@@ -63,9 +72,11 @@ class MovingShapesParams(Section):
     @model_validator(mode="after")
     def shares_fit(self) -> MovingShapesParams:
         if self.ambiguous + self.misleading > 1:
-            raise ValueError(
+            raise Conflict(
                 f"ambiguous and misleading are shares of the same sentences, and add up to "
-                f"{self.ambiguous + self.misleading:g}. Lower one of them"
+                f"{self.ambiguous + self.misleading:g}. Lower one of them",
+                {"misleading": 1 - self.ambiguous},
+                {"ambiguous": 1 - self.misleading},
             )
         return self
 
@@ -190,7 +201,15 @@ class FlowParams(Section):
         known = FLOW_CHECKPOINTS[self.model]
         is_name = not re.search(r"[./\\]", self.checkpoint)
         if is_name and self.checkpoint not in known:
-            raise ValueError(f"checkpoint must be {', '.join(known)} or a path with {self.model}")
+            raise Conflict(
+                f"checkpoint must be {', '.join(known)} or a path with {self.model}",
+                {"checkpoint": "things"},
+                *(
+                    {"model": name}
+                    for name, own in FLOW_CHECKPOINTS.items()
+                    if self.checkpoint in own
+                ),
+            )
         return self
 
 

@@ -4,7 +4,16 @@ from typing import Annotated, Literal, Self
 
 from pydantic import Field, PlainValidator, model_validator
 
-from losh.core.params.section import BatchSize, Epochs, Fraction, OnError, Precision, Section, Side
+from losh.core.params.section import (
+    BatchSize,
+    Conflict,
+    Epochs,
+    Fraction,
+    OnError,
+    Precision,
+    Section,
+    Side,
+)
 from losh.core.params.zero_shot import ChoiceRule
 
 
@@ -75,5 +84,9 @@ class EvaluateParams(Section):
     @model_validator(mode="after")
     def sides_agree(self) -> Self:
         if self.short_side and self.long_side and self.long_side < self.short_side:
-            raise ValueError("long_side must be at least short_side")
+            raise Conflict(
+                "long_side must be at least short_side",
+                {"long_side": None},
+                {"short_side": self.long_side},
+            )
         return self

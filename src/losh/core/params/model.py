@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from math import gcd, lcm
 from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field, model_validator
 
-from losh.core.params.section import Count, Epochs, Fraction, NotNegative, Section, Side
+from losh.core.params.section import Conflict, Count, Epochs, Fraction, NotNegative, Section, Side
 
 Heads = Annotated[int, Field(ge=1, le=256)]
 Blocks = Annotated[int, Field(ge=1, le=256)]
@@ -27,7 +28,7 @@ class BackboneParams(Section):
     ReferFormer and SgMg 4. Those that no layer reads only take time."""
     embed_dim: int = Field(default=96, ge=1, le=4096)
     """Channels of the first stage (video_swin), or of the adapter (dinov2, siglip)."""
-    depths: list[Blocks] = Field(default=[2, 2, 6])
+    depths: list[Blocks] = Field(default=[2, 2, 6], min_length=1)
     """Blocks per stage (video_swin)."""
     num_heads: list[Heads] = Field(default=[3, 6, 12])
     """Attention heads per stage, which divide its channels (video_swin)."""
@@ -54,15 +55,32 @@ class BackboneParams(Section):
         """Whether it is a frozen transformers encoder with a trained adapter."""
         return self.name in ("dinov2", "siglip")
 
+    @property
+    def own_weights(self) -> str:
+        """The `checkpoint` that gives pretrained weights to a backbone that is not frozen."""
+        if self.name == "video_swin":
+            return "embedded"
+        return "timm" if self.name.startswith("timm/") else "torchvision"
+
     @model_validator(mode="after")
     def stages_agree(self) -> BackboneParams:
-        if self.is_frozen:
+        if self.name != "video_swin":
             return self
         if len(self.depths) != len(self.num_heads):
-            raise ValueError("depths and num_heads need one number per stage each")
+            raise Conflict(
+                "depths and num_heads need one number per stage each",
+                {"num_heads": _resized(self.num_heads, len(self.depths))},
+                {"depths": _resized(self.depths, len(self.num_heads))},
+            )
         if any(self.embed_dim * 2**stage % heads for stage, heads in enumerate(self.num_heads)):
-            raise ValueError(
-                "num_heads must divide the channels of each stage: embed_dim, twice that..."
+            raise Conflict(
+                "num_heads must divide the channels of each stage: embed_dim, twice that...",
+                {
+                    "num_heads": [
+                        gcd(self.embed_dim * 2**i, n) for i, n in enumerate(self.num_heads)
+                    ]
+                },
+                {"embed_dim": lcm(self.embed_dim, *self.num_heads)},
             )
         return self
 
@@ -71,6 +89,11 @@ class BackboneParams(Section):
         if self.name == "video_swin":
             return len(self.depths)
         return min(self.stages or pipeline.backbone_stages, pipeline.backbone_stages)
+
+
+def _resized(values: list[int], length: int) -> list[int]:
+    """Cut a list, or repeat its last value."""
+    return (values + values[-1:] * length)[:length]
 
 
 class ModelParams(Section):
@@ -162,7 +185,11 @@ class PipelineParams(Section):
     @model_validator(mode="after")
     def heads_fit(self) -> PipelineParams:
         if self.d_model % self.num_heads:
-            raise ValueError("d_model must be a multiple of num_heads")
+            raise Conflict(
+                "d_model must be a multiple of num_heads",
+                {"num_heads": gcd(self.d_model, self.num_heads)},
+                {"d_model": self.d_model + -self.d_model % lcm(4, self.num_heads)},
+            )
         return self
 
 

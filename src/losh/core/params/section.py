@@ -6,6 +6,8 @@ from typing import Annotated, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, PlainValidator, ValidationError
 
+from losh.errors import Settings, UserError
+
 Fraction = Annotated[float, Field(ge=0, le=1)]
 Positive = Annotated[float, Field(gt=0)]
 NotNegative = Annotated[float, Field(ge=0)]
@@ -34,6 +36,14 @@ class Section(BaseModel):
         allow_inf_nan=False,
         use_attribute_docstrings=True,
     )
+
+
+class Conflict(ValueError):
+    """Values that do not go together. `fixes` are as in UserError, by keys within the section."""
+
+    def __init__(self, what: str, *fixes: Settings) -> None:
+        super().__init__(what)
+        self.fixes = fixes
 
 
 def _check_quality(value: object) -> int | str:
@@ -68,6 +78,21 @@ Scale = Annotated[
 ]
 
 
+def refusal(error: ValidationError, where: str, section: str = "") -> UserError:
+    """Return the error that `explain` words, with the fixes of a `Conflict`."""
+    fault = error.errors()[0]
+    prefix = "".join(f"{key}." for key in _keys_of(fault["loc"], section))
+    fixes = getattr(fault.get("ctx", {}).get("error"), "fixes", ())
+    whole = ({prefix + key: value for key, value in fix.items()} for fix in fixes)
+    return UserError(f"{where}: {explain(error, section)}", "", *whole)
+
+
+def _keys_of(place: tuple[str | int, ...], section: str) -> list[str | int]:
+    # After a dataset's name pydantic inserts its kind, which is not a key of the file.
+    keys = [part for i, part in enumerate(place) if i != 2 or place[0] != "datasets"]
+    return [section, *keys] if section else keys
+
+
 def explain(error: ValidationError, section: str = "") -> str:
     """Describe the first fault in one line: the key, what it takes, what it was given.
 
@@ -75,9 +100,7 @@ def explain(error: ValidationError, section: str = "") -> str:
         section: put before the key, where only one section was validated.
     """
     fault = error.errors()[0]
-    # After a dataset's name pydantic inserts its kind, which is not a key of the file.
-    keys: list[str | int] = [section] if section else []
-    keys += [part for i, part in enumerate(fault["loc"]) if i != 2 or fault["loc"][0] != "datasets"]
+    keys = _keys_of(fault["loc"], section)
     name = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in keys)
     name = name.lstrip(".") or "the file"
     if fault["type"] == "extra_forbidden":

@@ -8,6 +8,7 @@ from pydantic import Field, model_validator
 
 from losh.core.params.section import (
     BatchSize,
+    Conflict,
     Epochs,
     Fraction,
     NotNegative,
@@ -104,11 +105,16 @@ class CropParams(Section):
     @model_validator(mode="after")
     def crops_fit(self) -> CropParams:
         if self.sides[0] > self.sides[1]:
-            raise ValueError(f"sides is the smallest and the largest side, not {self.sides}")
+            raise Conflict(
+                f"sides is the smallest and the largest side, not {self.sides}",
+                {"sides": sorted(self.sides)},
+            )
         if self.sides[0] > min(self.short_sides):
-            raise ValueError(
+            raise Conflict(
                 f"a crop has sides of at least {self.sides[0]} px, which is larger than a frame "
-                f"with a short side of {min(self.short_sides)}. Lower sides or raise short_sides"
+                f"with a short side of {min(self.short_sides)}. Lower sides or raise short_sides",
+                {"sides": [min(self.short_sides), self.sides[1]]},
+                {"short_sides": sorted({max(side, self.sides[0]) for side in self.short_sides})},
             )
         return self
 
@@ -155,8 +161,10 @@ class AugmentationParams(Section):
     @model_validator(mode="after")
     def _pairs_share_their_annotated_frame(self) -> AugmentationParams:
         if self.pairs.probability and (self.clips != "windows" or self.reverse):
-            raise ValueError(
-                "pairs joins clips frame by frame. Set clips to windows and reverse to 0"
+            raise Conflict(
+                "pairs joins clips frame by frame. Set clips to windows and reverse to 0",
+                {"clips": "windows", "reverse": 0.0},
+                {"pairs.probability": 0.0},
             )
         return self
 
@@ -168,7 +176,9 @@ class AugmentationParams(Section):
             ("crop.final_long_side", crop.final_long_side, crop.final_short_sides),
         ):
             if limit is not None and limit < max(sides, default=0):
-                raise ValueError(f"{name} is {limit}, less than a short side of {max(sides)}")
+                raise Conflict(
+                    f"{name} is {limit}, less than a short side of {max(sides)}", {name: max(sides)}
+                )
         return self
 
 
@@ -277,7 +287,11 @@ class TrainParams(Section):
     @model_validator(mode="after")
     def parts_agree(self) -> TrainParams:
         if self.long_side < self.short_side:
-            raise ValueError("long_side must be at least short_side")
+            raise Conflict(
+                "long_side must be at least short_side",
+                {"long_side": self.short_side},
+                {"short_side": self.long_side},
+            )
         twice = [name for name in self.datasets if self.datasets.count(name) > 1]
         if twice:
             raise ValueError(
@@ -285,17 +299,24 @@ class TrainParams(Section):
                 "larger share"
             )
         if self.epochs > 0 and (self.start.zero_shot or self.start.masks):
-            raise ValueError(
-                f"start_from is {self.start_from}, which is not trained here. Set epochs to null"
+            raise Conflict(
+                f"start_from is {self.start_from}, which is not trained here. Set epochs to null",
+                {"epochs": None},
             )
         if self.epochs == 0 and self.start_from is None:
             raise ValueError(
                 "epochs is 0, but start_from names no model to take. Name a model file"
             )
         if self.start_without and self.start_from is None:
-            raise ValueError("start_without needs start_from. Name a model file, or give []")
+            raise Conflict(
+                "start_without needs start_from. Name a model file, or give []",
+                {"start_without": []},
+            )
         if self.sampling_weights is not None and len(self.sampling_weights) != len(self.datasets):
-            raise ValueError("sampling_weights needs one number for each of train.datasets")
+            raise Conflict(
+                "sampling_weights needs one number for each of train.datasets",
+                {"sampling_weights": None},
+            )
         return self
 
     @property

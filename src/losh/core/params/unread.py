@@ -1,4 +1,7 @@
-"""Parameters that no stage reads, given the others: a change of them cannot move a score."""
+"""Parameters that have no effect in the shipped code, given the others.
+
+These rules only make notes. They spare no stage a run, since edited code may read any key.
+"""
 
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -9,7 +12,6 @@ from losh.core.dotted import flat
 from losh.core.params import Params
 from losh.errors import UserError
 from losh.legacy.parameters import translate
-from losh.legacy.unread import unread_by_training
 
 NAMED = 3
 """Most keys that a note names."""
@@ -17,10 +19,14 @@ WITHOUT_TRAINING = ("model.base", "train.start_from", "train.epochs", "train.dat
 """Of the sections model and train, these are read even then."""
 WITHOUT_A_MODEL = {"trivial", "pictures", "write_masks", "published_map", "on_error"}
 """The keys of the section evaluate that are read where given masks are scored."""
+_SINGLE_FRAMES = {"moving_shapes", "a2d_sentences", "jhmdb_sentences", "jhmdb_pairs"}
+"""Kinds of datasets whose samples have one annotated frame."""
+_Rule = tuple[tuple[str, ...], str]
+"""Whole names of keys or of sections, and the setting that takes their effect away."""
 
 
 def unread_keys(values: dict[str, Any]) -> dict[str, str]:
-    """Return dotted key -> why no stage reads it, and which key is read.
+    """Return dotted key -> why it has no effect, and which key is read.
 
     Args:
         values: of a params.yaml; if they are not valid, nothing is returned.
@@ -57,7 +63,7 @@ def unread_notes(changed: Iterable[str], unread: dict[str, str]) -> list[str]:
         short = {key: why.partition(", which")[0] for key, why in unread.items()}
         if short != unread:
             return unread_notes([key for keys in groups.values() for key in keys], short)
-    return [f"no stage reads {some_of(keys)}: {why}" for why, keys in groups.items()]
+    return [f"no effect of {some_of(keys)} here: {why}" for why, keys in groups.items()]
 
 
 def some_of(keys: list[str]) -> str:
@@ -66,32 +72,150 @@ def some_of(keys: list[str]) -> str:
     return ", ".join(keys[:NAMED]) + (f" and {more} more" if more > 0 else "")
 
 
-def _why(key: str, rules: list[tuple[tuple[str, ...], str]]) -> str:
+def _why(key: str, rules: list[_Rule]) -> str:
     if key in WITHOUT_TRAINING:
         return ""
-    return next((why for beginnings, why in rules if key.startswith(beginnings)), "")
+    names = {key.rsplit(".", cut)[0] for cut in range(key.count(".") + 1)}
+    return next((why for keys, why in rules if not names.isdisjoint(keys)), "")
 
 
-def _rules(params: Params, given: dict[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:
-    """Yield the beginnings of keys that are not read, with the key that decides so."""
+def _keys(section: str, names: str) -> tuple[str, ...]:
+    return tuple(f"{section}.{name}" for name in names.split())
+
+
+def _rules(params: Params, given: dict[str, Any]) -> Iterator[_Rule]:
+    """Yield the rules that hold for these parameters, the most general first."""
     model, train = params.model, params.train
-    sides = "evaluate.short_side", "evaluate.long_side"
     if train.start.masks:
         unused = type(params.evaluate).model_fields.keys() - WITHOUT_A_MODEL
-        yield ("zero_shot.", *(f"evaluate.{key}" for key in unused)), "train.start_from names masks"
+        yield ("zero_shot", *(f"evaluate.{key}" for key in unused)), "train.start_from names masks"
     if params.zero_shot_model or params.fallback_model or params.caches_scenes:
-        yield sides, "this model chooses its own input sizes"
+        yield _keys("evaluate", "short_side long_side"), "this model chooses its own input sizes"
     if train.epochs == 0 and not params.caches_scenes and not train.start.masks:
         for key in ("short_side", "long_side"):
             yield (f"train.{key}",), f"nothing is trained; evaluate.{key} sets the size for scoring"
     if train.epochs == 0 and not params.caches_scenes:
         why = f"train.start_from ({train.start.name}) is scored without training"
-        yield ("model.", f"{model.base}.", "train.", "flow."), why
+        yield ("model", model.base, "train", "flow"), why
     if given.get("train.epochs") is not None:
         yield (f"{model.base}.epochs",), "train.epochs is set, and is read instead"
-    yield from unread_by_training(params)
-    if train.epochs > 0 and params.pipeline.reads_frames and not params.pipeline.is_dense:
-        why = "train.start_from names no zero-shot model"
-        yield ("evaluate.candidates", "evaluate.chooser"), why
+    yield from _of_datasets(params)
+    yield from _of_losh(params)
+    yield from _of_training(params)
+    yield from _of_augmentation(params)
+    if train.epochs > 0 and params.pipeline.reads_frames:
+        yield from _of_backbone(params)
+        if not params.pipeline.is_dense:
+            yield from _of_a_network(params)
+
+
+def _of_datasets(params: Params) -> Iterator[_Rule]:
+    for name, dataset in params.datasets.items():
+        key = f"datasets.{name}"
+        if dataset.kind == "a2d_sentences" or getattr(dataset, "require_sample_list", False):
+            yield (f"{key}.seed",), "the scored frames are the published ones"
+        if getattr(dataset, "train_pairs", None) == 0:
+            yield (f"{key}.same_action",), f"{key}.train_pairs is 0"
+    if all(one.kind.startswith("jhmdb") for one in params.datasets.values()):
+        yield ("short_text.prefer_published",), "JHMDB has no published short texts"
+
+
+def _of_losh(params: Params) -> Iterator[_Rule]:
+    model, losses = params.model, params.train.losses
+    if params.frames.window == 1:
+        why = "frames.window is 1, so a frame has no neighbour"
+        yield ("flow", "train.consistency", "train.losses.consistency"), why
+    if losses.consistency == 0:
+        yield ("flow", "train.consistency"), "train.losses.consistency is 0"
+    crossing = tuple(f"model.cross_attention_{x}" for x in ("blocks", "place", "levels", "start"))
+    streams = f"{model.base}.losses.encoder_reference_streams"
+    if not model.short_stream:
+        keys = _keys("train.losses", "intersection intersection_form ambiguous_short")
+        yield ("model.cross_attention", *crossing, *keys, streams), "model.short_stream is false"
+    if not model.cross_attention:
+        yield crossing, "model.cross_attention is false"
+    if model.cross_attention_place == "after":
+        yield ("model.cross_attention_blocks",), "model.cross_attention_place is after"
+    if params.pipeline.encoder_levels == 1:
+        yield ("model.cross_attention_levels",), f"the encoder of {model.base} has one level"
+    if losses.intersection == 0:
+        yield ("train.losses.intersection_form",), "train.losses.intersection is 0"
+    if getattr(getattr(params.pipeline, "losses", None), "encoder_reference", None) == 0:
+        yield (streams,), f"{model.base}.losses.encoder_reference is 0"
+
+
+def _of_training(params: Params) -> Iterator[_Rule]:
+    train = params.train
+    if train.fallback is None:
+        yield _keys("train", "fallback_clips scale"), "train.fallback is null"
+    if train.schedule == "cosine":
+        yield _keys("train", "milestones gamma"), "train.schedule is cosine"
+    if train.schedule == "milestones" and all(x >= train.epochs for x in train.milestones):
+        yield ("train.gamma",), "the training passes none of train.milestones"
+    if train.backbone_learning_rate == 0:
+        yield ("train.backbone_frozen_stages",), "train.backbone_learning_rate is 0"
+
+
+def _of_augmentation(params: Params) -> Iterator[_Rule]:
+    changes, key = params.train.augmentation, "train.augmentation"
+    if changes.clips == "windows":
+        yield (f"{key}.reach",), f"{key}.clips is windows"
+    if params.train.flip == 0:
+        yield (f"{key}.mirror",), "train.flip is 0"
+    if params.model.base == "mttr":
+        yield (f"{key}.boxes",), "mttr predicts no boxes"
+    of_colour = "brightness contrast saturation hue"
+    for part, names in {
+        "crop": "short_sides sides keeps final_short_sides final_long_side",
+        "colour": of_colour if changes.colour.is_on else f"{of_colour} drawn_for clip when",
+        "pairs": "same_action aspect",
+    }.items():
+        if getattr(changes, part).probability == 0:
+            yield _keys(f"{key}.{part}", names), f"{key}.{part}.probability is 0"
+
+
+def _of_backbone(params: Params) -> Iterator[_Rule]:
+    backbone, key = params.model.backbone, "model.backbone"
+    why = f"{key}.name is {backbone.name}"
+    if backbone.name == "video_swin":
+        yield (f"{key}.stages",), f"{why}, whose stages {key}.depths lists"
+    else:
+        yield _keys(key, "depths num_heads window_size"), why
+        if not backbone.is_frozen:
+            yield (f"{key}.embed_dim",), why
+    if not backbone.name.startswith("video_swin"):
+        yield _keys(key, "drop_path motion_channels"), why
+    if not backbone.is_frozen:
+        yield _keys(key, "feature_dropout layers aligned aligned_side"), why
+        yield _keys("train", "cache_features cache_precision"), why
+    if not params.train.cache_features:
+        yield ("train.cache_precision",), "train.cache_features is false"
+    if backbone.aligned is None:
+        yield (f"{key}.aligned_side",), f"{key}.aligned is null"
+
+
+def _of_a_network(params: Params) -> Iterator[_Rule]:
+    """Yield the rules of a run that trains a network on frames, and scores it alone."""
+    model, train = params.model, params.train
+    why = "train.start_from names no zero-shot model"
+    yield _keys("evaluate", "candidates chooser"), why
+    if params.evaluate.refine is None:
+        yield ("zero_shot",), why
+    if train.start.name is None:
+        yield ("evaluate.untrained",), "train.start_from is null"
+    if not model.short_stream:
+        keys = _keys("short_text", "mode prefer_published overrides")
+        yield ("evaluate.rule", *keys), "model.short_stream is false"
+    if params.pipeline.decoder_layers == 1:
+        yield ("train.losses.auxiliary",), f"{model.base}.decoder_layers is 1"
+    if train.validation_fraction == 0:
+        yield ("train.validation_every",), "train.validation_fraction is 0"
+        if train.keep_every is None:
+            yield ("evaluate.epoch",), "train.validation_fraction is 0, so the best is the last"
+    if {one.kind for one in params.datasets.values()} <= _SINGLE_FRAMES:
         if params.evaluate.refine is None:
-            yield ("zero_shot.",), why
+            yield ("evaluate.chunk",), "no dataset is scored on whole videos"
+        is_framewise = model.backbone.name.startswith(("timm/", "resnet"))
+        if is_framewise and not train.losses.consistency and train.augmentation.clips == "windows":
+            why = f"{model.backbone.name} sees single frames, and train.losses.consistency is 0"
+            yield ("frames.window",), why

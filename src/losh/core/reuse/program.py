@@ -19,7 +19,7 @@ from losh.core.runtime.files import atomic_write, content_digest, folder_files
 
 _PRINTS = ("print", "tqdm.write", "bar.write", "warnings.warn")
 _STREAMS = ("sys.stdout", "sys.stderr")
-_ERRORS = ("UserError", "ValueError", "damaged")
+_ERRORS = ("UserError", "ValueError", "Conflict", "damaged")
 """Their arguments are only shown."""
 _PURE = {"len", "str", "repr", "int", "float", "round", "item", "tolist"}
 """Functions and methods that a message may call without changing anything."""

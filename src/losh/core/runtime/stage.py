@@ -21,12 +21,16 @@ TRIAL = SCRATCH / "trial"
 
 
 @contextlib.contextmanager
-def running_stage() -> Iterator[Params]:
-    """Run the block as a stage, with its errors and records; yield params.yaml's parameters."""
+def running_stage(advice: contextlib.AbstractContextManager | None = None) -> Iterator[Params]:
+    """Run the block as a stage, with its errors and records; yield params.yaml's parameters.
+
+    Args:
+        advice: surrounds the checking of params.yaml and the block, and may add to their errors.
+    """
     keep_freed_memory()
     show_edit_to_git(PARAMS)
     try:
-        with one_line_errors(), way_back(stage_name()):
+        with one_line_errors(), way_back(stage_name()), advice or contextlib.nullcontext():
             require_collectable()
             values = read_yaml(PARAMS)
             params = check_params(values)

@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 from ruamel.yaml import YAMLError
 
@@ -59,15 +60,24 @@ def _lacks_new_code(error: Exception) -> UserError | None:
     )
 
 
+def uncommitted_values(commit: str) -> dict[str, Any]:
+    """Return each changed key of params.yaml -> its value in a commit, which may be ABSENT."""
+    return {key: old for key, old, _ in _changes(commit)}
+
+
+def _changes(commit: str) -> list[tuple[str, Any, Any]]:
+    try:
+        before, now = (parse_yaml(text_at(where, "params.yaml") or "") for where in (commit, None))
+    except YAMLError:  # -S writes no such file
+        return []
+    return (
+        list(edits("", before, now)) if isinstance(before, dict) and isinstance(now, dict) else []
+    )
+
+
 def _kept_values(fault: str) -> str:
     """Name the uncommitted values of params.yaml that a message is about; "" if there are none."""
-    try:
-        before, now = (parse_yaml(text_at(where, "params.yaml") or "") for where in ("", None))
-    except YAMLError:  # -S writes no such file
-        return ""
-    if not (isinstance(before, dict) and isinstance(now, dict)):
-        return ""
-    changed = list(edits("", before, now))
+    changed = _changes("")
     words = {word.rstrip(".") for word in re.findall(r"[\w./-]+", fault)}
     meant = [(key, old, new) for key, old, new in changed if {key, str(new)} & words]
     meant = meant or (changed if "params.yaml" in words else [])

@@ -77,11 +77,14 @@ def load_network(model: str, checkpoint: str, iterations: int) -> BaseModel:
         ) from None
     try:
         state = state.get("state_dict", state)
-        network.load_state_dict({name: value.float() for name, value in state.items()})
+        # RAFT's authors saved a DataParallel.
+        network.load_state_dict({k.removeprefix("module."): x.float() for k, x in state.items()})
     except (RuntimeError, AttributeError):
         raise UserError(
             f"flow.checkpoint: {path or checkpoint} does not hold the weights of ptlflow's {model}",
-            "Choose flow.model to match it",
+            "Give a file of RAFT's authors or of ptlflow, with the flow.model that it was made "
+            "for. torchvision's layout is not read",
+            {"flow.model": "raft" if model == "raft_small" else "raft_small"},
         ) from None
     return network.eval()
 

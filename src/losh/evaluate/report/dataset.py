@@ -30,6 +30,7 @@ from losh.evaluate.report.scores import (
     kind_rows,
     kind_score,
     numbers,
+    partial_start,
     score_rows,
     splits_of,
 )
@@ -225,7 +226,7 @@ def dataset_section(
     changed = changed_params(earlier.params, params) if earlier and earlier.params else []
     confounders = unread_notes([key for key, _, _ in changed], unread_keys(params))
     if earlier:
-        notes = dropped_start(earlier.training), code_changes(earlier.training)
+        notes = [say(earlier.training) for say in (dropped_start, partial_start, code_changes)]
         confounders += [f"the {label} run was {note}" for note in notes if note]
         confounders += [f"the {label} scores {mark}" for mark in marks_of(before)]
     return DatasetSection(

@@ -11,6 +11,7 @@ from markupsafe import Markup
 
 from losh.core.configuration import without_trial
 from losh.core.params import Params
+from losh.core.params.risks import risk_notes
 from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.timing import read_records
@@ -26,6 +27,7 @@ from losh.evaluate.report.scores import (
     dropped_start,
     numbers,
     parameter_count,
+    partial_start,
     skipped_steps,
 )
 from losh.train.curves import BY_STEP, curve_panels
@@ -58,6 +60,8 @@ class TrainingSection:
     """`code_changes`."""
     parameters: str = ""
     """`parameter_count`."""
+    partial_start: str = ""
+    """`partial_start`."""
 
 
 def write_report(
@@ -108,6 +112,7 @@ def write_report(
         given=next(filter(None, (section.given for section in sections)), ""),
         waiting=[name for name in params.datasets if name not in done],
         training=training_section(places.root / places.metrics),
+        risks=risk_notes(params),
         base=params.model.base,
         subject=_subject(params),
         flow=[
@@ -184,6 +189,7 @@ def training_section(metrics: Path) -> TrainingSection:
         dropped_start(summary),
         code_changes(summary),
         parameter_count(summary),
+        partial_start(summary),
     )
 
 

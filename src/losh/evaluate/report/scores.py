@@ -227,6 +227,16 @@ def dropped_start(training: dict[str, Any]) -> str:
     return f"trained without the embedded start, which has {misfit}" if misfit else ""
 
 
+def partial_start(training: dict[str, Any]) -> str:
+    """Say that the embedded start fitted in part, if metrics/train.json records that; else ""."""
+    if not (had := training.get("partial_start")):
+        return ""
+    return (
+        f"trained from the fitting part of the embedded start, which has {had}; scores before "
+        "training are the whole start's"
+    )
+
+
 def code_changes(training: dict[str, Any]) -> str:
     """Say where a training went on with edited code, by its metrics/train.json; "" if nowhere."""
     changes = training.get("code_changes") or ()

@@ -46,6 +46,7 @@ RENAMES: list[tuple[str, str | Callable[[re.Match], str]]] = [
 """From the names of published files to ours; a ResNet's are the same."""
 LEFT_OUT = re.compile(r"^(norm|head|cls_head|fc)\.|(relative_position_index|num_batches_tracked)$")
 STAGE = re.compile(r"^(layers\.\d+|downsamples\.\d+|layer\d+)\.")
+_RANDOM = {"model.backbone.checkpoint": None}
 SHOWN = 12
 """Faults that an error lists."""
 
@@ -77,11 +78,24 @@ def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
     backbone = ResNet(name, stages) if name in RESNETS else VideoSwin(params, stages)
     if checkpoint == "torchvision":
         load_published(backbone, torchvision_weights(name))
+    elif checkpoint == "embedded":
+        _load_embedded(backbone)
     elif checkpoint is not None:
-        path = EMBEDDED if checkpoint == "embedded" else checkpoint
-        load_published(backbone, read_weights(path), str(path))
+        load_published(backbone, read_weights(checkpoint), checkpoint)
     backbone.origin = checkpoint_identity(checkpoint)
     return backbone
+
+
+def _load_embedded(backbone: VideoSwin | ResNet) -> None:
+    weights = read_weights(EMBEDDED)
+    try:
+        load_published(backbone, weights)
+    except UserError:  # its list of tensors would not help: the user has changed a size
+        raise UserError(
+            "model.backbone.checkpoint: the embedded weights fit only the default's sizes",
+            "Set it to null for random weights",
+            _RANDOM,
+        ) from None
 
 
 def checkpoint_identity(checkpoint: str | None) -> str | None:
@@ -203,6 +217,7 @@ def load_timm(model: TimmBackbone, name: str, weights: Weights, source: str) -> 
         raise UserError(
             f"{source} does not fit timm's {name} ({textwrap.shorten(str(error), 300)})",
             "Choose the model.backbone.name that it was made for",
+            _RANDOM,
         ) from None
     load_strictly(model.net, {k: v for k, v in cut.state_dict().items() if k in own}, source)
 
@@ -219,7 +234,8 @@ def load_strictly(model: nn.Module, weights: Weights, source: str) -> None:
         raise UserError(
             f"{source} does not fit the backbone ({len(faults)} keys): "
             + "; ".join(faults[:SHOWN] + more),
-            "Choose model.backbone.name and sizes that it was made for",
+            "Set model.backbone.checkpoint to null, or choose the name and sizes it was made for",
+            _RANDOM,
         )
     model.load_state_dict(weights)
 

@@ -59,3 +59,13 @@ def require_window(config: dict[str, Any], window: int) -> None:
             f"`losh import-checkpoint --window {window}`"
         )
     raise UserError(f"frames.window is {window}, but {what}", advice, {"frames.window": own})
+
+
+def require_base(path: Path | None, config: dict[str, Any], base: str) -> None:
+    """Refuse, by a UserError, to score the file of `train.start_from` under another base's name."""
+    if (own := config["model"].get("base", base)) != base:
+        raise UserError(
+            f"train.start_from: {path} is a model of {own}, and model.base is {base}",
+            f"Set model.base to {own}",
+            {"model.base": own},
+        )

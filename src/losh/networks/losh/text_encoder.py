@@ -19,7 +19,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.utils.rnn import pad_sequence
 
-from losh.errors import UserError
+from losh.errors import UserError, first_line
 from losh.networks.losh.structures import TextFeats
 from losh.networks.pretrained.weights import Weights, find_weights
 
@@ -59,7 +59,8 @@ class TextEncoder(nn.Module):
         model: the Hugging Face model; its parameters keep their published names.
         width: D, channels of a word's features.
         pooled: whether it also returns the sentence vector of BERT-like models: the first token's
-            features through one more layer, the pooler.
+            features through one more layer, the pooler. Without a pooler, as in DistilBERT, it is
+            the mean of the words (ours).
         origin: digest of the pretrained weights and the vocabulary, as they were loaded.
         tokenizer_files: name -> content in Base64, for the model file. They are the source's own
             bytes: what a tokenizer saves depends on its last call and on the library's version.
@@ -161,10 +162,25 @@ class TextEncoder(nn.Module):
             self.tokenizer.model_max_length,
             config.max_position_embeddings - (config.pad_token_id or 0) - 1,
         )
-        encoded = self.tokenizer(
-            list(sentences), padding=True, truncation=True, max_length=longest, return_tensors="pt"
-        )
-        return encoded["input_ids"], encoded["attention_mask"]
+        encoded = self.tokenizer(list(sentences), truncation=True, max_length=longest)
+        # Not the tokenizer's own padding, which may be on the left, or have no token.
+        rows = [torch.tensor(ids, dtype=torch.long) for ids in encoded["input_ids"]]
+        ids = pad_sequence(rows, batch_first=True, padding_value=self.tokenizer.pad_token_id or 0)
+        return ids, pad_sequence([torch.ones_like(row) for row in rows], batch_first=True)
+
+    def require_masked_padding(self) -> None:
+        """Refuse, by a UserError, an encoder whose features of a sentence depend on its batch."""
+        sentences = ["a red circle", "a blue square that is moving to the left of a green star"]
+        try:
+            alone, padded = (self.features(batch)[0].words for batch in (sentences[:1], sentences))
+        except (AttributeError, TypeError, ValueError) as error:
+            what = f"model.text_encoder cannot encode a sentence ({first_line(error)})"
+            raise UserError(what, "Use one like roberta-base") from None
+        if (alone - padded).norm() > 1e-3 * alone.norm():
+            raise UserError(
+                "model.text_encoder reads padding, so a sentence's features depend on its batch",
+                "Use one like roberta-base",
+            )
 
     def cuts(self, sentence: str) -> bool:
         """Return True if the encoder reads only the beginning of the sentence."""
@@ -174,8 +190,12 @@ class TextEncoder(nn.Module):
     def forward(self, ids: Tensor, mask: Tensor) -> TextFeats:
         """Compute features of tokens: ids and mask int64 [B, S], 0 = padding; see `TextFeats`."""
         out = self.model(input_ids=ids, attention_mask=mask)
-        sentence = out.pooler_output if self.pooled else None
-        return TextFeats(out.last_hidden_state, mask == 0, sentence)
+        words, pad = out.last_hidden_state, mask == 0
+        if not self.pooled:
+            return TextFeats(words, pad)
+        if (sentence := getattr(out, "pooler_output", None)) is None:
+            sentence = words.masked_fill(pad[..., None], 0).sum(1) / mask.sum(1, keepdim=True)
+        return TextFeats(words, pad, sentence)
 
     # not inference_mode: its tensors cannot be saved for a backward pass
     @torch.no_grad()
@@ -220,7 +240,7 @@ def load_encoder(name_or_path: str, pooled: bool = False) -> PreTrainedModel:
         pooled: with its pooler, initialised where the files have no weights of it.
 
     Raises:
-        UserError: it cannot be loaded, is not an encoder, lacks weights, or has no pooler.
+        UserError: it cannot be loaded, is not an encoder, or lacks weights.
     """
     from transformers import AutoModel
 
@@ -257,21 +277,10 @@ def load_tokenizer(name_or_path: str) -> PreTrainedTokenizerBase:
 
 
 def with_pooler(pooled: bool, make: Any, *args: Any, **options: Any) -> Any:
-    """Make a model with or without the sentence pooler that BERT-like models have.
-
-    Other models do not take the option.
-
-    Raises:
-        UserError: `pooled`, and the model has no pooler.
-    """
+    """Make a model with or without the sentence pooler of BERT; others do not take the option."""
     try:
         return make(*args, **options, add_pooling_layer=pooled)
     except TypeError:
-        if pooled:
-            raise UserError(
-                "model.text_encoder has no pooled sentence vector, which the base pipeline needs",
-                "Use a BERT-like one, such as roberta-base",
-            ) from None
         return make(*args, **options)
 
 

@@ -1,12 +1,17 @@
 """What the stage check refuses and says about frozen encoders and their cache."""
 
-from losh.core.params import PairsParams, Params, PublishedParams
+from losh.core.params import PairsParams, Params, PublishedParams, ZeroShotParams
+from losh.core.runtime.hub import model_identity
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
-from losh.networks.pretrained.frozen.weights import text_weights
+from losh.networks.pretrained.frozen.weights import Weights, text_weights
 from losh.train.features.plan import input_size
 
+_USUAL = {
+    "dinov2": "facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056",
+    "siglip": ZeroShotParams().matcher,
+}
 JHMDB_SIZE = 240, 320
 JHMDB_CLIPS = {"published": (0, 928), "halves": (461, 467), "dev": (337, 124)}
 """Split -> so many training and scored clips."""
@@ -21,20 +26,40 @@ def check_features(params: Params) -> None:
     """
     if params.train.epochs == 0:
         return
+    for weights in frozen_weights(params.model):
+        _require_pinned(weights)
     if text_weights(params.model.text_encoder) and params.train.text_encoder_learning_rate:
         raise UserError(
-            "SigLIP's text tower is frozen", "Set train.text_encoder_learning_rate to 0"
+            "SigLIP's text tower is frozen",
+            "Set train.text_encoder_learning_rate to 0",
+            {"train.text_encoder_learning_rate": 0.0},
         )
     if params.caches_frames and (key := _uncacheable(params)):
         raise UserError(
             f"params.yaml: {key} changes the frames in every epoch, but their features are cached",
             "Switch it off, or set train.cache_features to false (much slower)",
+            {"train.cache_features": False},
         )
     for weights in frozen_weights(params.model):
         weights.config("vision")
     if params.caches_frames:
         needs = "; ".join(f"{name} {_disk(params, name)}" for name in params.datasets)
         print(f"cached features: {needs}")
+
+
+def _require_pinned(weights: Weights) -> None:
+    """Refuse a name without a commit, and give the name with one: a model file stores only that."""
+    try:
+        _ = weights.identity
+    except UserError as error:
+        pinned = _USUAL[weights.kind]
+        if "/" in weights.name:
+            try:
+                pinned = model_identity(weights.name)
+            except UserError:
+                raise error from None
+        advice = "Give a folder, or owner/name@COMMIT"
+        raise UserError(error.what, advice, {weights.key: pinned}) from None
 
 
 def _uncacheable(params: Params) -> str | None:

@@ -1,0 +1,40 @@
+"""Settings that run without an error, and are likely to ruin a training."""
+
+from collections.abc import Iterator
+
+from losh.core.dotted import as_options
+from losh.core.params import Params
+from losh.errors import Settings
+
+_HIGHEST_TEXT_RATE, _USUAL_TEXT_RATE = 1e-4, 1e-5
+"""At 1e-3, roberta-base gives all words one vector after 24 steps. ReferFormer uses 1e-5."""
+
+
+def risks(params: Params) -> Iterator[tuple[str, Settings]]:
+    """Yield each risk in words, with the settings that avoid it."""
+    model, train = params.model, params.train
+    if not (train.epochs and params.pipeline.reads_frames):
+        return
+    rate = train.text_encoder_learning_rate
+    if model.text_encoder != "embedded" and rate > _HIGHEST_TEXT_RATE:
+        yield (
+            f"train.text_encoder_learning_rate is {rate:g}, which can destroy what "
+            f"{model.text_encoder} has learnt",
+            {"train.text_encoder_learning_rate": _USUAL_TEXT_RATE},
+        )
+    has_start = train.start.file and not train.start.is_embedded
+    if has_start and "base.backbone" not in train.start_without:
+        return
+    if model.backbone.checkpoint is None or model.backbone.is_frozen:
+        part = "backbone's adapter" if model.backbone.is_frozen else "backbone"
+        if train.backbone_learning_rate == 0:
+            what = f"train.backbone_learning_rate 0 freezes the {part} at random weights"
+            yield what, {"train.backbone_learning_rate": train.learning_rate}
+        if count := train.backbone_frozen_stages:
+            what = f"freezes {count} stage(s) of the {part} at random weights"
+            yield f"train.backbone_frozen_stages {what}", {"train.backbone_frozen_stages": 0}
+
+
+def risk_notes(params: Params) -> list[str]:
+    """Return a line for each of the `risks`, with the option that avoids it."""
+    return [f"{what}. Use `{as_options(fix)}`" for what, fix in risks(params)]
