@@ -221,3 +221,22 @@ def test_given_masks_are_never_shown_as_our_model(params, capsys):
         assert "those of the masks in theirs.zip" in said and "LoSh" not in said
     with one_line_error("--show needs", "evaluate.write_masks"):
         write_comparison("HEAD", Path("out.html"), ["video/0"])
+
+
+def test_the_shares_of_right_choices_are_shown_and_paired(monkeypatch):
+    def entry(name, share):
+        scores = {"pairs": {"mean_iou": 0.5, "sets.same_action.right_object": share}}
+        data = {"pairs": experiments.RunData.of({"samples": 4}, {})}
+        return experiments.Experiment(name, "success", "main", {}, scores, name, "main", data)
+
+    def table(_, rev):
+        head = "video,expression_set,expression_id,frame,intersection,union,right_object"
+        rows = (
+            f"v{i},same_action,0,0,1,2,{int(i < (1 if rev == 'main' else 3))}" for i in range(4)
+        )
+        return experiments.read_table("\n".join([head, *rows]).encode())
+
+    monkeypatch.setattr(experiments, "sample_table", table)
+    both = [entry("main", 0.25), entry("idea", 0.75)]
+    assert "0.750" in experiments._experiment_table(both, 120)
+    assert [*experiments._differences(both)][-1][3:] == ["right:same +0.500", "(+0.000, +1.000)"]

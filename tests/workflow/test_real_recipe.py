@@ -3,6 +3,7 @@
 import json
 import shutil
 import sys
+from urllib.parse import unquote
 
 import pandas as pd
 import pytest
@@ -95,6 +96,8 @@ def test_sgmg_trains_end_to_end_on_pairs_that_are_joined_as_they_load(tmp_path, 
     assert steps.tail(8).mean() < 0.7 * steps.head(4).mean()
     pairs = read_table(root / "data/evaluate/jhmdb_pairs/expressions.csv")
     assert [len(names.split()) for names in pairs["sources"]] == [2, 2]
+    clips = read_table(root / "data/evaluate/jhmdb_sentences/expressions.csv")
+    assert [*map(unquote, clips["sources"])] == [*map(source_of, clips["video"])]
     cases = json.loads((root / "data/evaluate/jhmdb_pairs/cases/cases.json").read_text())
     (other,) = set(pairs["text"]) - {cases[0]["text"]}
     assert cases[0]["tiles"][-1]["label"] == f"the other sentence: {other}"

@@ -86,7 +86,7 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
     trains = due("train") or not set(unprepared).isdisjoint(params.train.datasets)
     if not (unprepared or trains):
         return
-    from losh.commands.sizes import dataset_sizes, training_sizes  # imports PyAV and HDF5
+    from losh.commands.sizes import dataset_sizes, download_sizes, training_sizes  # imports PyAV
 
     def output(what: str, size: float, stage: str, finished: float, out: Path) -> Iterator[_Need]:
         """Count an output in scratch/, and again if DVC's cache cannot link to it there."""
@@ -96,6 +96,9 @@ def _needs(params: Params, data: Path, scratch: Path) -> Iterator[_Need]:
             # Of a stopped stage, which has no output, the cache has nothing yet.
             yield _Need(f"{what} in DVC's cache", size - finished * out.exists(), dvc_cache())
 
+    fetched, unpacked = download_sizes([x for x in unprepared if due(f"download@{x}")], params)
+    yield _Need("downloads", fetched, resolve_in_repo(data / "sources"))
+    yield _Need("unpacking", unpacked, resolve_in_repo(data / "sources-unpacked"))
     videos = {}
     for name in unprepared:
         sizes = dataset_sizes(name, params)

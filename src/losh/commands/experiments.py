@@ -32,12 +32,19 @@ from losh.evaluate.report.scores import (
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
+_CHOICES = {
+    "right_object": "right",
+    "sets.same_action.right_object": "right:same",
+    "sets.other_action.right_object": "right:other",
+}
+"""Shares of right choices; of JHMDB's pairs also by their kind. Each gets a paired interval."""
 SCORES = {
     "mean_iou": "mIoU",
     "overall_iou": "oIoU",
     "precision_at_50": "P@50",
     "precision_at_90": "P@90",
     "map_all_queries": "mAP",
+    **_CHOICES,
     "j_and_f": "J&F",
     "per_expression.mean.j_and_f": "J&F",
     "davis_unsupervised.mean.j_and_f": "DAVIS J&F",
@@ -144,9 +151,10 @@ def _differences(experiments: list[Experiment]) -> Iterator[list[str]]:
             theirs = table_of(dataset, start.rev)
             if theirs is None or (ours := sample_table(dataset, entry.rev)) is None:
                 continue
-            for low, high in paired_intervals(
-                ours, theirs, [f"{split}.{key}".lstrip(".")]
-            ).values():
+            keys = [key, *(one for one in _CHOICES if one in now and one in before)]
+            named = {f"{split}.{one}".lstrip("."): one for one in keys}
+            for name, (low, high) in paired_intervals(ours, theirs, named).items():
+                key = named[name]
                 difference = f"{SCORES[key]} {now[key] - before[key]:+.3f}"
                 yield [entry.name, start.name, part, difference, f"({low:+.3f}, {high:+.3f})"]
 

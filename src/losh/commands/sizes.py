@@ -25,6 +25,7 @@ from losh.core.runtime.hub import snapshot
 from losh.data.datasets.folder import MASKS, VIDEOS, read_frames, read_runs
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
 from losh.data.datasets.sources import archives_in, needs_unpacking, packed_parts, unpacked_folder
+from losh.data.download.copies import takes_copies_first
 from losh.data.download.fetch import MARKS
 from losh.data.download.folder_media import frames_in, label_files, visible
 from losh.data.download.versions import files_of, place_of
@@ -47,6 +48,8 @@ TOKENS = 16
 """Of an expression's distinct sentences together: long, short and mirrored."""
 BACKBONES = {"video_swin_t": 28, "video_swin_s": 50, "video_swin_b": 88, "resnet101": 43}
 """Millions of weights; others count as ResNet-50's 24."""
+_ARCHIVES, _JHMDB_COPY = {"jhmdb_sentences": 4e9}, 216e6
+"""Bytes. The official archive's size is extrapolated from clips that we encoded as PNGs."""
 UNREADABLE = (UserError, OSError, zipfile.BadZipFile, av.error.FFmpegError, StopIteration)
 
 
@@ -115,6 +118,21 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
     videos = round(sum(video.count for video in survey.videos))
     in_train = round(sum(video.count for video in survey.videos if video.is_train))
     return DatasetSizes(survey.unpacked, frames, flow, features, videos, in_train)
+
+
+def download_sizes(names: Sequence[str], params: Params) -> tuple[float, float]:
+    """Estimate the bytes that download fetches by itself for these datasets, and then unpacks."""
+    missing = dict(
+        files_of(name, dataset)
+        for name in names
+        if isinstance(dataset := params.datasets[name], PublishedParams | PairsParams)
+        and dataset.source is None
+        and place_of(name, dataset) is None
+    )
+    official = [one for one in missing.values() if not takes_copies_first(one)]
+    packed = sum(_ARCHIVES.get(one.kind, 0) for one in official)
+    # A copy's archive is removed once it is unpacked.
+    return packed + 2 * _JHMDB_COPY * (len(missing) - len(official)), packed
 
 
 def has_windows(name: str, params: Params) -> bool:

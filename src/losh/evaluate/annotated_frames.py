@@ -82,7 +82,7 @@ def _score_sample(
         box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if sample.picture else None,
         lowered_to=min(wanted.halved, default=None),
         missing_masks=1 if setup.given and t in setup.given.gaps(sample) else None,
-        sources=" ".join(map(quote, sample.sources)) if len(sample.sources) > 1 else None,
+        sources=" ".join(map(quote, sample.sources)) or None,
         shown=ShownMask(t, codes[best], streams, sample),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)

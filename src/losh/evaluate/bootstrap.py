@@ -3,7 +3,7 @@
 Source: Efron and Tibshirani, "An Introduction to the Bootstrap", 1993, the percentile interval.
 Clips are drawn, not samples: the expressions and frames of one clip share objects and background,
 so their scores are correlated, and drawing single samples would make the interval too narrow.
-Where a video joins several recordings, as JHMDB's pairs do, the recordings are drawn.
+Where clips were cut from known recordings, as JHMDB's and its pairs were, the recordings are drawn.
 """
 
 import io
@@ -111,9 +111,10 @@ def _intervals(tables: list[pd.DataFrame], keys: Iterable[str]) -> dict[str, Int
             by_clips.setdefault(tuple(sums[0].index), {})[key] = np.hstack(sums)
     intervals = {}
     for clips, scores in by_clips.items():
-        if len(clips) < 2:
+        sources = _sources(tables, clips)
+        if len({*map(tuple, sources or clips)}) < 2:
             continue
-        drawn = drawn_sums(np.hstack(list(scores.values())), _sources(tables, clips))
+        drawn = drawn_sums(np.hstack(list(scores.values())), sources)
         ends = np.cumsum([columns.shape[1] for columns in scores.values()])[:-1]
         for key, sums_of_draws in zip(scores, np.split(drawn, ends, axis=1), strict=True):
             means = _means(sums_of_draws, len(tables))

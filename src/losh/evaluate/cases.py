@@ -188,7 +188,7 @@ def _partner(
     store: FrameStore, row: ExpressionRow, rows: list[ExpressionRow]
 ) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
     """For a pair of joined clips, yield the other sentence's mask in the same frame."""
-    for other in rows if row.sources else ():
+    for other in rows if len((row.sources or "").split()) > 1 else ():
         is_beside = (other.video, other.frame) == (row.video, row.frame)
         if is_beside and other.instance != row.instance and other.shown:
             frame = grey(_small(store.frame(other.video, other.shown.frame)))

@@ -96,7 +96,7 @@ class ExpressionRow:
     missing_masks: int | None = field(default=None, kw_only=True)
     """Frames whose given mask was missing or unreadable, and counted as empty."""
     sources: str | None = field(default=None, kw_only=True)
-    """The recordings that a joined video was cut from, percent-encoded, with spaces between."""
+    """The recordings that the video was cut from, percent-encoded, with spaces between."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""

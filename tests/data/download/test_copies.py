@@ -11,15 +11,19 @@ from pathlib import Path
 import av
 import pytest
 from fixtures.dataset_fixtures import make_jhmdb, one_line_error
+from fixtures.tiny_training import shipped
 
+from losh.commands.sizes import download_sizes
 from losh.core.media.decoding import image_size
 from losh.core.media.pictures import read_image
-from losh.core.params import PublishedParams
+from losh.core.params import PairsParams, PublishedParams, check_params
 from losh.core.runtime.files import content_digest
 from losh.data.datasets.published.jhmdb_sentences import Reader
 from losh.data.datasets.sources import downloaded_videos, open_reader
 from losh.data.download import download
 from losh.data.download.copies import COPIES
+from losh.data.download.prepare import find_source
+from losh.data.download.versions import files_of
 from losh.errors import UserError
 
 KIND = "jhmdb_sentences"
@@ -95,3 +99,20 @@ def test_an_unreachable_sample_list_stops_only_those_who_require_it(served, caps
         download(KIND, PARAMS, Path("raw"))
     assert download(KIND, PublishedParams(kind=KIND), Path("raw"))["found"]["videos"] == 4
     assert "without the published list" in capsys.readouterr().out
+
+
+def test_our_own_splits_never_ask_for_the_official_files(served, capsys):
+    _, files = files_of("pairs", PairsParams(kind="jhmdb_pairs"))
+    assert (find_source(KIND, files) / "videos").is_dir()
+    assert "/gone" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("split", "least", "most"), [("halves", 2e8, 5e8), ("published", 7e9, 9e9)]
+)
+def test_the_disks_estimate_counts_a_download_until_it_is_done(served, split, least, most):
+    datasets = {KIND: {"kind": KIND, "split": split}}
+    params = check_params(shipped(datasets=datasets, train__datasets=[KIND]))
+    assert least < sum(download_sizes([KIND], params)) < most
+    find_source(KIND, params.datasets[KIND])
+    assert sum(download_sizes([KIND], params)) == 0

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from losh.core.params import PublishedParams
 from losh.core.runtime.files import content_digest
 from losh.data.download.fetch import unpack
 from losh.errors import UserError
@@ -65,6 +66,11 @@ COPIES = {
     )
 }
 """Kind of dataset -> its copies."""
+
+
+def takes_copies_first(params: PublishedParams) -> bool:
+    """Whether the copies go before the official files: our own splits' scores rest on them."""
+    return params.kind in COPIES and params.split != "published"
 
 
 def fetch_copies(

@@ -31,12 +31,12 @@ from losh.data.datasets.sources import (
     video_versions,
 )
 from losh.data.download.check_folder import Checked, check_folder
-from losh.data.download.copies import COPIES, fetch_copies
+from losh.data.download.copies import COPIES, fetch_copies, takes_copies_first
 from losh.data.download.fetch import fetch, fetch_repository, unpack_all, unpack_part
 from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, validate
 from losh.data.download.versions import SEEN, Version, files_of, version_of
-from losh.errors import UserError
+from losh.errors import UserError, first_line
 
 COLUMNS = tuple(field.name for field in fields(Expression))
 """Of expressions.csv."""
@@ -166,6 +166,12 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
             cause = str(error).splitlines()[0]
             print(f"{name}: going on without the published list of scored frames ({cause})")
     for file in required:
+        if takes_copies_first(params):
+            try:
+                _take_copies(params.kind, file.parts, ours, manual)
+                continue
+            except UserError as error:
+                print(f"{name}: {first_line(error)}. Trying the official files, which are larger")
         try:
             fetch(file.url, ours / file.file, file.md5)
         except UserError as error:

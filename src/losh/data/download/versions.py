@@ -41,8 +41,8 @@ def files_of(
         return name, params
     kind = "jhmdb_sentences"
     if params.source or given_source(name, None, sources):
-        return name, PublishedParams(kind=kind, source=params.source)
-    return kind, PublishedParams(kind=kind, source=configured_source(kind))
+        return name, PublishedParams(kind=kind, source=params.source, split=params.split)
+    return kind, PublishedParams(kind=kind, source=configured_source(kind), split=params.split)
 
 
 def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version:
