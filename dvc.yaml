@@ -93,6 +93,9 @@ stages:
         - data/inputs/compute_flow.json
       outs:
         - data/flow/${key}
+      metrics:
+        - metrics/data/${key}/flow.json:
+            cache: false
 
   parse_text:
     foreach: ${datasets}
@@ -110,6 +113,9 @@ stages:
         - data/inputs/parse_text.json
       outs:
         - data/short_text/${key}.csv
+      metrics:
+        - metrics/data/${key}/short_text.json:
+            cache: false
 
   compute_features:
     foreach: ${datasets}
@@ -252,6 +258,7 @@ stages:
       - stages/report.py
       - src/losh/evaluate/report
       - data/code/report.json
+      - metrics/data
       - metrics/eval
       - metrics/plots
       - metrics/train

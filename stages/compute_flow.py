@@ -15,9 +15,11 @@ prepare_process()  # before the imports that take seconds
 
 from losh.core.runtime.stage import dataset_stage, scratch_of
 from losh.data.flow.compute import compute_flow
+from losh.data.flow.quality import write_flow_metrics
 
 if __name__ == "__main__":
     with dataset_stage() as (params, name):
         frames, out = Path("data/frames") / name, Path("data/flow") / name
         is_wanted = name in params.flow_datasets
         compute_flow(frames, out, params.flow, scratch_of(params), is_wanted)
+        write_flow_metrics(name)

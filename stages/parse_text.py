@@ -15,8 +15,10 @@ prepare_process()  # before the imports that take seconds
 
 from losh.core.runtime.stage import dataset_stage
 from losh.short_text.parse import parse_text
+from losh.short_text.quality import write_text_metrics
 
 if __name__ == "__main__":
     with dataset_stage() as (params, name):
         expressions = Path("data/raw") / name / "expressions.csv"
         parse_text(expressions, Path(f"data/short_text/{name}.csv"), params.short_text)
+        write_text_metrics(name, params.short_text.mode)

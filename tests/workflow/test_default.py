@@ -23,4 +23,5 @@ def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
     loss = json.loads((root / "metrics/train.json").read_text())["loss"]
     assert loss["intersection"] > 0 and loss["consistency"] > 0
     assert json.loads((root / "metrics/eval/moving_shapes.json").read_text())["mean_iou"] > 0.1
-    assert (root / "metrics/report/index.html").is_file()
+    page = (root / "metrics/report/index.html").read_text()
+    assert "warp_error_on_objects" in page and "fits_several_objects" in page

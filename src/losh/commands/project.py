@@ -32,6 +32,9 @@ RECORD = ".losh.json"
 HEADER = "# Written by `losh init`. data/code/ holds the digest of each stage's installed code.\n"
 FOR_THE_RECORD = {
     "data/train_data.json in the deps of report",
+    "metrics/data in the deps of report",
+    "metrics/data/${key}/flow.json in the metrics of compute_flow",
+    "metrics/data/${key}/short_text.json in the metrics of parse_text",
     "metrics/main/${key}.json in the metrics of evaluate",
     *(
         f"{section} in the params of train_data"

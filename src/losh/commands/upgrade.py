@@ -2,6 +2,7 @@
 
 import copy
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -12,8 +13,16 @@ from losh import bases
 from losh.commands.init import update_files
 from losh.commands.project import RECORD
 from losh.commands.recipe import PARAMS, RECIPES, TEMPLATE, keep_copy
-from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
+from losh.core.configuration import (
+    add_defaults,
+    check_params,
+    load_params,
+    parse_yaml,
+    read_text,
+    read_yaml,
+)
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.layout import DATA_METRICS
 from losh.errors import UserError
 from losh.legacy.parameters import translate
 
@@ -28,6 +37,24 @@ def upgrade(path: Path = PARAMS) -> None:
     if is_project and update_files(path.parent):
         print("Commit these files with git")
     upgrade_params(path)
+    if path.name == PARAMS.name and path.with_name("data").is_dir():
+        _measure_stored_data(path)
+
+
+def _measure_stored_data(path: Path) -> None:
+    """Write the metrics that data of an earlier release lack: `dvc commit` needs all outputs."""
+    from losh.data.flow.quality import write_flow_metrics  # imports OpenCV and pandas
+    from losh.short_text.quality import write_text_metrics
+
+    params, data, out = load_params(path), path.with_name("data"), path.parent / DATA_METRICS
+    for name in params.datasets:
+        # Data that are missing, or too old to read, are made again by their stage.
+        with suppress(UserError, OSError, KeyError):
+            if not (out / name / "short_text.json").exists():
+                write_text_metrics(name, params.short_text.mode, data, out)
+        with suppress(UserError, OSError, KeyError):
+            if not (out / name / "flow.json").exists():
+                write_flow_metrics(name, data, out)
 
 
 def upgrade_params(path: Path = PARAMS, recipes: Path = RECIPES) -> None:

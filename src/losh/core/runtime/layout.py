@@ -12,6 +12,8 @@ DEFAULT_MODEL = Path("data/model/model.safetensors")
 SOURCE = "src/losh"
 """What dvc.yaml calls the package."""
 SCRATCH = Path("scratch")
+DATA_METRICS = Path("metrics/data")
+"""Holds a folder for each dataset, with the metrics of compute_flow and parse_text."""
 PARAMS = Path("params.yaml")
 EARLIER_READERS = PACKAGE / "datasets" / "published"
 """Where the manual of 0.3.0 and before had users put their readers."""

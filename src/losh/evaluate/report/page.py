@@ -1,6 +1,6 @@
 """Stage report: the page metrics/report/index.html, one file that opens anywhere."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -14,7 +14,9 @@ from losh.core.params import Params
 from losh.core.params.risks import risk_notes
 from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.layout import DATA_METRICS
 from losh.core.runtime.timing import read_records
+from losh.data.flow.quality import flow_warning
 from losh.errors import UserError
 from losh.evaluate.report.charts import Points, line_chart
 from losh.evaluate.report.dataset import Case, Workspace, dataset_section, read_points
@@ -103,6 +105,8 @@ def write_report(
     comparisons = {
         section.earlier.commit: section for section in reversed(sections) if section.earlier
     }
+    of_data = _data_metrics(places.root / places.metrics / DATA_METRICS.name, params.datasets)
+    weak_flow = (flow_warning(name, one) for kind, name, one in of_data if kind == "flow")
     page = render(
         title=", ".join(done),
         datasets=sections,
@@ -112,7 +116,8 @@ def write_report(
         given=next(filter(None, (section.given for section in sections)), ""),
         waiting=[name for name in params.datasets if name not in done],
         training=training_section(places.root / places.metrics),
-        risks=risk_notes(params),
+        risks=[*risk_notes(params), *filter(None, weak_flow)],
+        of_data=of_data,
         base=params.model.base,
         subject=_subject(params),
         flow=[
@@ -125,6 +130,16 @@ def write_report(
     )
     with atomic_write(out) as part:
         part.write_text(page, encoding="utf-8")
+
+
+def _data_metrics(folder: Path, names: Iterable[str]) -> list[tuple[str, str, dict[str, float]]]:
+    """Return (kind, dataset, metrics) of the data stages; earlier projects have none."""
+    found = [
+        (path.stem, name, read_json(path, "dvc repro").get(path.stem, {}).get(name, {}))
+        for name in names
+        for path in sorted((folder / name).glob("[!.]*.json"))
+    ]
+    return [one for one in found if any(one[2].values())]
 
 
 def _subject(params: Params) -> str:
