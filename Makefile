@@ -10,7 +10,7 @@ COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version 3.1
 PYTEST := python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder
 
 .DEFAULT_GOAL := help
-.PHONY: help in-git run test test-all test-rest test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock
+.PHONY: help in-git run test test-all test-rest test-weekly test-sweep test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -28,12 +28,18 @@ in-git: # a ZIP download is no repository
 test: $(VENV)/.for-tests ## run the quick tests; they need no network
 	$(PYTEST) -m "not integration and not slow"
 
-test-all: test test-rest ## run all tests; downloads 2 GB of weights once
+test-all: test test-rest test-weekly ## run all tests; downloads 2 GB of weights once
 
-test-rest: $(VENV)/.for-tests ## run those that `make test` leaves out
-	$(PYTEST) -m "integration or slow"
+test-rest: $(VENV)/.for-tests ## run the slower tier: DVC, real weights, whole runs
+	$(PYTEST) -m "(integration or slow) and not weekly"
 
-test-slow: $(VENV)/.for-tests ## of those, the ones marked slow
+test-weekly: $(VENV)/.for-tests ## test the lowest versions, other tools' readers and a recorded experiment
+	$(PYTEST) -m weekly
+
+test-sweep: $(VENV)/.for-tests ## change every parameter in three tiny workflows; about one CPU hour
+	LOSH_SWEEP=all python -m pytest tests/sweep -n 2
+
+test-slow: $(VENV)/.for-tests ## run the tests marked slow
 	python -m pytest tests -m slow
 
 test-manual: $(VENV)/.for-tests ## of those, the README's commands and the workflow from a wheel

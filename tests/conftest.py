@@ -35,6 +35,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     long = (
         "test_readme",
         "test_wheel",
+        "test_sweep",
         "test_research_page",
         "test_days_of_training",
         "test_what_ran",

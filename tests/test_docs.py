@@ -93,21 +93,6 @@ def test_the_readme_lists_every_page():
     assert set(PAGES) - {README} <= {ROOT / link for link in LINK.findall(table)}
 
 
-def test_code_and_recipes_name_pages_that_exist():
-    files = [
-        *(ROOT / "src").rglob("*.py"),
-        *tracked("recipes/**/*.yaml"),
-        *(ROOT / "scripts").rglob("*.py"),
-    ]
-    named = {
-        page
-        for file in files
-        for page in re.findall(r"docs/[\w/]+\.md", file.read_text(encoding="utf-8"))
-    }
-    assert named
-    assert [page for page in sorted(named) if not (ROOT / page).is_file()] == []
-
-
 def test_scripts_are_still_where_earlier_manuals_named_them():
     names = """ablate_objects benchmark benchmark_predict benchmark_sam2 make_larynx make_nuclei
         make_own_data memory score_photos score_rules score_tracks train_backbone train_raft

@@ -68,6 +68,7 @@ def test_a_run_adds_its_entry_to_the_results(script, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.weekly
 def test_the_defaults_long_stream_learns_to_read_the_short_one(script, tmp_path, monkeypatch):
     check = importlib.import_module("check_cross_attention")
     monkeypatch.chdir(tmp_path)

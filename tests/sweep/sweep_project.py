@@ -28,10 +28,12 @@ from fixtures.repository import ROOT
 from safetensors.torch import load_file
 
 from losh.core.dotted import value_at
+from losh.core.media import decoding
 from losh.core.reuse.dvc_files import STAGES, stage_definitions, written_entry
 from losh.core.reuse.watching import OUTPUTS
 from losh.core.runtime.files import content_digest, fingerprint, link
 from losh.data.datasets.published.jhmdb_sentences import part_of
+from losh.data.download import validate
 from losh.data.flow import raft
 
 
@@ -130,6 +132,8 @@ class Project:
             raise Refused(self.printed)
         for folder in ("metrics", "scratch/train", *(f"data/{name}" for name in OUTPUTS[2:])):
             shutil.rmtree(folder, ignore_errors=True)
+        for remembered in (decoding.video_size, decoding.image_size, validate._opened):
+            remembered.cache_clear()  # by path: a stage's own process would not have them
         for stage in STAGES[1:]:
             is_per_dataset = "${key}" in stage_definitions()[stage]["cmd"]
             for dataset in values["datasets"] if is_per_dataset else [""]:

@@ -87,7 +87,7 @@ def projects(tmp_path_factory):
 
 def advised_by(refusal):
     """Paste the advice as DVC would; return the values of params.yaml."""
-    (line,) = re.findall("^error: .*", refusal, re.MULTILINE)
+    (line,) = re.findall("error: .*", refusal)
     options = re.findall("`(-S .*?)`", line)
     assert len(options) == 1, f"no options to paste: {line}"
     apply_overrides(PARAMS, shlex.split(options[0])[1::2])

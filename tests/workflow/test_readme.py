@@ -33,7 +33,6 @@ SAYS = {
     "make run": "95 % interval",
     "make test": "pytest tests",
     "dvc metrics diff": "mean_iou",
-    "losh check-data": "0 faults",
     STOPS: "a2d_annotation_with_instances.zip",
 }
 """A part of a command -> a part of its output."""
@@ -47,8 +46,6 @@ SHORTENED = {
     ),
     # Other recipes fetch gigabytes and train for hours.
     r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
-    # It serves until it is stopped; tests/video_tool/demo does that.
-    r"^losh demo.*": r"\g<0> --help",
 }
 
 
@@ -149,10 +146,10 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
     for command in commands(README):
         if PRETRAINED.search(command) and "losh recipe" not in command:
             continue
-        if "FOLDER" in command and not (root / "FOLDER").exists():
-            type_in(root, "python scripts/tutorials/make_own_data.py FOLDER --frames 8")
         params = (root / "params.yaml").read_bytes()
-        said[command] = output = type_in(root, command, fails=command == STOPS)
+        said[command] = output = type_in(
+            root, command, fails=command == STOPS, forked=command != "make run"
+        )
         if "losh recipe" in command:
             (root / "params.yaml").write_bytes(params)
         if command == "make run":

@@ -73,7 +73,9 @@ def test_the_wheel_holds_every_file_of_the_package_and_the_command(source, wheel
     assert {name: size for name, size in packed.items() if not others.search(name)} == sizes
 
 
-@pytest.mark.parametrize("way", ["wheel", pytest.param("git", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "way", ["wheel", pytest.param("git", marks=[pytest.mark.slow, pytest.mark.weekly])]
+)
 def test_an_upgrade_changes_the_inputs_of_the_stages_whose_code_changed(
     source, wheel, tmp_path, way
 ):
@@ -99,11 +101,6 @@ def earlier_project(wheel, folder):
     return installed
 
 
-def test_a_project_of_the_last_release_passes_its_first_stages(wheel, tmp_path):
-    said = earlier_project(wheel, tmp_path).run("dvc", "repro", "check")
-    assert "> python -m losh.project" in said and "--update" in said
-
-
 @pytest.mark.slow
 def test_a_project_of_the_last_release_runs_before_and_after_its_update(wheel, tmp_path):
     installed = earlier_project(wheel, tmp_path)
@@ -113,7 +110,8 @@ def test_a_project_of_the_last_release_runs_before_and_after_its_update(wheel, t
     values |= {key: tiny[key] for key in ("datasets", "frames", "flow", "sgmg")}
     values["train"] |= {"epochs": 1, "short_side": 48, "batch_size": 4, "milestones": []}
     (root / "params.yaml").write_text(yaml.safe_dump(values, sort_keys=False))
-    run("dvc", "repro")
+    said = run("dvc", "repro")
+    assert "> python -m losh.project" in said and "--update" in said
     model = (root / "data/model/model.safetensors").read_bytes()
     run("losh.cli", "init", ".", "--update")
     assert "--update" not in run("dvc", "repro")
@@ -144,6 +142,7 @@ for file in sorted(package.rglob("*.py")):
 
 
 @pytest.mark.slow
+@pytest.mark.weekly
 def test_every_module_is_imported_with_the_lowest_versions(wheel, tmp_path, lowest):
     installed = Installed(wheel, tmp_path, lowest)
     (installed.root / "import_all.py").write_text(IMPORT_ALL)
@@ -151,6 +150,7 @@ def test_every_module_is_imported_with_the_lowest_versions(wheel, tmp_path, lowe
 
 
 @pytest.mark.slow
+@pytest.mark.weekly
 def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path, lowest):
     """With the lowest versions that pyproject.toml allows; all other tests have the locked ones."""
     installed = Installed(wheel, tmp_path, lowest)

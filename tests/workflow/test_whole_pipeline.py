@@ -94,7 +94,7 @@ def test_a_second_repro_runs_the_check_alone(project):
     assert re.findall(r"Running stage '([^']+)'", output) == ["check"]
 
 
-def test_every_stage_is_deterministic(project):
+def test_every_stage_is_deterministic(project, monkeypatch):
     """Forced to run again, the preparing stages give the same bytes: dvc.lock does not change."""
     before = (project / "dvc.lock").read_text()
     stages = (
@@ -103,7 +103,9 @@ def test_every_stage_is_deterministic(project):
         "parse_text@a2d_sentences",
         "evaluate@refer_youtube_vos",
     )
-    call(project, sys.executable, "-m", "dvc", "repro", "-f", "-s", *stages, forked=False)
+    monkeypatch.setenv("LOSH_REUSE", "0")
+    said = call(project, sys.executable, "-m", "dvc", "repro", "-f", "-s", *stages, forked=False)
+    assert "reused" not in said
     assert (project / "dvc.lock").read_text() == before
 
 

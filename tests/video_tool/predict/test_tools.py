@@ -14,7 +14,7 @@ import pytest
 from fixtures.scripted_model import known_mask
 from video_tool.predict.made_clips import picture, write_clip
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.weekly]
 TOOLS = ("datumaro==1.13.12", "label-studio-sdk==2.1.2", "ultralytics==8.4.190")
 READER = Path(__file__).parents[2] / "fixtures" / "read_labels.py"
 SIZE = (48, 64)
