@@ -55,6 +55,7 @@ FREE = (
     "evaluate.published_map",  # only printed
     *("evaluate.epoch", "evaluate.short_side", "evaluate.long_side"),  # null: as trained
     "train.augmentation.pairs.",  # off unless a recipe of JHMDB's halves sets it
+    "model.backbone.stages",  # null: all that the base takes, as published
     "train.scale",  # null: whole frames, as published
     "trial",  # null: the whole run
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from losh.video_tool.predict.settings import Settings
     from losh.video_tool.pretrained.prompts import Prompt
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 __all__ = ["Instance", "MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
 
 _PLACES = {

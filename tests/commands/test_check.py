@@ -18,6 +18,7 @@ from losh.core.runtime.hub import cached_model, fetch_model
 from losh.core.runtime.machine import worker_count
 from losh.errors import UserError
 from losh.legacy.inputs import hub_models
+from losh.networks.backbones.weights import EMBEDDED
 from losh.networks.pretrained.weights import is_at_hand
 
 NUMBERS = ["LOSH_SAVE_EVERY", "LOSH_WORKERS", "LOSH_PROCESSES", "LOSH_CLIPS_PER_DEVICE"]
@@ -169,9 +170,9 @@ def test_a_folder_without_config_is_not_an_encoder(tmp_path):
 
 
 def test_only_the_stages_that_read_a_file_depend_on_it(tmp_path):
-    overrides, weights = tmp_path / "mine.csv", tmp_path / "swin.pth"
+    overrides, weights = tmp_path / "mine.csv", tmp_path / "swin.safetensors"
     overrides.write_text("long,short\n")
-    weights.write_bytes(b"weights")
+    weights.write_bytes(EMBEDDED.read_bytes())
     params = params_with(
         short_text__overrides=str(overrides), model__backbone__checkpoint=str(weights)
     )

@@ -114,6 +114,10 @@ def test_a_change_has_one_of_the_three_right_outcomes(form, changes, projects, r
     idle = changes.keys() & unread_keys(values).keys()  # `losh compare` marks these
     record_property("changed", sorted(changed))
     record_property("without effect", sorted(idle))
+    page = (project.root / "metrics/report/index.html").read_text()
+    assert all(
+        f"Warning: {key}" in page for key in re.findall(r"warning: (train\.\w+)", project.printed)
+    )
     for key in idle:
         assert re.search(f"note: no effect of .*{re.escape(key)}", project.printed)
     if idle == changes.keys():

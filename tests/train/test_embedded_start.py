@@ -15,9 +15,11 @@ from losh.core.params import EMBEDDED_START, check_params, parse_yaml
 from losh.core.params.start import EMBEDDED_RECIPES, Start
 from losh.core.runtime.files import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
+from losh.evaluate.report.scores import partial_start
 from losh.legacy.unread import as_stored
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
 from losh.train.inputs import start_file, start_from
+from losh.train.start_weights import start_remarks
 
 START = Start("embedded_three_colours").file
 LONG = "`losh recipe moving_shapes`"
@@ -68,16 +70,29 @@ def test_the_default_takes_all_its_weights_says_so_and_adds_all_of_losh():
         ("model.base", "mttr"),
         ("model.base", "referformer"),
         ("sgmg.d_model", 32),
-        ("sgmg.decoder_layers", 1),
-        ("model.backbone.motion_channels", 16),
-        ("model.backbone.checkpoint", None),
     ],
 )
 def test_another_network_trains_without_it_and_a_note_names_the_long_recipe(key, value):
-    other = {"model.backbone.checkpoint": None} if "motion" in key else {}
-    params = default(**{key: value}, **other)
+    params = default(**{key: value})
     notes, _ = started(params)
-    assert start_file(params) is None and key in notes and LONG in notes
+    assert start_file(params) is None and f"-S {key}={value}" in notes and LONG in notes
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "new"),
+    [
+        ("sgmg.num_queries", 10, "base.queries"),
+        ("sgmg.encoder_layers", 3, "base.encoder.layers.2"),
+        ("model.backbone.checkpoint", None, "base.backbone"),
+    ],
+)
+def test_after_a_changed_size_it_gives_all_other_weights_and_says_what_is_new(key, value, new):
+    params = default(**{key: value})
+    notes, state = started(params)
+    for name, weight in load_file(START).items():
+        assert torch.equal(state[name], weight) != name.startswith(new), name
+    assert ".".join(new.split(".")[:2]) in notes.partition("newly initialised")[2]
+    assert key in partial_start(start_remarks(params))
 
 
 def test_every_row_of_the_ablation_starts_from_it_and_a_note_names_the_long_recipe(capsys):

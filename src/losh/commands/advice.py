@@ -32,11 +32,11 @@ def advising(require: Callable[[Params], object]) -> Iterator[None]:
         values = read_yaml(PARAMS)
         search = _Search(values, uncommitted_values("HEAD"), require)
         with redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
-            found = search.mend(error, {}, keeps=True) or search.mend(error, {}, keeps=False)
+            found = search.mend(error, {})
             # A full disk, say, is no fault of the parameters that its message names.
-            is_theirs = found and (error.fixes or search.fault({}))
-        if not (found and is_theirs):
-            raise
+            if not (found and (error.fixes or search.fault({}))):
+                raise
+            found = search.without_risks(found)
         # DVC adds a key only after a plus sign.
         options = {f"++{k}" if value_at(values, k) is ABSENT else k: x for k, x in found.items()}
         advice = f"It runs if you add `{as_options(options)}`"
@@ -59,27 +59,28 @@ class _Search:
         self.typed = before if len(before) <= _MOST_TYPED else {}
         self._faults: dict[str, UserError | None] = {}
 
-    def mend(self, error: UserError, taken: Settings, keeps: bool) -> Settings | None:
+    def mend(self, error: UserError, taken: Settings) -> Settings | None:
         """Return `taken` with all further settings that are needed; None if none were found.
 
-        Args:
-            keeps: leave the user's own changes as they are.
+        Of several ways, the one that replaces the fewest of the user's changes is taken.
         """
-        now = with_values(self.values, taken)
+        now, ways = with_values(self.values, taken), []
         fixes = [*error.fixes, *self._ways_back(error)]
         fixes = [{k: x for k, x in fix.items() if value_at(now, k) != x} for fix in fixes]
-        if not keeps:  # other keys alone did not help, and would only be changed in vain
-            fixes.sort(key=lambda fix: fix.keys().isdisjoint(self.typed))
-        for fix in filter(None, fixes):
+        for fix in sorted(filter(None, fixes), key=self._replaced):
             is_undoing = any(_undoes(taken.get(key, ABSENT), value) for key, value in fix.items())
-            if is_undoing or (keeps and fix.keys() & self.typed) or len(self._faults) > _MOST_TRIES:
+            if is_undoing or len(self._faults) > _MOST_TRIES:
                 continue
-            fault = self.fault(both := taken | fix)
-            if fault is None:
-                return self._without_risks(both)
-            if fault.what != error.what and (found := self.mend(fault, both, keeps)):
-                return found
-        return None
+            if (fault := self.fault(taken | fix)) is None:
+                ways.append(taken | fix)
+            elif fault.what != error.what and (found := self.mend(fault, taken | fix)):
+                ways.append(found)
+            if ways and self._replaced(ways[-1]) == self._replaced(taken):
+                break
+        return min(ways, key=lambda way: (self._replaced(way), len(way)), default=None)
+
+    def _replaced(self, settings: Settings) -> int:
+        return len(settings.keys() & self.typed)
 
     def _ways_back(self, error: UserError) -> Iterator[Settings]:
         """Yield the user's changes undone, if the error may be about them."""
@@ -99,7 +100,8 @@ class _Search:
                 self._faults[name] = error
         return self._faults[name]
 
-    def _without_risks(self, settings: Settings) -> Settings:
+    def without_risks(self, settings: Settings) -> Settings:
+        """Add what avoids each of the `risks`, unless the user has set that key."""
         for _, fix in risks(check_params(with_values(self.values, settings))):
             if fix.keys().isdisjoint(self.typed) and not self.fault(settings | fix):
                 settings = settings | fix

@@ -145,11 +145,28 @@ def test_a_lacking_pooler_starts_afresh_the_same_way_every_time() -> None:
     assert float(weights[0].std()) == pytest.approx(0.02, rel=0.1)
 
 
-def test_an_encoder_without_a_pooler_is_refused_where_one_is_needed() -> None:
+def test_without_a_pooler_the_sentence_is_the_mean_of_its_own_words() -> None:
     config = DistilBertConfig(dim=16, n_layers=1, n_heads=2, hidden_dim=16, vocab_size=40)
+    ids = torch.tensor([[5, 6, 0, 0], [5, 6, 7, 8]])
+    found = TextEncoder(config, pooled=True)(ids, (ids > 0).long())
+    torch.testing.assert_close(found.sentence[0], found.words[0, :2].mean(0))
+
+
+@pytest.mark.parametrize(("key", "value"), [("padding_side", "left"), ("pad_token", None)])
+def test_the_tokenizers_own_padding_does_not_count(embedded, key, value) -> None:
+    other = TextEncoder("embedded")
+    setattr(other.tokenizer, key, value)
+    alone = embedded.features(SENTENCES[-1:])[0].words
+    torch.testing.assert_close(other.features(SENTENCES)[-1].words, alone, atol=1e-5, rtol=0)
+
+
+def test_an_encoder_that_reads_padding_is_refused(embedded) -> None:
+    embedded.require_masked_padding()
+    sizes = {"hidden_size": 16, "num_hidden_layers": 1, "intermediate_size": 16}
+    mixing = TextEncoder({"model_type": "fnet", **sizes})  # a Fourier transform over all tokens
+    mixing.use_tokenizer("embedded")
     with pytest.raises(UserError, match=r"model\.text_encoder"):
-        TextEncoder(config, pooled=True)
-    assert TextEncoder(config).width == 16
+        mixing.require_masked_padding()
 
 
 @pytest.mark.parametrize(

@@ -193,7 +193,7 @@ def require_shared_folder(folder: Path, processes: Processes) -> None:
 
 
 def processes_wanted(on_cpu: int = 1, batch_size: int | None = None) -> int:
-    """Return how many processes to run on this machine; results do not depend on it.
+    """Return how many processes to run on this machine.
 
     LOSH_PROCESSES, else one per visible GPU, else `on_cpu` or as many as there are cores; but no
     more than the batch has clips. On MPS always one: processes cannot sum its tensors.

@@ -164,8 +164,8 @@ class TextEncoder(nn.Module):
         )
         encoded = self.tokenizer(list(sentences), truncation=True, max_length=longest)
         # Not the tokenizer's own padding, which may be on the left, or have no token.
-        rows = [torch.tensor(ids, dtype=torch.long) for ids in encoded["input_ids"]]
-        ids = pad_sequence(rows, batch_first=True, padding_value=self.tokenizer.pad_token_id or 0)
+        rows = [torch.as_tensor(ids, dtype=torch.long) for ids in encoded["input_ids"]]
+        ids = pad_sequence(rows, batch_first=True, padding_value=config.pad_token_id or 0)
         return ids, pad_sequence([torch.ones_like(row) for row in rows], batch_first=True)
 
     def require_masked_padding(self) -> None:

@@ -1,0 +1,91 @@
+"""What the stage check says of a changed default. tests/sweep runs its advice to the report."""
+
+import json
+import shlex
+import subprocess
+from pathlib import Path
+
+import pytest
+from dvc.utils.hydra import apply_overrides
+from fixtures.repository import default_params
+
+from losh.commands import building
+from losh.commands.advice import advising
+from losh.commands.check import check_inputs, require_runnable
+from losh.core.configuration import load_params, parse_yaml, read_yaml
+from losh.core.dotted import as_options, with_values
+from losh.errors import UserError
+from losh.networks.losh.text_encoder import EMBEDDED
+
+
+@pytest.fixture
+def check(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("params.yaml").write_text(default_params())
+    commit = "git -c user.name=t -c user.email=t@example.invalid commit -qm Start"
+    subprocess.run(f"git init -q && git add -A && {commit}", shell=True, check=True)
+
+    def run(changes):
+        Path("params.yaml").write_text(
+            json.dumps(with_values(parse_yaml(default_params()), changes))
+        )
+        with advising(require_runnable):
+            check_inputs(load_params())
+        return capsys.readouterr().out
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("changes", "advice"),
+    [
+        ({"sgmg.encoder_layers": 1}, {"model.cross_attention_blocks": 1}),
+        ({"model.cross_attention_blocks": 3}, {"sgmg.encoder_layers": 3}),
+        (
+            {"model.backbone.embed_dim": 16, "train.augmentation.clips": "sparse"},
+            {
+                "frames.keep": "all",
+                "model.backbone.checkpoint": None,
+                "train.backbone_frozen_stages": 0,
+            },
+        ),
+        (
+            {"train.flip": 2, "sgmg.encoder_layers": 1},
+            {"train.flip": 0.5, "model.cross_attention_blocks": 1},
+        ),
+    ],
+)
+def test_one_refusal_has_all_that_is_needed_and_keeps_what_can_run(changes, advice, check):
+    with pytest.raises(UserError) as refusal:
+        check(changes)
+    assert f"`{as_options(advice)}`" in str(refusal.value) and not Path("data").exists()
+
+
+def test_a_fault_of_the_machine_gets_no_advice_on_parameters(check, monkeypatch):
+    monkeypatch.setenv("LOSH_PROCESSES", "0")
+    with pytest.raises(UserError, match="LOSH_PROCESSES") as refusal:
+        check({"train.warmup_steps": 0})
+    assert "-S" not in str(refusal.value)
+
+
+def test_it_warns_of_a_destructive_rate_and_of_frozen_random_weights(check):
+    assert "warning" not in check({})
+    said = check({"model.text_encoder": str(EMBEDDED), "model.backbone.checkpoint": None})
+    assert "-S train.text_encoder_learning_rate=1e-05" in said
+    assert "-S train.backbone_frozen_stages=0" in said
+
+
+def test_a_second_check_builds_nothing_and_still_says_what_is_new(check, monkeypatch):
+    assert "base.queries" in check({"sgmg.num_queries": 10})
+    monkeypatch.setattr(building, "_build_model", lambda _: ["built again"])
+    assert "base.queries" in check({"sgmg.num_queries": 10, "train.seed": 3})
+    assert "built again" in check({"sgmg.num_queries": 11})
+
+
+@pytest.mark.parametrize(
+    "value", [None, 1e-5, [], ["a.b", "c"], "o/n@1f", "my file, $(x).pth", "12"]
+)
+def test_dvc_reads_an_option_as_its_value(value, tmp_path):
+    (path := tmp_path / "params.yaml").write_text("a: {b: 0}")
+    apply_overrides(path, shlex.split(as_options({"a.b": value}))[1:])
+    assert read_yaml(path) == {"a": {"b": value}}
