@@ -54,7 +54,9 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     assert "workspace" not in rows, "it would repeat the row idea"
     assert "(given masks)" in rows["theirs"] and ".py" not in rows["theirs"]
     control, theirs = (re.findall(r"\d\.\d{3}", x) for x in (table.splitlines()[2], rows["theirs"]))
-    assert theirs == control[:4] and float(control[0]) > 0.3, "the same scores, and no mAP"
+    assert theirs == [*control[:4], control[5]] and float(control[0]) > 0.3, (
+        "the same scores, and no mAP"
+    )
     assert re.search(r"theirs .* mIoU \+0\.000 +\(\+0\.000, \+0\.000\)", differences)
     assert re.search(r"idea .* mIoU \S+ +\(\S+, \S+\)", differences)
     assert any("given_masks" in text for line, text in said.items() if "metrics diff" in line)
