@@ -16,6 +16,7 @@ include_patterns = [
     "CONTRIBUTING.md",
     "docs/*.md",
     "docs/reference/*.md",
+    "docs/video_tool/*.md",
     "tests/README.md",
 ]
 # Folders that Sphinx need not walk through.
@@ -51,8 +52,8 @@ def setup(app):
 
 
 def add_side_bar(app, page, source):
-    """Add a hidden list of each topic's pages to the README."""
-    if page != root_doc:
+    """Add a hidden list of each topic's pages to the front page of each manual."""
+    if page not in (root_doc, "docs/video_tool/README"):
         return
     for title, links in TOPIC.findall(source[0].partition("\n## Documentation\n")[2]):
         pages = PAGE.findall(links)

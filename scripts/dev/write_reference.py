@@ -228,13 +228,6 @@ def jhmdb_sgmg() -> str:
     return table(" | ".join(["model", *JHMDB.values()]), rows)
 
 
-def mttr_sentence() -> str:
-    """Show what makes the recipe `mttr_jhmdb_dev` ignore the sentence."""
-    runs = recorded("real_video/mttr_jhmdb_dev.csv")
-    rows = [[run["change"], *(float(run[key]) for key in [*JHMDB][-2:])] for run in runs]
-    return table("change | right person, same action | other action", rows, digits=2)
-
-
 def default() -> str:
     """Show the default's ablation."""
     rates = "train.learning_rate={} train.backbone_learning_rate={}".format

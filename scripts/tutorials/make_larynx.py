@@ -1,4 +1,4 @@
-"""Make the folder of the tutorial docs/own_clips.md from the Vocalfolds dataset.
+"""Make the folder of the tutorial docs/video_tool/own_clips.md from the Vocalfolds dataset.
 
     git clone https://github.com/imesluh/vocalfolds
     python scripts/tutorials/make_larynx.py vocalfolds data/sources/my_clips

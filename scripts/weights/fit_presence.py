@@ -8,7 +8,7 @@ It prints the line `WEIGHTS` of src/losh/bases/objects/presence.py, and the rate
 A case is a `picture`, a `sentence` and whether its thing is `present` (1 or 0). It has one row for
 each candidate that could be the best under any positive weights, with that candidate's evidence.
 `--measure` writes those rows anew, by the networks that params.yaml names. It needs only the three
-columns, and FOLDER with the pictures or videos. docs/reference/models.md describes our cases.
+columns, and FOLDER with the pictures or videos. docs/video_tool/pretrained.md describes our cases.
 """
 
 import argparse

@@ -1,7 +1,7 @@
 """LoSh: long-short referring video object segmentation as a workflow of DVC stages.
 
-As a library: `losh.load(FILE).segment(frames, "the red car")` (docs/own_video.md). What that needs
-is imported when it is first asked for, so that `import losh` takes no time.
+As a library: `losh.load(FILE).segment(frames, "the red car")` (docs/video_tool/own_video.md).
+What that needs is imported when it is first asked for, so that `import losh` takes no time.
 """
 
 import sys

@@ -83,7 +83,7 @@ def memory_advice(of_gpu: str, of_host: str) -> Iterator[None]:
 def memory_message(error: BaseException) -> str:
     """Describe a lack of memory in one line, with the advice of `memory_advice`."""
     advice = getattr(error, "__notes__", [LESS_MEMORY])[-1]
-    return f"memory ran out ({first_line(error)[:200]}). {advice}; see docs/limits.md"
+    return f"memory ran out ({first_line(error)[:200]}). {advice}; see docs/video_tool/limits.md"
 
 
 def failure_line(error: BaseException) -> str | None:

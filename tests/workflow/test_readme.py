@@ -173,7 +173,7 @@ def test_the_readme_masks_a_video_without_training(tmp_path):
             find_weights(name)
     root = clone(tmp_path / "losh")
     install(root)
-    pages = README + (ROOT / "docs/video_tool.md").read_text(encoding="utf-8")
+    pages = README + (ROOT / "docs/video_tool/README.md").read_text(encoding="utf-8")
     typed = [c for c in commands(pages) if PRETRAINED.search(c) and "losh recipe" not in c]
     first = next(command for command in typed if command.startswith("losh predict"))
     for command in typed:

@@ -73,7 +73,8 @@ def _first_steps(folder: Path, params: bytes) -> list[str]:
     places = " and ".join(str(folder / path) for path in own)
     checks = (f"losh check-data {shlex.quote(path)}" for path in own)
     return [
-        f"Put your clips into {places}: expressions.csv, videos/ and masks/ (docs/own_clips.md).",
+        f"Put your clips into {places}: expressions.csv, videos/ and masks/ "
+        "(docs/video_tool/own_clips.md).",
         "Then check them, and run:",
         f"  {' && '.join([enter, *checks])}",
         f"  {run}",

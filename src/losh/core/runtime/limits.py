@@ -1,4 +1,4 @@
-"""The largest inputs that are read (docs/limits.md); each check comes before the costly work."""
+"""The largest inputs that are read (docs/video_tool/limits.md), checked before the costly work."""
 
 from losh.errors import UserError
 

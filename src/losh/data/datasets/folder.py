@@ -1,4 +1,4 @@
-"""A user's own folder of videos, masks and expressions (docs/own_clips.md), as the stages read it.
+"""A user's own folder of videos, masks and expressions (docs/video_tool/own_clips.md).
 
 `download.check_folder` looks through the folder once; this reader relies on what it found.
 """

@@ -124,7 +124,8 @@ def check_folder(root: Path) -> Checked:
     if not root.is_dir():
         raise UserError(
             f"{root} is not a folder" if root.exists() else f"{root} does not exist",
-            "Give the folder that holds expressions.csv, videos/ and masks/ (docs/own_clips.md)",
+            "Give the folder that holds expressions.csv, videos/ and masks/ "
+            "(docs/video_tool/own_clips.md)",
         )
     checked = Checked()
     media: dict[str, list[str]] = {}
