@@ -27,6 +27,19 @@ EQUAL = ("*.on_error", "datasets.*.verify", "flow.batch_size", "train.checkpoint
 """Keys that promise equal results."""
 OUT_OF_REACH = {
     "*.tf32": "it needs a GPU",
+    "*.precision=fp32": "on a CPU that is auto",
+    "*.precision=auto": "on a CPU that is fp32",
+    "*.long_side": "the frames stay below this limit",
+    "frames.short_side": "the frames stay below this limit",
+    "frames.keep": "the windows cover such short clips",
+    "datasets.moving_shapes.ambiguous=0.1": "four clips draw the same objects",
+    "datasets.moving_shapes.unnamed_colours=*orange*": "no object has this colour",
+    "short_text.mode": "the fixtures' sentences name no position",
+    "short_text.prefer_published": "the rule gives the generator's own short texts",
+    "train.epochs=2": "null stands for the same number",
+    "train.micro_batch": "the batch is no larger",
+    "train.last_batch": "an epoch has one step",
+    "train.warmup_steps": "two steps leave no room for a warm-up",
 }
 """Keys, or changes, that the tiny runs cannot show."""
 ONCE_FAILED = [
@@ -52,6 +65,7 @@ ONCE_FAILED = [
             "datasets.second.test_videos": 1,
         },
     ),
+    ("default", {"train.augmentation.long_side": 32}),
     ("losh_jhmdb_sgmg", {"model.backbone.drop_path": 0.3}),
 ]
 
@@ -108,7 +122,8 @@ def test_a_change_has_one_of_the_three_right_outcomes(form, changes, projects, r
             results = project.run(values)
         except Refused as refusal:
             record_property("refused", str(refusal).rpartition("error: ")[2])
-            project.run(advised_by(str(refusal)))
+            if (advised := advised_by(str(refusal))) != baseline(form):  # which has run
+                project.run(advised)
             return
     changed = {part for part in results if results[part] != project.results[part]}
     idle = changes.keys() & unread_keys(values).keys()  # `losh compare` marks these

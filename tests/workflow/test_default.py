@@ -17,7 +17,7 @@ def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     monkeypatch.setenv("HF_HUB_OFFLINE", "1")
     said = call(root, sys.executable, "-m", "dvc", "repro")
-    assert "moving_shapes_pretrain" in said
+    assert "moving_shapes_pretrain" in said and "DVC cannot see" not in said
     for stage in yaml.safe_load((root / "dvc.yaml").read_text())["stages"]:
         assert f"\n{stage}: " in said, "each stage says what it did"
     loss = json.loads((root / "metrics/train.json").read_text())["loss"]

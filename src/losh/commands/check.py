@@ -25,7 +25,12 @@ from losh.commands.models import (
     warned,
     zero_shot_models,
 )
-from losh.commands.stage_needs import require_scored_model, require_scoring, require_training_data
+from losh.commands.stage_needs import (
+    require_long_sides,
+    require_scored_model,
+    require_scoring,
+    require_training_data,
+)
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.risks import risk_notes
@@ -149,6 +154,7 @@ def _checked_run(
     for file in named:
         require(file, data / "model")
     require_scoring(params)
+    require_long_sides(params)
     require_training_data(params)
     import_released(params)
     require_scored_model(params)

@@ -1,9 +1,12 @@
 """What train and evaluate would refuse of the data and the scoring, for check to refuse first."""
 
+import math
+
 from losh.commands.models import scored_files
-from losh.core.params import Params
+from losh.core.params import DatasetParams, MovingShapesParams, Params
 from losh.errors import UserError
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, require_base, require_window
+from losh.train.features.check import JHMDB_SIZE
 
 
 def require_scored_model(params: Params) -> None:
@@ -30,14 +33,14 @@ def require_scoring(params: Params) -> None:
             {"train.keep_every": 1},
             {"evaluate.epoch": None},
         )
-    for key in ("short_side", "long_side") if train.epochs else ():
-        if (side := getattr(scoring, key)) and side < params.pipeline.min_side:
-            raise UserError(
-                f"params.yaml: evaluate.{key} is {side} px, but {params.model.base} needs at "
-                f"least {params.pipeline.min_side}",
-                "Raise it",
-                {f"evaluate.{key}": params.pipeline.min_side},
-            )
+    least = params.pipeline.min_side
+    if train.epochs and (scoring.short_side or least) < least:
+        raise UserError(
+            f"params.yaml: evaluate.short_side is {scoring.short_side} px, but "
+            f"{params.model.base} needs at least {least}",
+            "Raise it",
+            {"evaluate.short_side": least},
+        )
 
 
 def require_training_data(params: Params) -> None:
@@ -64,6 +67,39 @@ def require_training_data(params: Params) -> None:
                 f"params.yaml: model.base objects trains on boxes and classes, and {name} has none",
                 "See `losh recipe losh_objects`",
             )
+
+
+def require_long_sides(params: Params) -> None:
+    """Refuse a limit of the long side that would shrink the short one below what the base takes."""
+    train, changes = params.train, params.train.augmentation
+    scored = max(map(_aspect, params.datasets.values()))
+    trained = max(_aspect(params.datasets[name]) for name in train.datasets)
+    if changes.pairs.probability:
+        trained = 2 * min(changes.pairs.aspect or trained, trained)
+    limits = {
+        "train.long_side": (train.long_side, max(trained, scored)),
+        "train.augmentation.long_side": (changes.long_side, trained),
+        "evaluate.long_side": (params.evaluate.long_side, scored),
+    }
+    if (crop := changes.crop).probability:
+        widest = crop.sides[1] / crop.sides[0]
+        limits["train.augmentation.crop.final_long_side"] = crop.final_long_side, widest
+    for key, (limit, aspect) in limits.items() if train.epochs else ():
+        if limit and limit < (needed := math.ceil(params.pipeline.min_side * aspect)):
+            raise UserError(
+                f"params.yaml: {key} is {limit} px, which leaves these frames a short side below "
+                f"the {params.pipeline.min_side} px that {params.model.base} needs",
+                "Raise it",
+                {key: needed},
+            )
+
+
+def _aspect(dataset: DatasetParams) -> float:
+    """Return the long side of a dataset's frames over the short one; 1 if only its files tell."""
+    if isinstance(dataset, MovingShapesParams):
+        return max(dataset.width / dataset.height, dataset.height / dataset.width)
+    single = JHMDB_SIZE[1] / JHMDB_SIZE[0]
+    return {"jhmdb_sentences": single, "jhmdb_pairs": 2 * single}.get(dataset.kind, 1)
 
 
 def _has_windows(name: str, params: Params) -> bool:

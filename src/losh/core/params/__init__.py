@@ -190,6 +190,40 @@ class Params(Section):
         return self
 
     @model_validator(mode="after")
+    def weights_fit_the_backbone(self) -> Params:
+        name, checkpoint = self.model.backbone.name, self.model.backbone.checkpoint
+        backbone = self.model.backbone
+        is_aligned = backbone.is_frozen and backbone.aligned == self.model.text_encoder
+        if self.pipeline.needs_aligned and not is_aligned and self.train.epochs > 0:
+            raise ValueError(
+                f"model.base {self.model.base} needs the backbone dinov2 or siglip, and one SigLIP "
+                "as model.backbone.aligned and model.text_encoder. See `losh recipe losh_jhmdb`"
+            )
+        if self.fallback_model and not self.pipeline.is_dense:
+            raise Conflict(
+                "train.fallback needs model.base light with light.head dense. Set it to null, or "
+                "see `losh recipe my_videos`",
+                {"train.fallback": None},
+            )
+        if backbone.is_frozen:
+            return self
+        if self.pipeline.is_dense and self.train.epochs > 0:
+            raise ValueError(
+                f"{self.model.base}.head dense needs the backbone dinov2 or siglip. See `losh "
+                "recipe my_videos`"
+            )
+        own, is_built = backbone.own_weights, self.train.epochs > 0 and self.pipeline.reads_frames
+        if is_built and checkpoint in _BACKBONE_OF and checkpoint != own:
+            raise Conflict(
+                f"model.backbone.checkpoint: there are no {checkpoint} weights of {name}. Set it "
+                f"to {own}, a file's path or null",
+                {"model.backbone.checkpoint": own},
+                {"model.backbone.checkpoint": None},
+                {"model.backbone.name": _BACKBONE_OF[checkpoint]},
+            )
+        return self
+
+    @model_validator(mode="after")
     def sizes_fit_the_base(self) -> Params:
         base, pipeline = self.model.base, self.pipeline
         if self.model.blocks_inside > pipeline.encoder_layers:
@@ -236,40 +270,6 @@ class Params(Section):
             weights.pop("intersection", None)
         if isinstance(of_the_base, Section) and not any(weights.values()):
             raise ValueError(f"all losses have weight 0 ({', '.join(weights)}). Give one a weight")
-        return self
-
-    @model_validator(mode="after")
-    def weights_fit_the_backbone(self) -> Params:
-        name, checkpoint = self.model.backbone.name, self.model.backbone.checkpoint
-        backbone = self.model.backbone
-        is_aligned = backbone.is_frozen and backbone.aligned == self.model.text_encoder
-        if self.pipeline.needs_aligned and not is_aligned and self.train.epochs > 0:
-            raise ValueError(
-                f"model.base {self.model.base} needs the backbone dinov2 or siglip, and one SigLIP "
-                "as model.backbone.aligned and model.text_encoder. See `losh recipe losh_jhmdb`"
-            )
-        if self.fallback_model and not self.pipeline.is_dense:
-            raise Conflict(
-                "train.fallback needs model.base light with light.head dense. Set it to null, or "
-                "see `losh recipe my_videos`",
-                {"train.fallback": None},
-            )
-        if backbone.is_frozen:
-            return self
-        if self.pipeline.is_dense and self.train.epochs > 0:
-            raise ValueError(
-                f"{self.model.base}.head dense needs the backbone dinov2 or siglip. See `losh "
-                "recipe my_videos`"
-            )
-        own, is_built = backbone.own_weights, self.train.epochs > 0 and self.pipeline.reads_frames
-        if is_built and checkpoint in _BACKBONE_OF and checkpoint != own:
-            raise Conflict(
-                f"model.backbone.checkpoint: there are no {checkpoint} weights of {name}. Set it "
-                f"to {own}, a file's path or null",
-                {"model.backbone.checkpoint": own},
-                {"model.backbone.checkpoint": None},
-                {"model.backbone.name": _BACKBONE_OF[checkpoint]},
-            )
         return self
 
     @model_validator(mode="after")

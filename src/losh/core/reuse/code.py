@@ -21,7 +21,7 @@ _SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/sect
 """They gather all sections. The data stages get only checked values from them, and must not depend
 on every section; for the stages `OF_A_BASE` their code counts."""
 HARMLESS = {
-    *(f"core/reuse/{file.name}" for file in Path(__file__).parent.glob("*.*")),
+    *(f"core/reuse/{name}" for name in os.listdir(dirname(__file__))),
     *(f"core/runtime/{name}.py" for name in ("git", "locks", "progress", "timing", "way_back")),
     *("errors.py", "core/dotted.py", "legacy/imports.py", "data/datasets/published/__init__.py"),
     *_SCHEMA,

@@ -27,7 +27,7 @@ _NO_INPUT = re.compile(
     r"(^|/)(\.(git|dvc|venv|cache|config|local)|__pycache__|site-packages|[^/]*\.egg-info)/"
     r"|(^|/)matplotlibrc$|\.mplstyle$|^(data|src)/$"
     # Every stage checks the whole of params.yaml; a section counts where its class is imported.
-    r"|^src/losh/(core/params/|legacy/|bases/\w+/parameters\.py)"
+    r"|^src/losh/(core/params/|legacy/|bases/(__init__|\w+/parameters)\.py)"
 )
 _seen: dict[str, bool] = {}
 """Absolute path, of a folder with a final slash -> whether it was read before it was written."""
