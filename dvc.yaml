@@ -78,6 +78,46 @@ stages:
       outs:
         - data/frames/${key}
 
+  evaluate: # runs after train, but stands here so that `dvc exp show` begins with the scores
+    foreach: ${datasets}
+    do:
+      desc: Score the trained model by the dataset's published protocol
+      cmd: python stages/evaluate.py ${key}
+      params:
+        - evaluate
+        - zero_shot # SAM 2 of evaluate.refine
+        - train.start_from # evaluate.untrained scores it
+      deps:
+        - stages/evaluate.py
+        - src/losh/bases/${model.base}
+        - src/losh/bases/deformable
+        - src/losh/networks/backbones
+        - src/losh/networks/losh
+        - src/losh/evaluate/evaluation.py
+        - data/code/evaluate.json
+        - data/model
+        - data/features/${key}
+        - data/frames/${key}
+        - data/short_text/${key}.csv
+        - data/candidates/${key}
+        - data/inputs/evaluate.json
+      outs:
+        - data/evaluate/${key}
+      metrics:
+        - metrics/main/${key}.json: # `dvc metrics diff --targets metrics/main`
+            cache: false
+        - metrics/eval/${key}.json:
+            cache: false
+      plots:
+        - metrics/plots/${key}/precision.csv:
+            x: threshold
+            y: precision
+            title: Precision at IoU thresholds
+        - metrics/plots/${key}/iou_histogram.csv:
+            x: iou
+            y: count
+            title: IoU distribution
+
   compute_flow:
     foreach: ${datasets}
     do:
@@ -169,46 +209,6 @@ stages:
       - data/candidates
     outs:
       - data/train_data.json
-
-  evaluate: # runs after train, but stands first so that `dvc exp show` begins with the scores
-    foreach: ${datasets}
-    do:
-      desc: Score the trained model by the dataset's published protocol
-      cmd: python stages/evaluate.py ${key}
-      params:
-        - evaluate
-        - zero_shot # SAM 2 of evaluate.refine
-        - train.start_from # evaluate.untrained scores it
-      deps:
-        - stages/evaluate.py
-        - src/losh/bases/${model.base}
-        - src/losh/bases/deformable
-        - src/losh/networks/backbones
-        - src/losh/networks/losh
-        - src/losh/evaluate/evaluation.py
-        - data/code/evaluate.json
-        - data/model
-        - data/features/${key}
-        - data/frames/${key}
-        - data/short_text/${key}.csv
-        - data/candidates/${key}
-        - data/inputs/evaluate.json
-      outs:
-        - data/evaluate/${key}
-      metrics:
-        - metrics/main/${key}.json: # `dvc metrics diff --targets metrics/main`
-            cache: false
-        - metrics/eval/${key}.json:
-            cache: false
-      plots:
-        - metrics/plots/${key}/precision.csv:
-            x: threshold
-            y: precision
-            title: Precision at IoU thresholds
-        - metrics/plots/${key}/iou_histogram.csv:
-            x: iou
-            y: count
-            title: IoU distribution
 
   train:
     desc: Train LoSh; resumes where it was stopped

@@ -27,9 +27,9 @@ SHRUNK = {
     | {"model.backbone.checkpoint": None, "datasets.jhmdb_pairs.test_pairs": 2}
     | {"datasets.jhmdb_sentences.train_frames": 1, "sgmg.ffn_dim": 64},
 }
-LEFT_OUT = ("light", "objects", "zero_shot", "trial", "kind")
-"""The video tool's sections; `trial`, which has its own tests; and a dataset's `kind`, since
-another dataset needs other files, which the stage download lists."""
+LEFT_OUT = ("light", "objects", "zero_shot", "trial", "kind", "source")
+"""The video tool's sections; `trial`, which has its own tests; and a dataset's `kind` and `source`,
+which need other files: the stage download lists those."""
 NAMES = {
     "model.base": bases.names(),
     "model.backbone.name": [

@@ -16,7 +16,7 @@ from sweep_cases import NAMES, SHRUNK, baseline, pairs_of_changes, single_change
 from sweep_project import Project, Refused
 
 from losh.core.configuration import check_params, read_yaml
-from losh.core.dotted import as_options, with_values
+from losh.core.dotted import as_options, flat, with_values
 from losh.core.params.unread import unread_keys
 from losh.core.runtime.layout import PARAMS
 from losh.errors import UserError
@@ -39,6 +39,9 @@ OUT_OF_REACH = {
     "train.epochs=2": "null stands for the same number",
     "train.micro_batch": "the batch is no larger",
     "train.last_batch": "an epoch has one step",
+    "train.validation_fraction": "any share holds out one video",
+    "train.validation_every": "the training ends sooner",
+    "evaluate.batch_size": "the clips have one size, so none is padded",
     "train.warmup_steps": "two steps leave no room for a warm-up",
 }
 """Keys, or changes, that the tiny runs cannot show."""
@@ -125,6 +128,7 @@ def test_a_change_has_one_of_the_three_right_outcomes(form, changes, projects, r
             if (advised := advised_by(str(refusal))) != baseline(form):  # which has run
                 project.run(advised)
             return
+    changes = flat(changes)
     changed = {part for part in results if results[part] != project.results[part]}
     idle = changes.keys() & unread_keys(values).keys()  # `losh compare` marks these
     record_property("changed", sorted(changed))

@@ -1,16 +1,20 @@
 """Changing params.yaml reruns only what it affects: DVC itself, with stand-ins for the stages."""
 
 import csv
+import io
 import sys
 import time
 from contextlib import chdir
 from pathlib import Path
 
 import pytest
+import torch
 from dvc.repo import Repo
 from project import Project
+from safetensors.torch import load_file
 
 from losh.core.params.zero_shot_models import MODELS
+from losh.networks.backbones.weights import EMBEDDED
 
 pytestmark = pytest.mark.integration
 
@@ -100,16 +104,23 @@ def test_other_contents_behind_a_name_run_its_readers_again(project):
     project.run("git", "checkout", "-q", "params.yaml")
     (project.root / "tmp").mkdir(exist_ok=True)
     overrides, checkpoint = "short_text.overrides", "model.backbone.checkpoint"
+    weights = load_file(EMBEDDED)
+
+    def save_weights(factor):
+        torch.save({k: factor * x for k, x in weights.items()}, file := io.BytesIO())
+        (project.root / "tmp" / checkpoint).write_bytes(file.getvalue())
+
+    save_weights(1)
+    (project.root / "tmp" / overrides).write_text("one")
     for key in (overrides, checkpoint):
-        (project.root / "tmp" / key).write_text("one")
         project.set(key, f"tmp/{key}")
     project.repro()
     text, after = BEFORE_TRAINING[3:], ["train", f"evaluate@{MS}", "report"]
     (project.root / "tmp" / overrides).write_text("two")
     assert sorted(project.repro()) == sorted([*(f"{s}@{MS}" for s in text), "train_data", *after])
-    (project.root / "tmp" / checkpoint).write_text("two")
+    save_weights(2)
     assert sorted(project.repro()) == sorted(after)
-    (project.root / "tmp" / checkpoint).write_text("one")
+    save_weights(1)
     assert project.repro() == []  # from the cache
 
 
@@ -128,6 +139,7 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
     (project.root / "tmp/network").mkdir(parents=True)
     (project.root / "tmp/network/config.json").write_text("{}")
     project.set("model.base", "objects")
+    project.set(f"datasets.{MS}", {"kind": "refcoco"})  # that base needs boxes
     project.set("model.text_encoder", "tmp/network")
     for key in MODELS["losh_sam2"]:
         project.set(f"zero_shot.{key}", "tmp/network")

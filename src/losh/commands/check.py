@@ -179,8 +179,9 @@ def _note_changes(params: Params) -> None:
     """Warn of settings that may ruin the training, and name the changed keys without effect."""
     for note in risk_notes(params):
         print(f"warning: {note}")
-    if changed := uncommitted_values("HEAD"):
-        for note in unread_notes(changed, unread_keys(project_params())):
+    if changed := tuple(f"{key}." for key in uncommitted_values("HEAD")):
+        unread = unread_keys(project_params())
+        for note in unread_notes((key for key in unread if f"{key}.".startswith(changed)), unread):
             print(f"note: {note}")
 
 

@@ -116,6 +116,8 @@ def _of_datasets(params: Params) -> Iterator[_Rule]:
             yield (f"{key}.seed",), "the scored frames are the published ones"
         if getattr(dataset, "train_pairs", None) == 0:
             yield (f"{key}.same_action",), f"{key}.train_pairs is 0"
+    for name in (params.evaluate.published_map or {}).keys() - params.datasets.keys():
+        yield (f"evaluate.published_map.{name}",), f"datasets has no {name}"
     if all(one.kind.startswith("jhmdb") for one in params.datasets.values()):
         yield ("short_text.prefer_published",), "JHMDB has no published short texts"
 
