@@ -62,7 +62,7 @@ def require_training_data(params: Params) -> None:
                 f"Set datasets.{name}.split to halves",
                 {f"datasets.{name}.split": "halves"},
             )
-        if params.model.base == "objects" and not dataset.kind.startswith("refcoco"):
+        if params.model.base == "objects" and not _has_boxes(dataset.kind):
             raise UserError(
                 f"params.yaml: model.base objects trains on boxes and classes, and {name} has none",
                 "See `losh recipe losh_objects`",
@@ -100,6 +100,12 @@ def _aspect(dataset: DatasetParams) -> float:
         return max(dataset.width / dataset.height, dataset.height / dataset.width)
     single = JHMDB_SIZE[1] / JHMDB_SIZE[0]
     return {"jhmdb_sentences": single, "jhmdb_pairs": 2 * single}.get(dataset.kind, 1)
+
+
+def _has_boxes(kind: str) -> bool:
+    from losh.data.datasets.reader import DatasetReader, reader_class  # imports OpenCV
+
+    return reader_class(kind).boxes is not DatasetReader.boxes
 
 
 def _has_windows(name: str, params: Params) -> bool:
