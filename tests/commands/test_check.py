@@ -106,7 +106,9 @@ def test_a_chooser_on_the_hub_is_fetched_and_counts_by_owner_and_commit(hub, tmp
 def test_what_a_given_model_file_names_is_fetched_and_its_base_is_watched(hub, tmp_path):
     frozen = {"model.backbone.checkpoint": f"some/frozen@{hub.commit}"}
     given = model_file(tmp_path / "given.safetensors", "some/words", frozen_encoders=frozen)
-    found = inputs_of("evaluate", tmp_path, train__epochs=0, train__start_from=given)
+    found = inputs_of(
+        "evaluate", tmp_path, train__epochs=0, train__start_from=given, model__base="mttr"
+    )
     assert len(found["models"]) == 2 and is_at_hand(*frozen.values())
     assert cached_model("some/words", with_network=False) and not is_at_hand("some/words")
     digests = []

@@ -27,7 +27,7 @@ from fixtures.dataset_fixtures import make_a2d, make_jhmdb, write_table
 from fixtures.repository import ROOT
 from safetensors.torch import load_file
 
-from losh.core.dotted import value_at
+from losh.core.dotted import flat, value_at
 from losh.core.media import decoding
 from losh.core.reuse.dvc_files import STAGES, stage_definitions, written_entry
 from losh.core.reuse.watching import OUTPUTS
@@ -186,13 +186,14 @@ def _results():
         files = (file for pattern in patterns for file in Path().glob(pattern))
         return {str(file): content_digest(file) for file in files}
 
+    scores = [json.loads(file.read_text()) for file in Path("metrics/main").iterdir()]
     weights = hashlib.sha256()
     for _, tensor in sorted(load_file("data/model/last.safetensors").items()):
         weights.update(tensor.numpy().tobytes())
     return {
         "data": digests("data/frames/*/*.zip", "data/flow/*/*.h5", "data/short_text/*"),
         "weights": weights.hexdigest(),
-        "scores": digests("metrics/main/*"),
+        "scores": {k: x for one in scores for k, x in flat(one).items() if isinstance(x, float)},
         "files": digests(
             "metrics/eval/*", "metrics/train/plots", "data/evaluate", "data/model/epoch*"
         ),

@@ -42,7 +42,17 @@ OUT_OF_REACH = {
     "train.validation_fraction": "any share holds out one video",
     "train.validation_every": "the training ends sooner",
     "evaluate.batch_size": "the clips have one size, so none is padded",
+    "losh_* evaluate.order": "the clips have one size, so none is padded",
+    "datasets.*.require_sample_list": "the list is there",
     "train.warmup_steps": "two steps leave no room for a warm-up",
+    "losh_a2d* train.start_from=embedded*": "it is an SgMg; check and `losh compare` say so",
+    "losh_* train.resize_filter": "the fixtures' frames have the input's size",
+    "losh_* train.augmentation.mirror": "the fixtures' frames have the input's size",
+    "losh_a2d* train.flip=0*": "the seed flips none of four clips",
+    "losh_a2d* train.muon_learning_rate": "no layer is wide enough for Muon",
+    "losh_a2d* train.weight_decay": "times the rate, it is below float32's precision",
+    "losh_a2d* train.milestones=?1, 2?": "the training ends at the second",
+    "losh_a2d* train.losses.ambiguous_short": "no short text of the fixture fits two objects",
 }
 """Keys, or changes, that the tiny runs cannot show."""
 ONCE_FAILED = [
@@ -111,8 +121,8 @@ def advised_by(refusal):
     return read_yaml(PARAMS)
 
 
-def is_listed(key, value):
-    names = key, f"{key}={value}"
+def is_listed(form, key, value):
+    names = key, f"{key}={value}", f"{form} {key}", f"{form} {key}={value}"
     return any(fnmatchcase(name, one) for name in names for one in (*EQUAL, *OUT_OF_REACH))
 
 
@@ -141,5 +151,5 @@ def test_a_change_has_one_of_the_three_right_outcomes(form, changes, projects, r
         assert re.search(f"note: no effect of .*{re.escape(key)}", project.printed)
     if idle == changes.keys():
         assert not changed & {"weights", "scores"}, "check says that it has no effect"
-    elif not all(is_listed(key, changes[key]) for key in changes.keys() - idle):
+    elif not all(is_listed(form, key, changes[key]) for key in changes.keys() - idle):
         assert changed, "no output changed, and nothing says why"

@@ -139,7 +139,8 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
     (project.root / "tmp/network").mkdir(parents=True)
     (project.root / "tmp/network/config.json").write_text("{}")
     project.set("model.base", "objects")
-    project.set(f"datasets.{MS}", {"kind": "refcoco"})  # that base needs boxes
+    project.set("datasets", {"boxes": {"kind": "refcoco"}})
+    project.set("train.datasets", ["boxes"])
     project.set("model.text_encoder", "tmp/network")
     for key in MODELS["losh_sam2"]:
         project.set(f"zero_shot.{key}", "tmp/network")
@@ -148,6 +149,7 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
     edit("short_text/things.py")
     assert "train" in project.repro()
     project.run("git", "checkout", "-q", ".")
+    project.run("git", "clean", "-fdxq", "data", "metrics")  # what the other dataset left
 
 
 def test_a_typo_costs_nothing(project):

@@ -88,7 +88,11 @@ def edit(monkeypatch, name):
             "bases/objects/network.py",
             {"evaluate"},
         ),
-        ({"model__base": "objects"}, "video_tool/candidates/rules.py", {"evaluate"}),
+        (
+            {"model__base": "objects", "datasets__tiny__kind": "refcoco"},
+            "video_tool/candidates/rules.py",
+            {"evaluate"},
+        ),
         ({"train__fallback": "losh_sam2"}, "bases/objects/network.py", {"train", "evaluate"}),
         (
             {"train__fallback": "losh_sam2"},
