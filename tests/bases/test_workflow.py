@@ -86,7 +86,7 @@ def test_it_is_evaluated(trained: tuple[str, Path], copied_data: Path, tmp_path:
 def test_it_tracks_a_whole_video(trained: tuple[str, Path], chunk: int | None) -> None:
     base, out = trained
     model, config = load_model(out / "model" / "model.safetensors")
-    assert config["pipeline"] == params_of(base).pipeline.model_dump() | {"epochs": None}
+    assert config["pipeline"] == params_of(base).pipeline.model_dump()
     texts = TextCache(model.text_encoder, torch.device("cpu"))
     predictor = Predictor(model, texts, InputSize(48, 576), torch.float32, "mean")
     frames = np.random.default_rng(0).integers(0, 255, (6, 48, 64, 3), np.uint8)

@@ -163,7 +163,8 @@ def test_file_round_trip(made: tuple, tmp_path: Path, prefix: str, wrapped: bool
 def test_a_training_takes_the_released_file(made: tuple, tmp_path: Path) -> None:
     base, model, state = made
     path = written(base, state, tmp_path / "in.pth")
-    params = tiny_params(model__base=base, train__epochs=0, train__start_from=str(path))
+    scored = {"train__epochs": 0, "frames__window": FORMATS[base].input[0]}
+    params = tiny_params(model__base=base, train__start_from=str(path), **scored)
     check_inputs(params, tmp_path / "inputs")
     take_model(params, tmp_path / "out", tmp_path / "metrics")
     taken = load_file(tmp_path / "out" / "model.safetensors")
@@ -175,7 +176,8 @@ def test_a_training_takes_the_released_file(made: tuple, tmp_path: Path) -> None
 def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
     base, _, state = made
     path = written(base, state, tmp_path / "in.pth")
-    params = tiny_params(train__epochs=0, train__start_from=str(path))
+    # Whole videos are scored with any window.
+    params = tiny_params(train__epochs=0, train__start_from=str(path), datasets__tiny__kind="mevis")
 
     def watched():
         check_inputs(params, tmp_path / "inputs")
