@@ -159,7 +159,7 @@ def failures() -> str:
         "no_candidate": "no candidate",
     }
     rows = [[names[k], kinds[k]["samples"], kinds[k]["j_and_f"]] for k in names if k in kinds]
-    return table("[outcome](reference/artefacts.md#which-step-fails) | sentences | J&F", rows)
+    return table("[outcome](../reference/artefacts.md#which-step-fails) | sentences | J&F", rows)
 
 
 def held_back() -> str:

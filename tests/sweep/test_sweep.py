@@ -44,6 +44,8 @@ OUT_OF_REACH = {
     "evaluate.batch_size": "the clips have one size, so none is padded",
     "losh_* evaluate.order": "the clips have one size, so none is padded",
     "datasets.*.require_sample_list": "the list is there",
+    "losh_jhmdb* train.expressions_per_window": "a clip has one sentence",
+    "train.augmentation.pairs.same_action=0.25": "the seed draws the same four partners",
     "train.warmup_steps": "two steps leave no room for a warm-up",
     "losh_a2d* train.start_from=embedded*": "it is an SgMg; check and `losh compare` say so",
     "losh_* train.resize_filter": "the fixtures' frames have the input's size",
@@ -79,6 +81,7 @@ ONCE_FAILED = [
         },
     ),
     ("default", {"train.augmentation.long_side": 32}),
+    ("losh_jhmdb_sgmg", {"train.augmentation.pairs.aspect": 0.375}),
     ("losh_jhmdb_sgmg", {"model.backbone.drop_path": 0.3}),
 ]
 

@@ -75,6 +75,7 @@ def require_long_sides(params: Params) -> None:
     scored = max(map(_aspect, params.datasets.values()))
     trained = max(_aspect(params.datasets[name]) for name in train.datasets)
     if changes.pairs.probability:
+        _require_wide_pairs(params)
         trained = 2 * min(changes.pairs.aspect or trained, trained)
     limits = {
         "train.long_side": (train.long_side, max(trained, scored)),
@@ -92,6 +93,24 @@ def require_long_sides(params: Params) -> None:
                 "Raise it",
                 {key: needed},
             )
+
+
+def _require_wide_pairs(params: Params) -> None:
+    changes, least = params.train.augmentation, params.pipeline.min_side
+    height = min(changes.short_sides or [params.train.short_side])
+    cells = math.ceil(least / 8)  # each of the two clips is cut to whole cells of 4 px
+    if (
+        (aspect := changes.pairs.aspect)
+        and params.train.epochs
+        and round(aspect * height / 4) < cells
+    ):
+        raise UserError(
+            f"params.yaml: train.augmentation.pairs.aspect is {aspect}, which makes a pair "
+            f"narrower than the {least} px that {params.model.base} needs",
+            "Raise it",
+            {"train.augmentation.pairs.aspect": None},
+            {"train.short_side": math.ceil(4 * cells / aspect)},
+        )
 
 
 def _aspect(dataset: DatasetParams) -> float:
