@@ -36,7 +36,7 @@ test-rest: $(VENV)/.for-tests ## run the slower tier: DVC, real weights, whole r
 test-weekly: $(VENV)/.for-tests ## test the lowest versions, other tools' readers and a recorded experiment
 	$(PYTEST) -m weekly
 
-test-sweep: $(VENV)/.for-tests ## change every parameter in three tiny workflows; about 75 CPU minutes
+test-sweep: $(VENV)/.for-tests ## change every parameter in three tiny workflows; about 90 CPU minutes
 	LOSH_SWEEP=all python -m pytest tests/sweep -n 2
 
 test-slow: $(VENV)/.for-tests ## run the tests marked slow

@@ -44,6 +44,7 @@ OUT_OF_REACH = {
     "evaluate.batch_size": "the clips have one size, so none is padded",
     "losh_* evaluate.order": "the clips have one size, so none is padded",
     "datasets.*.require_sample_list": "the list is there",
+    "losh_jhmdb* train.consistency.occlusion": "no cell of the coarse level is mostly hidden",
     "losh_jhmdb* train.expressions_per_window": "a clip has one sentence",
     "train.augmentation.pairs.same_action=0.25": "the seed draws the same four partners",
     "train.warmup_steps": "two steps leave no room for a warm-up",

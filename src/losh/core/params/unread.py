@@ -120,6 +120,7 @@ def _of_datasets(params: Params) -> Iterator[_Rule]:
         yield (f"evaluate.published_map.{name}",), f"datasets has no {name}"
     if all(one.kind.startswith("jhmdb") for one in params.datasets.values()):
         yield ("short_text.prefer_published",), "JHMDB has no published short texts"
+        yield ("evaluate.trivial",), "no trivial predictor is scored on JHMDB"
 
 
 def _of_losh(params: Params) -> Iterator[_Rule]:
