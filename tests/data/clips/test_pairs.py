@@ -14,7 +14,7 @@ from losh.core.params import AugmentationParams, PublishedParams
 from losh.data.clips.batches import make_batch, micro_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.data.clips.pairing import action_of
-from losh.data.clips.pairs import PairedClips, _narrowed
+from losh.data.clips.pairs import PairedClips, _join, _narrowed
 from losh.data.clips.samples import group_samples
 from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.errors import UserError
@@ -93,6 +93,21 @@ def test_a_narrowed_clip_keeps_its_person_at_a_random_place_and_the_flow_of_its_
         starts.add(start := 4 * int(cut.flow["backward"].min()))
         assert torch.equal(cut.frames, clip.frames[:, :, start : start + 36])
     assert len(starts) > 1
+
+
+@pytest.mark.parametrize("strides", [(16,), (16, 32)])
+@pytest.mark.parametrize("aspect", [0.5, 0.8, 2.0])
+def test_cached_features_stay_on_their_pixels(data, strides, aspect):
+    def cached(clip):
+        frames = torch.randint_like(clip.frames, 256)
+        return replace(clip, frames=frames, features=tuple(frames[:, ::s, ::s] for s in strides))
+
+    rng = np.random.default_rng(0)
+    clips = [_narrowed(cached(x), aspect, rng) for x in drawn(data, 12, probability=0.0)]
+    for left, right in zip(clips[::2], clips[1::2], strict=True):
+        pair = _join(left, right, alike=False)
+        for features, stride in zip(pair.features, strides, strict=True):
+            assert torch.equal(features, pair.frames[:, ::stride, ::stride])
 
 
 def test_only_people_whom_the_sentences_tell_apart_are_paired(data):

@@ -180,11 +180,10 @@ class Params(Section):
         if not (self.train.augmentation.pairs.probability and self.train.epochs):
             return self
         kinds = {self.datasets[name].kind for name in self.train.datasets}
-        if "jhmdb_sentences" not in kinds or self.caches_frames or self.pipeline.is_dense:
+        if "jhmdb_sentences" not in kinds or self.pipeline.is_dense:
             raise Conflict(
                 "train.augmentation.pairs needs a training dataset of the kind jhmdb_sentences, "
-                "and neither cached features nor a dense head. Set its probability to 0",
-                {"train.cache_features": False},
+                "and a head that is not dense. Set its probability to 0",
                 {"train.augmentation.pairs.probability": 0.0},
             )
         return self

@@ -1,9 +1,10 @@
 """Join two training clips of JHMDB-Sentences side by side as they are loaded (ours).
 
-The pairs follow the rules of the dataset `jhmdb_pairs`, but only the single clips and their flow
-are stored. Every epoch therefore has new pairs at no cost.
+The pairs follow the rules of the dataset `jhmdb_pairs`, but only the single clips, their flow and
+their cached features are stored. Every epoch therefore has new pairs at no cost.
 """
 
+import math
 from dataclasses import replace
 from functools import cached_property
 
@@ -16,12 +17,14 @@ from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
 from losh.data.clips.pairing import OTHER, SAME, Clip, action_of, kind_of, look_different, source_of
 from losh.data.clips.samples import Sample
 from losh.errors import UserError
+from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE, STRIDE
 
 _PAIRING, _PARTNER = 3, 4
 """Random streams of the pair and of the second clip's augmentation, after those of one clip."""
 _KEPT = 0.95
 """Least share of the mask's pixels in a narrowed clip, of what the best place keeps."""
 _WAYS = ("forward", "backward")
+_FEATURE_STRIDES = STRIDE, ALIGNED_STRIDE
 
 
 class PairedClips(AugmentedClips):
@@ -80,59 +83,86 @@ def _described(sample: Sample) -> Clip:
     return Clip(sample.video, action_of(sample.video), source_of(sample.video), sample.long)
 
 
+def _cell_width(clip: LoadedClip) -> int:
+    """Return the step in px at which a clip can be cut: of its flow, or of its cached features."""
+    return max([FLOW_STRIDE, *_FEATURE_STRIDES[: len(clip.features)]])
+
+
+def _columns(clip: LoadedClip, start: int, stop: int) -> LoadedClip:
+    """Cut a clip to the pixel columns from `start` to `stop`, both multiples of `_cell_width`."""
+
+    def cells(stride: int) -> slice:
+        return slice(start // stride, stop // stride)
+
+    parts = zip(clip.features, _FEATURE_STRIDES, strict=False)
+    return replace(
+        clip,
+        frames=clip.frames[:, :, start:stop],
+        masks=clip.masks[..., start:stop],
+        flow=clip.flow and clip.flow | {w: clip.flow[w][..., cells(FLOW_STRIDE)] for w in _WAYS},
+        features=tuple(x[:, :, cells(stride)] for x, stride in parts),
+    )
+
+
 def _narrowed(clip: LoadedClip, aspect: float, rng: np.random.Generator) -> LoadedClip:
     """Cut a clip to `aspect` times its height, at a random place that keeps most of its masks."""
-    height, width = clip.frames.shape[1:3]
-    cells = max(1, round(aspect * height / FLOW_STRIDE))
-    if cells * FLOW_STRIDE >= width:
+    (height, width), step = clip.frames.shape[1:3], _cell_width(clip)
+    asked = max(1, round(aspect * height / FLOW_STRIDE)) * FLOW_STRIDE
+    strip = math.ceil(asked / step) * step
+    if strip >= width:
         return clip
-    kept = clip.masks.sum((0, 1, 2)).unfold(0, cells * FLOW_STRIDE, FLOW_STRIDE).sum(1).numpy()
-    first = int(rng.choice(np.flatnonzero(kept >= _KEPT * kept.max())))
-    columns = slice(first * FLOW_STRIDE, (first + cells) * FLOW_STRIDE)
-    flow = clip.flow and clip.flow | {w: clip.flow[w][..., first : first + cells] for w in _WAYS}
-    frames, masks = clip.frames[:, :, columns], clip.masks[..., columns]
-    return replace(clip, frames=frames, masks=masks, flow=flow)
+    kept = clip.masks.sum((0, 1, 2)).unfold(0, strip, step).sum(1).numpy()
+    start = step * int(rng.choice(np.flatnonzero(kept >= _KEPT * kept.max())))
+    return _columns(clip, start, start + strip)
 
 
 def _join(left: LoadedClip, right: LoadedClip, alike: bool) -> LoadedClip:
     """Put two clips side by side, with the expressions and instances of both.
 
-    The left one loses up to three columns, so that the seam lies between two cells of the flow.
+    The left one loses some columns, so that the seam lies between two cells of flow and features.
     The lower one is padded with black. Boxes follow from the masks.
 
     Args:
         alike: whether each clip's short text may fit the other's person too.
     """
-    clips = left, right
-    height = max(clip.frames.shape[1] for clip in clips)
-    seam = left.frames.shape[2] // FLOW_STRIDE * FLOW_STRIDE
-    frames = [F.pad(x.frames, (0, 0, 0, 0, 0, height - x.frames.shape[1])) for x in clips]
-    own, other = (F.pad(x.masks, (0, 0, 0, height - x.masks.shape[2])) for x in clips)
-    masks = torch.cat([F.pad(own[..., :seam], (0, other.shape[3])), F.pad(other, (seam, 0))])
+    step = _cell_width(left)
+    left = _columns(left, 0, left.frames.shape[2] // step * step)
+    own, other = left.masks, right.masks
+    masks = _side_by_side(
+        torch.cat([own, own.new_zeros(len(other), *own.shape[1:])]),
+        torch.cat([other.new_zeros(len(own), *other.shape[1:]), other]),
+        axis=3,
+    )
     of_left, of_right = left.referred, [len(own) + i for i in right.referred]
     rivals = [of_right] * len(of_left) + [of_left] * len(of_right)
     return LoadedClip(
         samples=left.samples + right.samples,
-        frames=torch.cat([frames[0][:, :, :seam], frames[1]], 2),
+        frames=_side_by_side(left.frames, right.frames, axis=2),
         masks=masks,
         referred=of_left + of_right,
         visible=torch.cat([left.visible, right.visible]),
-        flow=_join_flow(left.flow, right.flow, seam) if left.flow and right.flow else None,
+        flow=_join_flow(left.flow, right.flow) if left.flow and right.flow else None,
         long=left.long + right.long,
         short=left.short + right.short,
         rows=[list(range(len(masks))) for _ in rivals],
         alike=[sorted(set(others)) if alike else [] for others in rivals],
+        features=tuple(
+            _side_by_side(*both, axis=2) for both in zip(left.features, right.features, strict=True)
+        ),
     )
 
 
-def _join_flow(
-    left: dict[str, np.ndarray], right: dict[str, np.ndarray], seam: int
-) -> dict[str, np.ndarray]:
-    """Join two `LoadedClip.flow` at the pixel column `seam`. Both must have a neighbour."""
+def _join_flow(left: dict[str, np.ndarray], right: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
+    """Join two `LoadedClip.flow`. A neighbour counts only if both have it."""
     joined = {"neighbour": left["neighbour"], "valid": left["valid"] & right["valid"]}
     for way in _WAYS:
-        fields = [torch.from_numpy(x) for x in (left[way][..., : seam // FLOW_STRIDE], right[way])]
-        rows = max(x.shape[-2] for x in fields)
-        padded = [F.pad(x, (0, 0, 0, rows - x.shape[-2])) for x in fields]
-        joined[way] = torch.cat(padded, -1).numpy()
+        fields = torch.from_numpy(left[way]), torch.from_numpy(right[way])
+        joined[way] = _side_by_side(*fields, axis=4).numpy()
     return joined
+
+
+def _side_by_side(left: torch.Tensor, right: torch.Tensor, axis: int) -> torch.Tensor:
+    """Concatenate along the columns, `axis`. The axis before it, the rows, is padded with zeros."""
+    rows = max(x.shape[axis - 1] for x in (left, right))
+    later = (0, 0) * (left.ndim - axis)
+    return torch.cat([F.pad(x, (*later, 0, rows - x.shape[axis - 1])) for x in (left, right)], axis)
