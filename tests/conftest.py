@@ -1,5 +1,6 @@
 """Shared by the tests: tiny prepared data, and where real data lies if it is there."""
 
+import atexit
 import gc
 import os
 import shutil
@@ -49,10 +50,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
     gc.freeze()  # else each full collection walks through all the libraries and tests
-
-
-def pytest_unconfigure() -> None:
-    gc.unfreeze()  # else Triton reports its frozen objects as leaks
+    # Or Triton reports its frozen objects as leaks. Not before pytest's last collections: a worker
+    # of xdist that takes five seconds to end gets a KeyboardInterrupt.
+    atexit.register(gc.unfreeze)
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -1,5 +1,6 @@
 """The page hears of the model's progress bars."""
 
+import gc
 import re
 
 from fixtures.local_hub import hub as hub
@@ -21,6 +22,7 @@ def test_a_listener_hears_of_a_download(hub):
     heard = []
     with listening(lambda *report: heard.append(report)):
         fetch_model("some/words")
+    gc.collect()  # the hub's client leaves its bars open, and they would print at exit
     assert heard[-1][0] > 0 and re.fullmatch(r"downloading some/words: \d+ of \d+ MB", heard[-1][1])
 
 
@@ -31,4 +33,5 @@ def test_the_time_left_leaves_out_the_wait_for_the_first_item():
         bar._time = lambda: bar.start_t + now[0]
         for now[0] in (600.0, 602.0):
             bar.update()
+    bar.close()
     assert heard == ["flow", "flow", "flow, 00:20 left"]
