@@ -26,8 +26,8 @@ TEMPLATE_SUMMARY = "LoSh on MovingShapes without the embedded start: the long ru
 SHIPPED_RECIPE = "moving_shapes_colours"
 """The recipe that gives the shipped params.yaml."""
 FIRST = (
-    *(SHIPPED_RECIPE, TEMPLATE, "losh_jhmdb_sgmg", "my_videos"),
-    *("losh_jhmdb", "losh_objects", "losh_a2d_sentences"),
+    *(SHIPPED_RECIPE, TEMPLATE, "losh_jhmdb_dinov2", "my_videos"),
+    *("losh_jhmdb_sgmg", "losh_jhmdb", "losh_objects", "losh_a2d_sentences"),
 )
 """The recipes to begin with. They lie in recipes/ itself, beside a user's own."""
 PURPOSES = ("own_data", "no_training", "published", "development")
