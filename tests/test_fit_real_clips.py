@@ -82,6 +82,15 @@ def test_the_defaults_long_stream_learns_to_read_the_short_one(script, tmp_path,
     assert found["real_texts"]["before_training"] > found["real_texts"]["base"] - 0.06
 
 
+@pytest.mark.slow
+@pytest.mark.weekly
+def test_a_base_learns_left_and_right_with_flips(script, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("LOSH_WORKERS", "0")
+    found = importlib.import_module("check_position")._check("sgmg", 80, trained=40, scored=20)
+    assert found["before_training"]["right_object"] < 0.85 < found["trained"]["right_object"]
+
+
 @pytest.mark.integration
 def test_on_real_clips_the_flow_explains_a_quarter_of_the_recipes_loss(
     script, tmp_path, monkeypatch

@@ -261,6 +261,15 @@ def cross_attention() -> str:
     return table(f"{head} | through the blocks, after training", rows)
 
 
+def position() -> str:
+    """Show whether the bases learn to tell two equal shapes apart by their side."""
+    runs = recorded("position.json")
+    parts = {"SgMg, the default's start": runs["sgmg"]["before_training"]}
+    parts |= {f"{name}, trained": runs[base]["trained"] for base, name in BASES.items()}
+    rows = ([name, part["right_object"], part["mean_iou"]] for name, part in parts.items())
+    return table("model | right shape | mean IoU", rows, digits=2)
+
+
 def fit() -> str:
     """Show how the long stream learns to choose through the cross blocks on real clips."""
     runs = recorded("real_video/losh_fit.json")
