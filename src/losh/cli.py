@@ -7,6 +7,8 @@ import io
 import os
 import signal
 import sys
+import threading
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -76,6 +78,8 @@ def main(arguments: list[str] | None = None) -> None:
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], changed)
     tune_process()
     previous = signal.signal(signal.SIGTERM, _terminated)
+    report = sys.unraisablehook
+    sys.unraisablehook = partial(_interrupt_again, report)
     if isinstance(sys.stdout, io.TextIOWrapper):  # the locale may lack a letter of a name
         sys.stdout.reconfigure(errors="backslashreplace")
     try:
@@ -100,6 +104,7 @@ def main(arguments: list[str] | None = None) -> None:
         ) from None
     finally:
         signal.signal(signal.SIGTERM, previous)
+        sys.unraisablehook = report
     if status:
         raise SystemExit(status)
 
@@ -109,6 +114,15 @@ console = main  # the entry point that earlier installations call
 
 def _terminated(number: int, _: object) -> NoReturn:
     raise SystemExit(SIGNALLED + number)  # as Ctrl-C: nothing half-written stays
+
+
+def _interrupt_again(report: Callable[[Any], object], unraisable: Any) -> None:
+    """Repeat a Ctrl-C that arrived in a finaliser, where Python drops exceptions."""
+    if isinstance(unraisable.exc_value, KeyboardInterrupt):
+        # Later, or this hook would get it and drop it too.
+        threading.Timer(0.1, signal.raise_signal, [signal.SIGINT]).start()
+    else:
+        report(unraisable)
 
 
 def _show_version(wanted: bool) -> None:

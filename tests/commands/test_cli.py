@@ -1,8 +1,10 @@
 """What `losh` does for every command: help of one screen, and names in any locale."""
 
 import os
+import signal
 import subprocess
 import sys
+import time
 
 import pytest
 from typer.main import get_command
@@ -20,6 +22,23 @@ def test_predicts_help_fits_one_screen_and_names_every_option(capsys, monkeypatc
     assert len(short.splitlines()) <= 24 and max(map(len, short.splitlines())) <= 80
     for param in get_command(app).commands["predict"].params[2:]:
         assert param.opts[0] in short and " ".join(param.help.split()[:2]) in whole
+
+
+def test_ctrl_c_in_a_finaliser_still_ends_the_command(monkeypatch, request):
+    class Interrupted:
+        def __del__(self):
+            signal.raise_signal(signal.SIGINT)
+
+    def command(*_, **__):
+        Interrupted()
+        for _ in range(200):
+            time.sleep(0.05)
+
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job has none
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, before))
+    monkeypatch.setattr("losh.cli.app", command)
+    with pytest.raises(SystemExit, match="130"):
+        main(["recipe"])
 
 
 def test_an_ascii_locale_escapes_a_letter(tmp_path):
