@@ -71,14 +71,18 @@ def test_the_recipe_learns_to_mask_people_it_never_saw(tmp_path, monkeypatch):
 
 
 @pytest.mark.skipif(not DEV.is_dir(), reason=f"{DEV} is missing")
-def test_sgmg_trains_end_to_end_on_pairs_that_are_joined_as_they_load(tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("recipe", "weights"),
+    [("losh_jhmdb_sgmg_dev", "name"), ("losh_jhmdb_dinov2_dev", "checkpoint")],
+)
+def test_sgmg_trains_on_pairs_that_are_joined_as_they_load(recipe, weights, tmp_path, monkeypatch):
     root = clone(tmp_path / "clone")
     monkeypatch.setenv("PYTHONPATH", str(root / "src"))
     monkeypatch.setenv("LOSH_WORKERS", "0")
     few_clips(root / "data/sources/jhmdb_sentences")
-    call(root, sys.executable, "-m", "losh.cli", "recipe", "losh_jhmdb_sgmg_dev")
+    call(root, sys.executable, "-m", "losh.cli", "recipe", recipe)
     raw = yaml.safe_load((root / "params.yaml").read_text())
-    names = raw["model"]["backbone"]["name"], raw["model"]["text_encoder"]
+    names = raw["model"]["backbone"][weights], raw["model"]["text_encoder"]
     with needing(*names):
         for name in names:
             fetch_model(name)
