@@ -103,7 +103,7 @@ def test_cached_features_stay_on_their_pixels(data, strides, aspect):
         return replace(clip, frames=frames, features=tuple(frames[:, ::s, ::s] for s in strides))
 
     rng = np.random.default_rng(0)
-    clips = [_narrowed(cached(x), aspect, rng) for x in drawn(data, 12, probability=0.0)]
+    clips = [_narrowed(cached(x), aspect, rng) for x in drawn(data, 12, flip=0.5, probability=0.0)]
     for left, right in zip(clips[::2], clips[1::2], strict=True):
         pair = _join(left, right, alike=False)
         for features, stride in zip(pair.features, strides, strict=True):
