@@ -143,12 +143,12 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
     losh, base = (column("ablation.csv", "mean_iou", row=r, changes="") for r in ("all", "base"))
     assert f" {mean(losh) - mean(base):.2f} " in text
-    rates = {run["changes"] for run in runs}
+    rates = {run["changes"] for run in runs if run["row"] == "base"}
     best = max(mean(column("ablation.csv", "mean_iou", row="base", changes=r)) for r in rates)
     assert f" {mean(losh) - best:.2f} " in text
     for row, name in {"all": "**LoSh**", "base": "the base alone"}.items():
         keys = "mean_iou", "right_same_action", "right_other_action"
-        means = (mean(column("real_video/losh_jhmdb_sgmg.csv", key, row=row)) for key in keys)
+        means = (mean(column("real_video/losh_jhmdb_dinov2.csv", key, row=row)) for key in keys)
         assert " | ".join([name, *map("{:.3f}".format, means)]) in text
     text = " ".join((ROOT / "docs/video_tool/README.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")

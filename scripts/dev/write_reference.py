@@ -216,16 +216,31 @@ def jhmdb() -> str:
 
 
 def jhmdb_sgmg() -> str:
-    """Show the runs of the recipe `losh_jhmdb_sgmg`."""
-    file = "real_video/losh_jhmdb_sgmg.csv"
+    """Show the runs of the recipes `losh_jhmdb_dinov2` and `losh_jhmdb_sgmg`."""
+    dinov2, resnet = (f"real_video/losh_jhmdb_{name}.csv" for name in ("dinov2", "sgmg"))
     runs = {
-        "**LoSh**": {"row": "all"},
-        "the base alone": {"row": "base"},
-        "LoSh, seed 0: the command above": {"row": "all", "seed": "0"},
-        'that model, with "a person" for every sentence': {"row": "no_text"},
+        "**LoSh** on DINOv2": (dinov2, {"row": "all"}),
+        "its base alone": (dinov2, {"row": "base"}),
+        "LoSh on DINOv2, seed 0: the command above": (dinov2, {"row": "all", "seed": "0"}),
+        "LoSh on ResNet-18 (`losh_jhmdb_sgmg`)": (resnet, {"row": "all"}),
+        "that base alone": (resnet, {"row": "base"}),
+        "LoSh on ResNet-18, seed 0": (resnet, {"row": "all", "seed": "0"}),
+        'that model, with "a person" for every sentence': (resnet, {"row": "no_text"}),
     }
-    rows = [[name, *(mean(column(file, k, **run)) for k in JHMDB)] for name, run in runs.items()]
+    rows = [
+        [name, *(mean(column(file, key, **run)) for key in JHMDB)]
+        for name, (file, run) in runs.items()
+    ]
     return table(" | ".join(["model", *JHMDB.values()]), rows)
+
+
+def jhmdb_gain() -> str:
+    """Show LoSh's difference from its control in the recipe `losh_jhmdb_dinov2`."""
+    rows = [
+        [JHMDB[row["score"]], row["difference"], f"{row['low']} to {row['high']}", row["p"]]
+        for row in recorded("real_video/losh_jhmdb_dinov2_gain.csv")
+    ]
+    return table("LoSh minus its base, on DINOv2 | difference | 95 % interval | p over seeds", rows)
 
 
 def default() -> str:
