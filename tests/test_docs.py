@@ -146,8 +146,9 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     rates = {run["changes"] for run in runs if run["row"] == "base"}
     best = max(mean(column("ablation.csv", "mean_iou", row="base", changes=r)) for r in rates)
     assert f" {mean(losh) - best:.2f} " in text
-    (paper,) = (run for run in runs if "ambiguous_short=released" in run["changes"])
-    assert f" {float(paper['mean_iou']) - base[0]:.2f}" in text
+    changes = "sgmg.losses.encoder_reference_streams=long train.losses.ambiguous_short=released"
+    (paper,) = column("ablation.csv", "mean_iou", row="all", changes=changes)
+    assert f" {paper - base[0]:.2f}" in text
     for row, name in {"all": "**LoSh**", "base": "the base alone"}.items():
         keys = "mean_iou", "right_same_action", "right_other_action"
         means = (mean(column("real_video/losh_jhmdb_dinov2.csv", key, row=row)) for key in keys)
