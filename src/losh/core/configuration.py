@@ -162,7 +162,8 @@ def users_sections(values: dict[str, Any], graph: Path = Path("dvc.yaml")) -> li
 
     A stage names them under `params` or in `${...}`. Any other is most likely misspelt.
     """
-    others = [name for name in values if name not in {*Params.model_fields, *base_names()}]
+    ours = {*Params.model_fields, *base_names()}
+    others = [name for name in values if name not in ours]
     if not others or not graph.is_file():
         return []
     keys = re.findall(r"\$\{\s*([^}\s]+)", read_text(graph))

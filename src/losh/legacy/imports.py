@@ -32,7 +32,9 @@ def current_name(module: str) -> str:
 
 def left_behind(module: str) -> Path | None:
     """Return the file of a user's module that still lies in the folder of a moved package."""
-    package, today = Path(__file__).parents[1], current_name(module)
+    if (today := current_name(module)) == module:
+        return None
+    package = Path(__file__).parents[1]
     old, new = (package.joinpath(f"{name.replace('.', '/')}.py") for name in (module, today))
     return old if old.is_file() and not new.is_file() else None
 

@@ -214,14 +214,16 @@ def _curves(folder: Path) -> dict[str, Points]:
     return {name: points for name, file in files.items() if (points := read_points(file, "\t"))}
 
 
+_JINJA = Environment(
+    loader=FileSystemLoader(TEMPLATES),
+    autoescape=True,
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    lstrip_blocks=True,
+)
+
+
 def render(**content: Any) -> str:
     """Fill the template; everything but our own SVG and style is escaped."""
-    environment = Environment(
-        loader=FileSystemLoader(TEMPLATES),
-        autoescape=True,
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
     style = Markup((TEMPLATES / "page.css").read_text(encoding="utf-8"))
-    return environment.get_template("page.html.j2").render(style=style, **content)
+    return _JINJA.get_template("page.html.j2").render(style=style, **content)

@@ -79,9 +79,10 @@ def _change(estimator: cv2.DISOpticalFlow, first: np.ndarray, second: np.ndarray
     source, target = (cv2.cvtColor(one, cv2.COLOR_RGB2GRAY) for one in (lit, second))
     moved = warp(lit, estimator.calc(target, source, np.zeros((*target.shape, 2), np.float32)))
     differences = np.array([cv2.absdiff(one, second) for one in (first, lit, moved)])
+    largest = np.moveaxis(differences, 3, 0).copy().max(0)  # NumPy is slow along a short last axis
     return Change(
-        float((differences[0].max(2) > CHANGED).mean()),
-        float((differences.max(3).min(0) > NEW).mean()),
+        float((largest[0] > CHANGED).mean()),
+        float((largest.min(0) > NEW).mean()),
         float(differences.mean((1, 2, 3)).min()),
     )
 
