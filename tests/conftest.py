@@ -16,17 +16,19 @@ import pytest
 # imported, which reads the first when it starts.
 os.environ.setdefault("OMP_NUM_THREADS", "1")
 os.environ.setdefault("LOSH_PROCESSES", "1")
+# A loader's fork of this large process costs more than a tiny epoch. Tests of workers ask for them.
+os.environ.setdefault("LOSH_WORKERS", "0")
 
 from losh.core.runtime.machine import keep_freed_memory
 from losh.core.runtime.startup import tune_process
 
 # As in a stage: fewer garbage collections and page faults.
+gc.set_threshold(10_000)
 tune_process()
 keep_freed_memory()
 
+# Fixtures import the rest themselves: xdist's controller reads this file too, and needs no torch.
 from fixtures.repository import WHOLE_PARAMS
-from fixtures.small_models import save_untrained
-from fixtures.tiny_training import prepare
 
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 
@@ -34,6 +36,7 @@ BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Put the files that take minutes first: as the last one, each would leave a core idle."""
     long = (
+        "test_real_weights",
         "test_readme",
         "test_wheel",
         "test_sweep",
@@ -47,6 +50,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_resume",
         "test_graph",
         "test_processes",
+        "test_shared_data",
+        "test_watched_params",
     )
     items.sort(key=lambda item: long.index(item.path.stem) if item.path.stem in long else len(long))
     gc.freeze()  # else each full collection walks through all the libraries and tests
@@ -68,6 +73,15 @@ def working_folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
         yield
 
 
+@pytest.fixture(scope="session", autouse=True)
+def repeated_work(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    from fixtures.repeated_work import share
+
+    with pytest.MonkeyPatch.context() as patched:
+        share(patched, tmp_path_factory.mktemp("repeated"))
+        yield
+
+
 @pytest.fixture(autouse=True)
 def variables() -> Iterator[None]:
     """Restore the environment: a Dask worker's task and `launch` change it for their process."""
@@ -78,6 +92,8 @@ def variables() -> Iterator[None]:
 @pytest.fixture(scope="session")
 def tiny_data(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make data/ as it is before training, of a tiny A2D-Sentences named `tiny`; read only."""
+    from fixtures.tiny_training import prepare
+
     return prepare(tmp_path_factory.mktemp("tiny"))
 
 
@@ -90,6 +106,8 @@ def copied_data(tiny_data: Path, tmp_path: Path) -> Path:
 @pytest.fixture(scope="session")
 def untrained(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make a model file with both streams and random weights; read only."""
+    from fixtures.small_models import save_untrained
+
     return save_untrained(tmp_path_factory.mktemp("untrained") / "model.safetensors")
 
 

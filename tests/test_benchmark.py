@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 import torch
+from fixtures import fork_server
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.small_models import save_untrained
 from safetensors.torch import load_file
@@ -48,7 +49,9 @@ def test_the_estimate_falls_with_bf16_and_with_checkpointing():
         "import memory; memory.sys.path += ['../src', '../tests']; memory.imitate_cuda(); "
         "print(*(memory.estimate('moving_shapes', x)[1] for x in memory.ON_GPU.values()))"
     )
-    said = subprocess.check_output([sys.executable, "-c", code], cwd=ROOT / "scripts", text=True)
+    said = subprocess.check_output(
+        [fork_server.python(), "-c", code], cwd=ROOT / "scripts", text=True
+    )
     fp32, bf16, checkpointed = map(float, said.split())
     assert 0 < checkpointed < bf16 < fp32 < 2 * bf16
 

@@ -48,6 +48,7 @@ def room(file):
     return file.partition("/")[0].removesuffix(".py")
 
 
+@cache
 def file_of(module):
     stem = module.removeprefix("losh.").replace(".", "/")
     return next((file for file in (f"{stem}.py", f"{stem}/__init__.py") if file in FILES), None)
@@ -58,13 +59,18 @@ def tree_of(file):
     return ast.parse(FILES[file].read_text())
 
 
+@cache
+def nodes_of(file):
+    kinds = ast.Import, ast.ImportFrom, ast.Attribute
+    return [node for node in ast.walk(tree_of(file)) if isinstance(node, kinds)]
+
+
 def imports(file, at_once=False):
     """Yield what a file imports of the package: (module, its file or None).
 
     With `at_once`, imports in functions and for types are left out.
     """
-    tree = tree_of(file)
-    for node in tree.body if at_once else ast.walk(tree):
+    for node in tree_of(file).body if at_once else nodes_of(file):
         if isinstance(node, ast.Import):
             yield from ((a.name, file_of(a.name)) for a in node.names if a.name.startswith("losh."))
         elif isinstance(node, ast.ImportFrom) and (node.module or "").split(".")[0] == "losh":
@@ -136,7 +142,7 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
     used = {}
     for file in FILES:
         if not file.startswith(("core/reuse/", "commands/", "legacy/")):
-            for node in ast.walk(tree_of(file)):
+            for node in nodes_of(file):
                 if isinstance(node, ast.ImportFrom) and ".reuse" in (node.module or ""):
                     used.setdefault(node.module.split(".")[-1], set()).update(
                         alias.name for alias in node.names
@@ -164,8 +170,8 @@ def test_only_the_schema_reads_start_from():
     """All others ask `params.train.start` what it means."""
     readers = {
         file
-        for file, path in FILES.items()
-        for node in ast.walk(ast.parse(path.read_text()))
+        for file in FILES
+        for node in nodes_of(file)
         if isinstance(node, ast.Attribute) and node.attr in ("start_from", "start_file")
     }
     assert readers == {"core/params/training.py"}

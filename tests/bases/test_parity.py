@@ -1,9 +1,14 @@
 """Parity with the published codes: every array and loss of the three fixtures, in float32."""
 
+import json
+
 import numpy as np
 import pytest
 from fixtures import parity_deformable, parity_mttr
-from fixtures.parity_harness import RecipeFixture, faults
+from fixtures.parity_harness import FOLDER, RecipeFixture, faults
+
+from losh.bases.released.convert import export_released
+from losh.bases.released.formats import FORMATS
 
 DEFORMABLE = ("referformer", "sgmg")
 # In theory zero: all queries start alike.
@@ -56,3 +61,17 @@ def test_parity_norm_epsilons() -> None:
     for base in (mttr, referformer, sgmg):
         assert base.text_encoder.model.config.layer_norm_eps == 1e-5
         assert base.text_encoder.model.embeddings.LayerNorm.eps == 1e-5
+
+
+def test_parity_weights_and_names() -> None:
+    """Names and shapes of the reference model, and first values and sums of its weights."""
+    rows = json.loads((FOLDER / "losh_mttr_parity_weights.json").read_text())
+    for kind in ("A", "B"):
+        state = export_released(parity_mttr.parity_model(kind), FORMATS["mttr"])
+        shapes = {key: list(value.shape) for key, value in state.items()}
+        assert {row["key"]: row["shape"] for row in rows} == shapes
+        for row in rows:
+            if kind in row:
+                values = state[row["key"]].double()
+                assert values.flatten()[:3].tolist() == pytest.approx(row[kind]["first3"])
+                assert float(values.square().sum()) == pytest.approx(row[kind]["sumsq"])

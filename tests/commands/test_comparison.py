@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 from evaluate.report.made_by_hand import Page, make_root, put
+from fixtures import fork_server
 
 from losh.cli import main
 from losh.commands.experiments import cached_output
@@ -38,7 +39,7 @@ def call(root: Path, *command: str) -> str:
 
 
 def dvc(root: Path, *arguments: str) -> None:
-    call(root, sys.executable, "-m", "dvc", *arguments)
+    call(root, fork_server.python(), "-m", "dvc", *arguments)
 
 
 @pytest.fixture(scope="module")

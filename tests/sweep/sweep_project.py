@@ -85,8 +85,6 @@ STAND_INS = {
     "losh.core.runtime.stage.watched": nullcontext,
     "losh.core.reuse.code.Imports.follow": lambda self, *_: self,
     "losh.core.reuse.cache_key.StageCode.digests": lambda *_: {},
-    "losh.commands.check.opencv_problem": lambda: None,
-    "losh.train.training.draw_curves": lambda *_: None,
     **{
         f"losh.evaluate.report.{name}_chart": lambda *_, **__: ""
         for name in ("page.line", "dataset.line", "dataset.bar", "dataset.interval")

@@ -29,8 +29,6 @@ def run(out, data, **changes):
     params = tiny_params(mttr__dropout=0.1, **{f"train__{k}": v for k, v in values.items()})
     step, steps = Trainer._step, []
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("LOSH_WORKERS", "0")
-        patch.setattr(training, "draw_curves", lambda *_: None)
         patch.setattr(Trainer, "_step", lambda t, x: steps.append(t._global_step + 1) or step(t, x))
         return training.train(params, out / "model", out / "metrics", data, out / "scratch"), steps
 

@@ -25,12 +25,6 @@ BRIEF = {"train__epochs": 1, "train__steps_per_epoch": 2, "train__validation_fra
 BRIEF["train__precision"] = "fp32"  # with AMX, bf16 rounds by the size of the micro-batch
 
 
-@pytest.fixture(autouse=True)
-def plain(monkeypatch):
-    monkeypatch.setenv("LOSH_WORKERS", "0")
-    monkeypatch.setattr(training, "draw_curves", lambda *_: None)
-
-
 def run(out, data, **changes):
     params = tiny_params(**BRIEF | changes)
     return training.train(params, out / "model", out / "metrics", data, out / "scratch")

@@ -42,8 +42,6 @@ def test_points_hold_means_speed_and_time_left(tmp_path, monkeypatch):
 def test_a_resumed_training_has_whole_curves_and_a_line_per_epoch(
     tiny_data, tmp_path, monkeypatch, capsys
 ):
-    monkeypatch.setenv("LOSH_WORKERS", "0")
-    monkeypatch.setattr(training, "draw_curves", lambda *_: None)
     params = tiny_params(train__epochs=2, train__steps_per_epoch=3, train__validation_fraction=0.0)
     places = tmp_path / "model", tmp_path / "metrics", tiny_data, tmp_path / "scratch"
     live = tmp_path / "metrics/live"

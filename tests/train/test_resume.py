@@ -75,7 +75,7 @@ def test_a_killed_training_resumes(
 ):
     # Saved at every step, so that there is a state wherever the kill falls.
     env = {"LOSH_SAVE_EVERY": "0", "LOSH_WORKERS": "2"}
-    process = start_training(tmp_path, tiny_data, DROPOUT, **env)
+    process = start_training(tmp_path, tiny_data, DROPOUT, forked=False, **env)
     wait_for_state(tmp_path, process)
     send(process.pid, number)
     output, _ = process.communicate(timeout=180)
@@ -89,7 +89,7 @@ def test_a_killed_training_resumes(
 def test_two_processes_that_are_stopped_resume(
     undisturbed_two: Path, tiny_data: Path, tmp_path: Path
 ):
-    process = start_training(tmp_path, tiny_data, DROPOUT, **TWO, LOSH_SAVE_EVERY="0")
+    process = start_training(tmp_path, tiny_data, DROPOUT, forked=False, **TWO, LOSH_SAVE_EVERY="0")
     wait_for_state(tmp_path, process)
     os.killpg(process.pid, signal.SIGINT)  # as a terminal does
     output, _ = process.communicate(timeout=120)

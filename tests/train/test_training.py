@@ -29,7 +29,8 @@ def run(out: Path, data: Path, **changes: object) -> dict:
     return train(tiny_params(**changes), out / "model", out / "metrics", data, out / "scratch")
 
 
-def test_it_writes_weights_curves_and_a_summary(tiny_data: Path, tmp_path: Path):
+def test_it_writes_weights_curves_and_a_summary(tiny_data: Path, tmp_path: Path, monkeypatch):
+    monkeypatch.setattr("losh.train.training.draw_curves", draw_curves)  # see repeated_work.py
     run(tmp_path, tiny_data, train__short_side=40, train__resize_filter="pil_bilinear")
     _, config = load_model(tmp_path / "model" / "model.safetensors")
     assert (config["resize_filter"], config["short_side"]) == ("pil_bilinear", 40)

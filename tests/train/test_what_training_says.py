@@ -41,12 +41,6 @@ def data(tmp_path_factory):
     return own_data(tmp_path_factory.mktemp("own"), "valid")
 
 
-@pytest.fixture(autouse=True)
-def plain(monkeypatch):
-    monkeypatch.setenv("LOSH_WORKERS", "0")
-    monkeypatch.setattr(training, "draw_curves", lambda *_: None)
-
-
 def params_of(**changes):
     return check_params(tiny_raw({"tiny": {"kind": "folder"}}, **BRIEF | changes))
 

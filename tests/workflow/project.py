@@ -17,14 +17,11 @@ from fixtures.repository import ROOT, WHOLE_PARAMS, git
 def environment(forked: bool = False) -> dict[str, str]:
     """Return what a command of a project needs: these tests' Python before others.
 
-    With `forked`, DVC's stages start from `fork_server`.
+    With `forked`, `dvc`, `losh` and the stages start from `fork_server`.
     """
-    return {
-        **os.environ,
-        **({"SHELL": fork_server.shell()} if forked else {}),
-        "DVC_NO_ANALYTICS": "1",
-        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-    }
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    variables = os.environ | {"DVC_NO_ANALYTICS": "1", "PATH": path}
+    return variables | fork_server.variables(path) if forked else variables
 
 
 class Project:
@@ -40,7 +37,7 @@ class Project:
         shutil.copytree(
             ROOT / "src" / "losh",
             root / "src" / "losh",
-            ignore=shutil.ignore_patterns("__pycache__", "weights"),
+            ignore=shutil.ignore_patterns("weights"),
         )
         (root / "stages").mkdir()
         for script in (ROOT / "stages").glob("*.py"):
@@ -65,7 +62,7 @@ class Project:
         return done.stdout + (done.stderr if fails else "")
 
     def dvc(self, *command: str, fails: bool = False) -> str:
-        return self.run(sys.executable, "-m", "dvc", *command, fails=fails)
+        return self.run("dvc", *command, fails=fails)
 
     def repro(self) -> list[str]:
         """Run what needs to run, in this process, which saves DVC's start; the stages that did."""
@@ -93,7 +90,10 @@ def clone(root: Path) -> Path:
     for name in files.split("\0"):
         if name and not name.startswith(("tests/", "docs/")) and (ROOT / name).is_file():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, root / name)
+            shutil.copy2(ROOT / name, root / name)  # with its time, so the bytecode is valid
+    for folder in ROOT.glob("src/**/__pycache__"):
+        if (copy := root / folder.relative_to(ROOT)).parent.is_dir():
+            shutil.copytree(folder, copy)
     shutil.copy(WHOLE_PARAMS, root / "params.yaml")
     for command in (
         ["init", "-q"],

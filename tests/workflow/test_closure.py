@@ -3,11 +3,11 @@
 import ast
 import json
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 import yaml
+from fixtures import fork_server
 from fixtures.tiny_training import shipped
 
 from losh import bases
@@ -52,7 +52,7 @@ def test_a_stage_lists_the_digest_of_its_code_and_only_code_that_it_runs(name):
 @pytest.mark.integration
 def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_need():
     scripts = [str(ROOT / "stages" / f"{name}.py") for name in PIPELINE if name != "check"]
-    found = json.loads(subprocess.check_output([sys.executable, "-c", IMPORTS, *scripts]))
+    found = json.loads(subprocess.check_output([fork_server.python(), "-c", IMPORTS, *scripts]))
     # All stages read the whole of params.yaml.
     shared = ("core/params/", "data/datasets/published/__init__.py")
     shared += ("legacy/imports.py", "legacy/parameters.py", *code.HARMLESS)

@@ -12,10 +12,11 @@ from test_whole_pipeline import call
 
 def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
     root = clone(tmp_path / "clone")
-    raw = changed(yaml.safe_load(default_params()), train__epochs=1)
-    raw["datasets"]["moving_shapes"] |= {"train_videos": 2, "test_videos": 1}
+    raw = changed(yaml.safe_load(default_params()), train__epochs=1, evaluate__pictures=1)
+    raw["datasets"]["moving_shapes"] |= {"train_videos": 2, "test_videos": 1, "num_frames": 8}
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
     monkeypatch.setenv("HF_HUB_OFFLINE", "1")
+    monkeypatch.delenv("LOSH_WORKERS")  # as many as a user gets
     said = call(root, sys.executable, "-m", "dvc", "repro")
     assert "moving_shapes_pretrain" in said and "DVC cannot see" not in said
     for stage in yaml.safe_load((root / "dvc.yaml").read_text())["stages"]:

@@ -187,7 +187,7 @@ def run_queue(project: Project) -> None:
         for word in ("Queued", "Running", "1 active", "1 idle")
     ):
         assert time.monotonic() < deadline, status
-        time.sleep(2)
+        time.sleep(5)
 
 
 def test_a_copy_of_the_repository_runs_its_own_code(project):
@@ -207,7 +207,7 @@ def test_the_ablation_is_queued_run_and_shown(project):
     project.run("git", "checkout", "-q", ".")
     project.set("model.cross_attention", False)
     project.set("train.losses.consistency", 0.0)
-    losh = [sys.executable, "-m", "losh.cli", "ablation"]
+    losh = ["losh", "ablation"]
     unknown = project.run(*losh, "queue", "-S", "train.nonsense=1", fails=True)
     assert "train.nonsense" in unknown
     options = ["--rows", "base", "all", "-S", "train.epochs=2"]

@@ -5,10 +5,10 @@ A run that can use the tool watches its code.
 
 import json
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
+from fixtures import fork_server
 from fixtures.tiny_training import ROOT, tiny_params, tiny_raw
 from safetensors.numpy import save_file
 
@@ -49,7 +49,7 @@ def test_training_and_evaluating_a_network_import_no_tool(copied_data, tmp_path)
     (copied_data / "candidates/tiny/index.json").write_text('{"model": null}')
     short = {"train__epochs": 1, "train__steps_per_epoch": 1}
     raws = [tiny_raw({"tiny": {"kind": "a2d_sentences"}}, model__base=b, **short) for b in BASES]
-    command = [sys.executable, "-c", RUN, str(copied_data), json.dumps(raws)]
+    command = [fork_server.python(), "-c", RUN, str(copied_data), json.dumps(raws)]
     files = json.loads(subprocess.check_output(command, cwd=tmp_path).splitlines()[-1])
     files = [Path(file) for file in files if code.has_code(Path(file))]
     loaded = {file.relative_to(code.PACKAGE).as_posix() for file in files}

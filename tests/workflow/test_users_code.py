@@ -2,7 +2,6 @@
 
 import re
 import shutil
-import sys
 import tomllib
 
 import pytest
@@ -69,4 +68,4 @@ def test_they_train_and_are_scored(project):
     shutil.copytree(ROOT / "stages", project.root / "stages", dirs_exist_ok=True)
     project.run("git", "commit", "-qm", "start", "--allow-empty")
     project.dvc("repro")
-    assert "mean_iou" in project.run(sys.executable, "-m", "losh.cli", "summary", "--brief")
+    assert "mean_iou" in project.run("losh", "summary", "--brief")

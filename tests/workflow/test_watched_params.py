@@ -232,9 +232,7 @@ def is_among(key, patterns):
 )
 def test_each_key_that_a_stage_reads_is_watched(recipe, expected, networks, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("LOSH_WORKERS", "0")
     monkeypatch.setattr(flow, "_new_estimator", lambda *_: FakeEstimator())
-    monkeypatch.setattr(check, "opencv_problem", lambda: None)
     monkeypatch.setattr(Imports, "follow", lambda self, *_: self)  # no code changes here
     params, reads, keys = recipe(networks), Reads(monkeypatch), {}
     Path("params.yaml").write_text(yaml.safe_dump(params.by_section()))

@@ -9,6 +9,7 @@ import zipfile
 
 import pytest
 import yaml
+from fixtures import fork_server
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 from lowest import lowest_python
 from project import clone, environment
@@ -36,11 +37,12 @@ class Installed:
         self.advice = self.run("losh.cli", "init", ".")
 
     def run(self, *words):
-        variables = environment() | {"PYTHONPATH": str(self.site)}
+        forked = self.python == sys.executable
+        variables = environment(forked) | {"PYTHONPATH": str(self.site)}
         variables["PATH"] = f"{os.path.dirname(self.python)}:{variables['PATH']}"
-        if self.python != sys.executable:  # else each stage would compile its libraries anew
+        if not forked:  # else each stage would compile its libraries anew
             variables.pop("PYTHONDONTWRITEBYTECODE", None)
-        command = [self.python, "-m", *words]
+        command = [fork_server.python() if forked else self.python, "-m", *words]
         done = subprocess.run(command, cwd=self.root, env=variables, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
         return done.stdout

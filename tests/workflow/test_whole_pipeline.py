@@ -6,14 +6,17 @@ protocol.
 """
 
 import json
+import os
 import re
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import patch
 
 import pandas as pd
 import pytest
 import yaml
+from fixtures import fork_server
 from fixtures.dataset_fixtures import (
     make_a2d,
     make_refer_davis17,
@@ -29,6 +32,8 @@ DATASETS = ["moving_shapes", "a2d_sentences", "refer_youtube_vos", "refer_davis1
 
 def call(root: Path, *command: str, fails: bool = False, forked: bool = True) -> str:
     variables = {**environment(forked), "TQDM_MININTERVAL": "60"}
+    if forked and command[0] == sys.executable:
+        command = fork_server.python(), *command[1:]
     done = subprocess.run(command, cwd=root, env=variables, capture_output=True, text=True)
     assert (done.returncode != 0) == fails, done.stdout[-3000:] + done.stderr[-3000:]
     return done.stdout + done.stderr
@@ -55,7 +60,8 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
         short_text__prefer_published=True,
     )
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
-    call(root, sys.executable, "-m", "dvc", "repro")
+    with patch.dict(os.environ, LOSH_WORKERS=""):  # as many as a user gets
+        call(root, sys.executable, "-m", "dvc", "repro")
     return root
 
 

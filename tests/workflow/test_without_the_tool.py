@@ -3,11 +3,11 @@
 import json
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 import yaml
+from fixtures import fork_server
 from fixtures.dataset_fixtures import make_a2d
 from fixtures.repository import default_params, recipe_text
 from fixtures.tiny_training import BASES, MODEL, ROOT, changed
@@ -37,7 +37,7 @@ def run_stages(raw, names=STAGES):
         script, is_single = ROOT / f"stages/{name}.py", ("check", "train_data", "train", "report")
         commands += [script] if name in is_single else [f"{script}|{d}" for d in raw["datasets"]]
     variables = os.environ | {"LOSH_WORKERS": "0", "PYTHONPATH": str(ROOT / "src")}
-    command = [sys.executable, "-c", RUN, *commands]
+    command = [fork_server.python(), "-c", RUN, *commands]
     return subprocess.run(command, env=variables, capture_output=True, text=True)
 
 

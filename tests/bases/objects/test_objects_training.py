@@ -4,12 +4,12 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 
 import cv2
 import numpy as np
 import pytest
 import torch
+from fixtures import fork_server
 from fixtures import painted_scenes as painted
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.launched_training import stopped_at
@@ -105,7 +105,9 @@ def test_two_processes_train_as_one(prepared, tmp_path):
     arguments = [*map(str, (*prepared, tmp_path / "two")), json.dumps(changes)]
     path = os.pathsep.join([str(ROOT / "src"), str(ROOT / "tests")])
     env = os.environ | {"LOSH_PROCESSES": "2", "LOSH_DEVICE": "cpu", "PYTHONPATH": path}
-    subprocess.run([sys.executable, painted.__file__, *arguments], env=env, check=True, timeout=600)
+    subprocess.run(
+        [fork_server.python(), painted.__file__, *arguments], env=env, check=True, timeout=600
+    )
     train_objects(*prepared, tmp_path / "one", **changes)
     one, two = (
         json.loads((tmp_path / n / "metrics/train.json").read_text()) for n in ("one", "two")

@@ -10,7 +10,6 @@ import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.parity_harness import FOLDER
-from fixtures.parity_mttr import parity_model
 from fixtures.small_models import BACKBONE, PIPELINES, small_clips, small_model
 from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
@@ -118,20 +117,6 @@ def test_parity_full_size_manifest_round_trip(base: str, which: str) -> None:
     state.pop(positions, None)
     assert back.keys() == state.keys()
     assert all(back[k].dtype == state[k].dtype and torch.equal(back[k], state[k]) for k in state)
-
-
-def test_parity_weights_and_names() -> None:
-    """Names and shapes of the reference model, and first values and sums of its weights."""
-    rows = json.loads((FOLDER / "losh_mttr_parity_weights.json").read_text())
-    for kind in ("A", "B"):
-        state = export_released(parity_model(kind), FORMATS["mttr"])
-        shapes = {key: list(value.shape) for key, value in state.items()}
-        assert {row["key"]: row["shape"] for row in rows} == shapes
-        for row in rows:
-            if kind in row:
-                values = state[row["key"]].double()
-                assert values.flatten()[:3].tolist() == pytest.approx(row[kind]["first3"])
-                assert float(values.square().sum()) == pytest.approx(row[kind]["sumsq"])
 
 
 @pytest.mark.parametrize(("prefix", "wrapped"), [("", True), ("module.", True), ("", False)])

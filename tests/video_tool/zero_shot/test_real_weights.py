@@ -83,7 +83,7 @@ NEAR_TIE = pytest.mark.xfail(
     "sentence",
     [
         "the man with the blue belt in the middle",
-        pytest.param("the fighter on the right", marks=NEAR_TIE),
+        pytest.param("the fighter on the right", marks=[NEAR_TIE, pytest.mark.weekly]),
     ],
 )
 def test_a_fighter_who_is_asked_for_alone_leaves_out_the_other(sentence):
@@ -140,7 +140,7 @@ TOO_THIN = pytest.mark.xfail(
     [
         ("mbike-trick", "helmet", "rider", {}),
         ("kite-surf", "rope", "man", {"absent_below": -1000}),
-        pytest.param("kite-surf", "rope", "man", {}, marks=TOO_THIN),
+        pytest.param("kite-surf", "rope", "man", {}, marks=[TOO_THIN, pytest.mark.weekly]),
     ],
 )
 def test_a_held_thing_wins_against_its_holder(video, thing, holder, changes):
