@@ -33,6 +33,7 @@ SAYS = {
     "make run": "95 % interval",
     "make test": "pytest tests",
     "dvc metrics diff": "mean_iou",
+    "losh compare": "window6",
     STOPS: "a2d_annotation_with_instances.zip",
 }
 """A part of a command -> a part of its output."""
@@ -80,7 +81,7 @@ def test_commands_are_found_in_every_kind_of_block():
 
 
 def test_the_experiment_switches_all_of_losh_off_and_is_the_control_of_ci():
-    (experiment,) = (command for command in commands(README) if command.startswith("dvc exp run"))
+    (experiment,) = (command for command in commands(README) if " -n base " in command)
     changes = tuple(re.findall(r"-S (\S+)", experiment))
     assert changes == runpy.run_path(str(ROOT / "scripts/dev/check_default.py"))["WITHOUT_LOSH"]
     values = {key: yaml.safe_load(value) for key, value in (c.split("=") for c in changes)}
@@ -96,6 +97,8 @@ def origin(tmp_path: Path) -> Path:
         yaml.safe_load(default_params()),
         datasets__moving_shapes__train_videos=4,
         datasets__moving_shapes__test_videos=2,
+        datasets__moving_shapes__num_frames=8,
+        evaluate__pictures=1,
         train__validation_fraction=0.25,
         train__epochs=1,
     )
@@ -119,11 +122,11 @@ def type_in(root: Path, command: str, fails: bool = False, forked: bool = False)
     for role in ("AUTHOR", "COMMITTER"):
         variables |= {f"GIT_{role}_NAME": "t", f"GIT_{role}_EMAIL": "t@example.invalid"}
     if command == "make run":
-        del variables["LOSH_PROCESSES"]  # as many as a user gets
+        del variables["LOSH_PROCESSES"], variables["LOSH_WORKERS"]  # as many as a user gets
     for pattern, shorter in SHORTENED.items():
         command = re.sub(pattern, shorter, command)
     done = subprocess.run(
-        ["bash", "-c", "source .venv/bin/activate\n" + command],
+        ["bash", "-c", command if forked else f"source .venv/bin/activate\n{command}"],
         cwd=root,
         env=variables,
         capture_output=True,
@@ -147,9 +150,7 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
         if PRETRAINED.search(command) and "losh recipe" not in command:
             continue
         params = (root / "params.yaml").read_bytes()
-        said[command] = output = type_in(
-            root, command, fails=command == STOPS, forked=command != "make run"
-        )
+        said[command] = output = type_in(root, command, fails=command == STOPS, forked=True)
         if "losh recipe" in command:
             (root / "params.yaml").write_bytes(params)
         if command == "make run":
