@@ -52,6 +52,7 @@ class Project:
         self.run("git", "init", "-q")
         self.run("git", "config", "user.email", "test@example.invalid")
         self.run("git", "config", "user.name", "test")
+        self.run("git", "config", "core.compression", "0")
 
     def run(self, *command: str, fails: bool = False) -> str:
         """Run a command that must end well, or (`fails`) must not; its output."""
@@ -99,6 +100,7 @@ def clone(root: Path) -> Path:
         ["init", "-q"],
         ["config", "user.email", "t@example.invalid"],
         ["config", "user.name", "t"],
+        ["config", "core.compression", "0"],  # the embedded weights do not shrink
         ["add", "-A"],
         ["commit", "-qm", "clone"],
     ):

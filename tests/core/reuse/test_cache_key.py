@@ -1,6 +1,7 @@
 """After any changes, comments and undos, work is reused exactly if its inputs are the same."""
 
 import glob
+import json
 import random
 import runpy
 import subprocess
@@ -64,9 +65,7 @@ def write_project(stage, state):
     texts = {name: text.format(state[name]) for name, text in FILES.items()}
     texts[f"stages/{stage}.py"] = f"import mylab\nX = {state['script']}"
     texts["src/mylab/unread.py"] = f"X = {state['unread file']}"
-    texts["dvc.yaml"] = yaml.safe_dump(
-        {"stages": {stage: graph, "x": {"cmd": state["other stage"]}}}
-    )
+    texts["dvc.yaml"] = json.dumps({"stages": {stage: graph, "x": {"cmd": state["other stage"]}}})
     texts["params.yaml"] = f"{WHOLE_PARAMS.read_text()}mine: {{weight: {state['parameter']}}}\n"
     texts[".dvcignore"] = ".DS_Store\nThumbs.db\nold/\n"
     texts["matplotlibrc"] = f"font.size: {state['plot style']}"

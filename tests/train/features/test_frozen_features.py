@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+import sys
 from collections import namedtuple
 from dataclasses import replace
 
@@ -10,7 +11,6 @@ import numpy as np
 import pytest
 import torch
 import transformers
-from fixtures import fork_server
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.frozen_encoders import SIZES, save_frozen_encoders
 from fixtures.launched_training import finished, start_training, stopped_at, train_each
@@ -114,7 +114,7 @@ def test_another_worker_removes_no_features_that_are_in_use(light, cached, tmp_p
     (idle := root / "scratch/compute_features/frames/idle").mkdir()
 
     def beside_another_worker(frames, params, items, out):
-        subprocess.run([fork_server.python(), "-c", OTHER_WORKER, items.parent], check=True)
+        subprocess.run([sys.executable, "-c", OTHER_WORKER, items.parent], check=True)
         assert items.exists() and not idle.exists()
         return videos(frames, params, items, out)
 

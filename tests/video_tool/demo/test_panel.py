@@ -15,10 +15,13 @@ from losh.video_tool.demo.search import Result, Search
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.pretrained.prompts import Prompt
 
-gr = pytest.importorskip("gradio", reason="Gradio is not installed: pip install '.[demo]'")
+
+@pytest.fixture
+def gr():
+    return pytest.importorskip("gradio", reason="Gradio is not installed: pip install '.[demo]'")
 
 
-def test_show_fills_the_panel_and_on_click_gives_each_choice(clip, monkeypatch):
+def test_show_fills_the_panel_and_on_click_gives_each_choice(gr, clip, monkeypatch):
     from losh.video_tool.demo.correction import CorrectionPanel
 
     video = open_clip(clip)
@@ -42,7 +45,7 @@ def test_show_fills_the_panel_and_on_click_gives_each_choice(clip, monkeypatch):
         assert texts == [str(clip), "the square", "square"] and choice.target == target
 
 
-def test_masks_of_the_stored_size_are_drawn_on_the_stretched_frame(tmp_path, monkeypatch):
+def test_masks_of_the_stored_size_are_drawn_on_the_stretched_frame(gr, tmp_path, monkeypatch):
     from losh.video_tool.demo.correction import CorrectionPanel
 
     tracker = TwoHalves(monkeypatch)
@@ -59,7 +62,7 @@ def test_masks_of_the_stored_size_are_drawn_on_the_stretched_frame(tmp_path, mon
     assert coco["annotations"][0]["bbox"] == [0, 0, 32, 48]
 
 
-def test_a_search_and_a_chosen_candidate_show_a_frame_that_has_the_mask(clip, monkeypatch):
+def test_a_search_and_a_chosen_candidate_show_a_frame_that_has_the_mask(gr, clip, monkeypatch):
     from losh.video_tool.demo import correction
 
     masks = np.zeros((6, 64, 80), bool)
