@@ -13,6 +13,9 @@ from dvc.repo import Repo
 from fixtures import fork_server
 from fixtures.repository import ROOT, WHOLE_PARAMS, git
 
+HALF_WRITTEN = "*.pyc.*"
+"""Bytecode that another test process is about to rename, so that a copy would miss it."""
+
 
 def environment(forked: bool = False) -> dict[str, str]:
     """Return what a command of a project needs: these tests' Python before others.
@@ -37,7 +40,7 @@ class Project:
         shutil.copytree(
             ROOT / "src" / "losh",
             root / "src" / "losh",
-            ignore=shutil.ignore_patterns("weights"),
+            ignore=shutil.ignore_patterns("weights", HALF_WRITTEN),
         )
         (root / "stages").mkdir()
         for script in (ROOT / "stages").glob("*.py"):
@@ -94,7 +97,7 @@ def clone(root: Path) -> Path:
             shutil.copy2(ROOT / name, root / name)  # with its time, so the bytecode is valid
     for folder in ROOT.glob("src/**/__pycache__"):
         if (copy := root / folder.relative_to(ROOT)).parent.is_dir():
-            shutil.copytree(folder, copy)
+            shutil.copytree(folder, copy, ignore=shutil.ignore_patterns(HALF_WRITTEN))
     shutil.copy(WHOLE_PARAMS, root / "params.yaml")
     for command in (
         ["init", "-q"],
