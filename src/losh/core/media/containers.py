@@ -20,6 +20,10 @@ _WHOLE = {
 """FFmpeg's options to look for streams in the whole file, without keeping its packets."""
 _MERGE = {"merge_pmt_versions": "1"}
 """Go on with a transport stream's tracks where they get other numbers (PIDs)."""
+_ANY_TAGS: dict[str, Any] = (
+    {"metadata_errors": "ignore"} if av.__version__.startswith("18.") else {}
+)
+"""PyAV 18 refuses a file whose tags are not UTF-8. Later ones read it, and lack the argument."""
 
 
 class _Survey(NamedTuple):
@@ -27,6 +31,11 @@ class _Survey(NamedTuple):
     """To open the file with."""
     kinds: list[str]
     """The type of each video and sound track that it then has."""
+
+
+def open_container(path: Path, **options: Any) -> av.container.InputContainer:
+    """Open a file as `av.open` does, whatever the encoding of its tags."""
+    return av.open(str(path), "r", **options, **_ANY_TAGS)
 
 
 def open_media(path: Path) -> av.container.InputContainer:
@@ -69,7 +78,7 @@ def late_streams(container: av.container.InputContainer) -> list[str]:
 
 
 def _open(path: Path, options: dict[str, str]) -> av.container.InputContainer:
-    return av.open(str(path), container_options={**options}, metadata_errors="ignore")
+    return open_container(path, container_options={**options})
 
 
 def _survey(path: Path) -> _Survey:

@@ -12,6 +12,7 @@ import cv2
 import numpy as np
 from PIL import Image
 
+from losh.core.media.containers import open_container
 from losh.core.runtime.files import content_digest
 
 MARK = "losh predict"
@@ -75,7 +76,7 @@ def is_own(path: Path) -> bool:
         return False
     if container := CONTAINERS.get(path.suffix.lower()):
         try:
-            with av.open(str(path.absolute()), format=container, metadata_errors="ignore") as video:
+            with open_container(path.absolute(), format=container) as video:
                 return MARK in (video.metadata.get("comment"), video.metadata.get("COMMENT"))
         except av.error.FFmpegError:
             return False
