@@ -69,8 +69,8 @@ class Case:
 
 def read_params(case: Case) -> Any:
     """Return params.yaml with the case's base, without pretrained weights of the backbone."""
-    from losh.commands.recipe import merge, read_recipe
     from losh.core.params import check_params, parse_yaml
+    from losh.core.recipes import merge, read_recipe
 
     recipes = Path(case.checkout) / "recipes"
     raw = parse_yaml((recipes / "moving_shapes.yaml").read_text(encoding="utf-8"))

@@ -13,8 +13,8 @@ from losh.core.runtime.startup import prepare_process
 
 prepare_process()  # before the imports that take seconds
 
-from losh.commands.advice import advising
-from losh.commands.check import check_inputs, require_runnable
+from losh.checks.advice import advising
+from losh.checks.check import check_inputs, require_runnable
 from losh.core.runtime.stage import running_stage
 
 if __name__ == "__main__":

@@ -12,8 +12,8 @@ from fixtures.real_weights import needing
 from fixtures.small_models import BACKBONE, SIZES
 from fixtures.tiny_training import ROOT, SHARED
 
-from losh.commands.recipe import merge
 from losh.core.configuration import check_params
+from losh.core.recipes import merge
 
 
 @pytest.fixture

@@ -14,15 +14,16 @@ import pytest
 PACKAGE = Path(__file__).parents[1] / "src" / "losh"
 LAYERS = [
     *("errors", "core", "short_text", "networks", "data", "bases", "inference"),
-    *("train", "evaluate", "video_tool", "commands", "cli"),
+    *("train", "evaluate", "video_tool", "checks", "experiments", "commands", "cli"),
 ]
 """From the ground up, as in docs/design.md. `legacy` adapts all of them, and is in none."""
 LEVELS = {name: level for level, name in enumerate(LAYERS)}
 NAMES_ONLY = {"bases/__init__.py", "data/datasets/published/__init__.py"}
 """They list what parameters may name and import no network, so any layer may read them."""
 CROSSINGS = {
-    "commands/check.py": {"zero_shot/find.py"},  # a trained chooser
-    "commands/models.py": {"candidates/trained.py"},  # zero_shot.chooser
+    "bases/objects/task.py": {"chooser/task.py"},  # model.base: objects
+    "checks/check.py": {"zero_shot/find.py"},  # a trained chooser
+    "checks/models.py": {"candidates/trained.py"},  # zero_shot.chooser
     "data/candidates.py": {"trained_head/untrained.py"},  # a zero-shot model, train.fallback
     "evaluate/evaluation.py": {
         "evaluate/boxes.py",  # model.base: objects
@@ -109,7 +110,7 @@ def imports_of_the_tool(**options):
 
 def test_the_workflow_imports_the_tool_only_in_the_named_functions():
     assert imports_of_the_tool() == CROSSINGS
-    assert not imports_of_the_tool(at_once=True)
+    assert {*imports_of_the_tool(at_once=True)} == {"bases/objects/task.py"}  # imported by name
 
 
 def test_the_tool_masks_a_video_without_train_and_evaluate():
@@ -141,7 +142,7 @@ def test_no_import_leads_back_even_for_a_type(start):
 def test_the_stages_use_change_tracking_through_a_small_interface():
     used = {}
     for file in FILES:
-        if not file.startswith(("core/reuse/", "commands/", "legacy/")):
+        if not file.startswith(("core/reuse/", "checks/", "experiments/", "commands/", "legacy/")):
             for node in nodes_of(file):
                 if isinstance(node, ast.ImportFrom) and ".reuse" in (node.module or ""):
                     used.setdefault(node.module.split(".")[-1], set()).update(

@@ -13,11 +13,11 @@ from fixtures.repository import recipe_text, tracked
 from fixtures.tiny_training import changed
 
 from losh.cli import _recipe_names
-from losh.commands.recipe import FIRST, TEMPLATE, list_recipes, read_recipe, use_recipe
 from losh.core.dotted import flat
 from losh.core.params import Params, check_params, load_params, parse_yaml
 from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.params.write import as_dvc_writes
+from losh.core.recipes import FIRST, TEMPLATE, list_recipes, read_recipe, use_recipe
 from losh.errors import UserError
 from losh.video_tool.predict.settings import READY_MODEL, Settings
 

@@ -15,9 +15,9 @@ from uuid import uuid4
 
 import yaml
 
-from losh.commands.ablation.results import read_table
-from losh.commands.experiments import cached_output, dvc
 from losh.errors import UserError, friendly
+from losh.experiments.ablation.results import read_table
+from losh.experiments.runs import cached_output, dvc
 
 SCORES = Path("metrics/eval/moving_shapes.json")
 RECORDED = Path("metrics/ablation.csv")

@@ -18,8 +18,8 @@ from typing import Any
 import typer
 
 from losh.cli import app
-from losh.commands.recipe import TEMPLATE, TEMPLATE_SUMMARY, recipe_files
 from losh.core.params.write import PARAMS, generated
+from losh.core.recipes import TEMPLATE, TEMPLATE_SUMMARY, recipe_files
 from losh.data.datasets import published
 
 ROOT = Path(__file__).resolve().parents[2]

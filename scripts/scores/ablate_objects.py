@@ -20,10 +20,6 @@ import pandas as pd
 import score_tracks
 from scipy.stats import ttest_1samp
 
-from losh.bases.objects.files import load_chooser
-from losh.bases.objects.scenes import RIGHT, SceneStore
-from losh.bases.objects.words import WordVectors
-from losh.commands.ablation.rows import SWITCHES
 from losh.core.configuration import check_params, parse_yaml, read_yaml
 from losh.core.params import Params
 from losh.core.reuse.cache_key import cache_key
@@ -31,8 +27,12 @@ from losh.core.reuse.code import TOOL
 from losh.core.runtime.files import atomic_write, fingerprint
 from losh.core.runtime.layout import SCRATCH
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
+from losh.experiments.ablation.rows import SWITCHES
 from losh.networks.pretrained.weights import find_weights
 from losh.train.training import train
+from losh.video_tool.chooser.files import load_chooser
+from losh.video_tool.chooser.scenes import RIGHT, SceneStore
+from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.evaluate.boxes import BoxScorer
 
 ROWS = {

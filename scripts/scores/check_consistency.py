@@ -18,7 +18,6 @@ import pandas as pd
 import small_runs as runs
 from PIL import Image
 
-from losh.commands.ablation.shares import shares
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.core.params import Params
 from losh.core.runtime.files import quoted, sha256_of, write_json
@@ -27,6 +26,7 @@ from losh.core.runtime.machine import keep_freed_memory
 from losh.data.datasets.published.jhmdb_sentences import PERSON, Reader, part_of, source_of
 from losh.data.flow.compute import write_fields
 from losh.errors import UserError, friendly
+from losh.experiments.ablation.shares import shares
 from losh.inference.predictor import Predictor
 from losh.networks.losh.structures import FrameSizes
 

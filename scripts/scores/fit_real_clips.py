@@ -25,7 +25,6 @@ import torch.nn.functional as F
 from PIL import Image
 from torch import Tensor
 
-from losh.commands.ablation.shares import shares
 from losh.core.media.drawing import outline, overlay
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
@@ -36,6 +35,7 @@ from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import build_samples, group_samples, read_expressions
 from losh.data.datasets.published.refer_davis17 import Reader
 from losh.errors import UserError, friendly
+from losh.experiments.ablation.shares import shares
 from losh.inference.predictor import Predictor
 from losh.networks.losh.cross_attention import ShortAttention
 from losh.networks.losh.losh import LoSh

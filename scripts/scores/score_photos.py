@@ -18,7 +18,6 @@ from typing import Any
 import numpy as np
 
 import losh
-from losh.bases.objects.scenes import RIGHT
 from losh.core.media.masks import Box, box_iou, box_of, encode
 from losh.core.media.pictures import read_image
 from losh.core.runtime.files import content_digest, fingerprint, read_json, write_json
@@ -32,6 +31,7 @@ from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded
 from losh.video_tool.candidates.trained import chooser_file
+from losh.video_tool.chooser.scenes import RIGHT
 from losh.video_tool.predict.settings import WORD
 
 Sentences = list[tuple[str, Box]]

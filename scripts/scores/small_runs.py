@@ -6,10 +6,10 @@ from typing import Any
 import pandas as pd
 import torch
 
-from losh.commands.recipe import merge, use_recipe
 from losh.core.configuration import check_params, read_yaml
 from losh.core.media.resizing import InputSize
 from losh.core.params import Params
+from losh.core.recipes import merge, use_recipe
 from losh.core.runtime.files import read_json, write_json
 from losh.data.download.prepare import download
 from losh.data.flow.compute import compute_flow

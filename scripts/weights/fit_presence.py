@@ -3,7 +3,7 @@
     python scripts/weights/fit_presence.py
     python scripts/weights/fit_presence.py --cases mine.csv --measure FOLDER --prior-cases 0
 
-It prints the line `WEIGHTS` of src/losh/bases/objects/presence.py, and the rates of error.
+It prints the line `WEIGHTS` of src/losh/video_tool/chooser/presence.py, and the rates of error.
 
 A case is a `picture`, a `sentence` and whether its thing is `present` (1 or 0). It has one row for
 each candidate that could be the best under any positive weights, with that candidate's evidence.
@@ -20,10 +20,10 @@ from scipy.optimize import minimize
 from scipy.special import expit
 
 import losh
-from losh.bases.objects.presence import Evidence
 from losh.core.media.decoding import read_image
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, friendly
+from losh.video_tool.chooser.presence import Evidence
 from losh.video_tool.predict.clips import open_clip
 
 CASES = Path(__file__).with_name("presence_cases.csv")

@@ -17,7 +17,7 @@ from typing import Annotated, Any, Literal, NoReturn
 import typer
 
 from losh.commands import repeat_options, require_repository
-from losh.commands.ablation.app import app as ablation
+from losh.commands.ablation_app import app as ablation
 from losh.commands.grouped_help import GroupedHelp, show_all
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.startup import tune_process
@@ -537,7 +537,7 @@ def submit(context: typer.Context) -> None:
 
 
 def _recipe_names(incomplete: str) -> list[str]:
-    from losh.commands.recipe import recipe_files
+    from losh.core.recipes import recipe_files
 
     return [name for name in recipe_files() if name.startswith(incomplete)]
 
@@ -548,7 +548,7 @@ def recipe(
 ) -> None:
     """Switch params.yaml to a ready recipe, or list them."""
     require_repository("losh recipe")
-    from losh.commands.recipe import list_recipes, use_recipe
+    from losh.core.recipes import list_recipes, use_recipe
 
     if name is None:
         list_recipes()
@@ -572,7 +572,7 @@ def compare(
 ) -> None:
     """Show the experiments: what each changed, and its scores."""
     require_repository("losh compare")
-    from losh.commands.experiments import compare as run
+    from losh.experiments.runs import compare as run
 
     run(everything)
 
@@ -588,7 +588,7 @@ def report(
 ) -> None:
     """Write the report's page, compared with any commit or experiment."""
     require_repository("losh report")
-    from losh.commands.report import write_comparison
+    from losh.experiments.report import write_comparison
 
     write_comparison(against, out, show or ())
     print(f"wrote {out}")

@@ -11,10 +11,12 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import WHOLE_PARAMS, default_params, git, recipe_text
 from fixtures.tiny_training import changed, shipped, tiny_params
 
-from losh.commands.ablation.results import params_digest, runs_of
-from losh.commands.ablation.rows import BASE, RULE, SEED, SWITCHES, plan, run_here
-from losh.commands.ablation.shares import shares
-from losh.commands.ablation.show import (
+from losh.core.dotted import flat
+from losh.core.params import check_params, parse_yaml
+from losh.experiments.ablation.results import params_digest, runs_of
+from losh.experiments.ablation.rows import BASE, RULE, SEED, SWITCHES, plan, run_here
+from losh.experiments.ablation.shares import shares
+from losh.experiments.ablation.show import (
     differences,
     draw,
     effect,
@@ -23,9 +25,7 @@ from losh.commands.ablation.show import (
     show,
     summarise,
 )
-from losh.commands.experiments import Experiment, Reference
-from losh.core.dotted import flat
-from losh.core.params import check_params, parse_yaml
+from losh.experiments.runs import Experiment, Reference
 
 PARAMS = check_params(shipped(evaluate__rule="mean"))
 """The rule is the one that the rows start from, whatever params.yaml ships."""
@@ -139,9 +139,9 @@ def test_rows_in_the_workspace_skip_finished_ones_and_restore_the_parameters(tmp
         Path("params.yaml").write_text("as -S left it")
 
     saved = [Reference("ablation-sgmg-all-0", "", "a"), Reference("ablation-sgmg-base-0", "", "b")]
-    monkeypatch.setattr("losh.commands.ablation.rows.dvc", dvc)
-    monkeypatch.setattr("losh.commands.ablation.rows.references", lambda: saved)
-    monkeypatch.setattr("losh.commands.ablation.rows.git", lambda *_: "a\n")
+    monkeypatch.setattr("losh.experiments.ablation.rows.dvc", dvc)
+    monkeypatch.setattr("losh.experiments.ablation.rows.references", lambda: saved)
+    monkeypatch.setattr("losh.experiments.ablation.rows.git", lambda *_: "a\n")
     run_here([0], [], wanted=["all", "base"])
     assert ran == ["ablation-sgmg-base-0"] and Path("params.yaml").read_text() == before
 
@@ -203,7 +203,7 @@ def test_each_dataset_is_compared_by_its_own_score(tmp_path, monkeypatch):
             scores = {"shapes": {"mean_iou": score}, "refcoco val": {"mean_iou": score}}
             scores["videos"] = {"j_and_f": score}
             runs.append(Experiment(name, "success", "main", start | row, scores, name, "0123456"))
-    monkeypatch.setattr("losh.commands.ablation.show.read_experiments", lambda **_: runs)
+    monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: runs)
     monkeypatch.chdir(tmp_path)
     show()
     table = json.loads(Path("metrics/losh_effect.json").read_text())

@@ -14,8 +14,8 @@ from fixtures.own_folder_fixture import ROWS, make_own_folder, write_rows
 from fixtures.repository import ROOT
 from fixtures.tiny_training import tiny_raw
 
-from losh.commands import check
-from losh.commands.added import require_stored
+from losh.checks import check
+from losh.checks.added import require_stored
 from losh.commands.merging import merged
 from losh.core.params import check_params
 from losh.data.download import download

@@ -9,9 +9,9 @@ import pytest
 from dvc.utils.hydra import apply_overrides
 from fixtures.repository import default_params
 
-from losh.commands import building
-from losh.commands.advice import advising
-from losh.commands.check import check_inputs, require_runnable
+from losh.checks import building
+from losh.checks.advice import advising
+from losh.checks.check import check_inputs, require_runnable
 from losh.core.configuration import load_params, parse_yaml, read_yaml
 from losh.core.dotted import as_options, with_values
 from losh.errors import UserError

@@ -6,7 +6,7 @@ import pytest
 from dvc.repo import Repo
 from workflow.project import environment
 
-from losh.commands.experiments import COMMIT_BASELINE, RUN_BASELINE, RWLOCK, compare
+from losh.experiments.runs import COMMIT_BASELINE, RUN_BASELINE, RWLOCK, compare
 
 pytestmark = pytest.mark.integration
 

@@ -14,7 +14,7 @@ from fixtures.fake_estimator import FakeEstimator
 from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_rows
 from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES, shipped
 
-from losh.commands.check import watch_sources
+from losh.checks.check import watch_sources
 from losh.core.media.stores import FrameStore
 from losh.core.params import ZeroShotParams, check_params
 from losh.core.reuse import digests

@@ -10,7 +10,7 @@ from fixtures.local_hub import hub as hub
 from fixtures.tiny_training import shipped
 from safetensors.numpy import save_file
 
-from losh.commands.check import STAGES, check_inputs
+from losh.checks.check import STAGES, check_inputs
 from losh.core.params import check_params
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import content_digest
@@ -34,8 +34,8 @@ def written(folder: Path) -> dict[str, dict]:
 
 def test_names_that_libraries_resolve_are_not_files_and_are_fetched_first(tmp_path, monkeypatch):
     fetched = []
-    monkeypatch.setattr("losh.commands.check.fetch_model", lambda name, _: fetched.append(name))
-    monkeypatch.setattr("losh.commands.check.model_identity", str)
+    monkeypatch.setattr("losh.checks.check.fetch_model", lambda name, _: fetched.append(name))
+    monkeypatch.setattr("losh.checks.check.model_identity", str)
     monkeypatch.setattr(
         "losh.networks.backbones.weights.build_backbone", lambda one: fetched.append(one.name)
     )

@@ -13,9 +13,9 @@ from evaluate.report.made_by_hand import Page, make_root, put
 from fixtures import fork_server
 
 from losh.cli import main
-from losh.commands.experiments import cached_output
 from losh.evaluate.evaluation import write_rows
 from losh.evaluate.setup import ExpressionRow
+from losh.experiments.runs import cached_output
 
 pytestmark = pytest.mark.integration
 

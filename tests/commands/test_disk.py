@@ -15,9 +15,9 @@ from fixtures.dataset_fixtures import make_a2d, make_refer_youtube_vos, one_line
 from fixtures.own_folder_fixture import make_own_folder
 from fixtures.tiny_training import tiny_raw
 
-from losh.commands.check import check_inputs
-from losh.commands.disk import check_disk
-from losh.commands.sizes import dataset_sizes, training_sizes
+from losh.checks.check import check_inputs
+from losh.checks.disk import check_disk
+from losh.checks.sizes import dataset_sizes, training_sizes
 from losh.core.params import check_params
 from losh.data.download import download
 from losh.data.frames import extract_frames

@@ -10,13 +10,13 @@ from evaluate.report.made_by_hand import JF, Page, make_root, page_of, put
 from evaluate.report.test_earlier import commit, repository
 from fixtures.tiny_training import tiny_params
 
-from losh.commands import experiments
-from losh.commands.ablation.results import params_digest
-from losh.commands.ablation.rows import SEED, plan
-from losh.commands.ablation.show import show
 from losh.commands.summary import print_summary
 from losh.core.dotted import flat
 from losh.evaluate.report.dataset import Workspace, dataset_section
+from losh.experiments import runs as experiments
+from losh.experiments.ablation.results import params_digest
+from losh.experiments.ablation.rows import SEED, plan
+from losh.experiments.ablation.show import show
 
 SAMPLES, TRAINING = "the scored samples differ", "the training data differ"
 
@@ -112,11 +112,11 @@ def test_the_ablation_says_so_also_of_runs_from_its_csv(trained, tmp_path, monke
     here = experiments.read_experiments()
     here = [replace(run, start="0123456") for run in here]
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("losh.commands.ablation.show.read_samples", lambda *_: None)
-    monkeypatch.setattr("losh.commands.ablation.results.params_digest_at", lambda *_: "same")
+    monkeypatch.setattr("losh.experiments.ablation.show.read_samples", lambda *_: None)
+    monkeypatch.setattr("losh.experiments.ablation.results.params_digest_at", lambda *_: "same")
     differs = "zz" in trained
     for found in (here, []):
-        monkeypatch.setattr("losh.commands.ablation.show.read_experiments", lambda **_: found)  # noqa: B023
+        monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: found)  # noqa: B023
         show()
         said = capsys.readouterr().out
         assert (f"({TRAINING})" in said) == ("Not like with like" in said) == differs

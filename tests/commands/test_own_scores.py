@@ -13,11 +13,11 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import changed, shipped
 from workflow.project import Project
 
-from losh.commands import experiments
-from losh.commands.report import write_comparison
 from losh.commands.summary import print_summary
 from losh.core.params.unread import unread_keys
 from losh.evaluate.report.provenance import Provenance
+from losh.experiments import runs as experiments
+from losh.experiments.report import write_comparison
 
 SCORES = "metrics/eval/folder.json"
 

@@ -12,9 +12,9 @@ from dvc.repo import Repo
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import ROOT
 
+from losh.checks.check import require_watched_params
 from losh.cli import main
 from losh.commands import project
-from losh.commands.check import require_watched_params
 from losh.commands.merging import merged
 from losh.core.params import load_params
 from losh.core.runtime import stage

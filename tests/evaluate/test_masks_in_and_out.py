@@ -12,7 +12,7 @@ from fixtures.tiny_training import tiny_params
 from PIL import Image
 
 import losh
-from losh.commands import check
+from losh.checks import check
 from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import read_expressions

@@ -4,7 +4,7 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import tiny_params
 
-from losh.commands.check import check_inputs
+from losh.checks.check import check_inputs
 from losh.evaluate.evaluation import evaluate
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED

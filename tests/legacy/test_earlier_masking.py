@@ -7,10 +7,10 @@ from losh.masking.candidates.weighing import by_duration, over_time, weighed
 from losh.masking.tracking.mending import complete
 from losh.networks.pretrained.prompts import Sighting
 
-from losh.bases.objects.answers import Answer
-from losh.bases.objects.appearance import CUES
-from losh.bases.objects.inputs import Object
 from losh.core.media.masks import encode
+from losh.video_tool.chooser.answers import Answer
+from losh.video_tool.chooser.appearance import CUES
+from losh.video_tool.chooser.inputs import Object
 
 
 def test_a_fragment_needs_clear_evidence_to_beat_a_lasting_object():

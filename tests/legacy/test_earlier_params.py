@@ -9,10 +9,10 @@ import yaml
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import ROOT, shipped
 
-from losh.commands.check import require_watched_params
-from losh.commands.recipe import use_recipe
+from losh.checks.check import require_watched_params
 from losh.commands.upgrade import rewrite, upgrade_params
 from losh.core.configuration import check_params, load_params, read_yaml
+from losh.core.recipes import use_recipe
 from losh.evaluate.report.scores import flat
 from losh.networks.backbones.weights import build_backbone
 

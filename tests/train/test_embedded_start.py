@@ -9,13 +9,13 @@ from fixtures.repository import ROOT, WHOLE_PARAMS, default_params, git, recipe_
 from fixtures.tiny_training import changed
 from safetensors.torch import load_file
 
-from losh.commands.ablation.results import params_digest
-from losh.commands.ablation.rows import plan
 from losh.core.params import EMBEDDED_START, check_params, parse_yaml
 from losh.core.params.start import EMBEDDED_RECIPES, Start
 from losh.core.runtime.files import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
 from losh.evaluate.report.scores import partial_start
+from losh.experiments.ablation.results import params_digest
+from losh.experiments.ablation.rows import plan
 from losh.legacy.unread import as_stored
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
 from losh.train.inputs import start_file, start_from

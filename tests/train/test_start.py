@@ -16,7 +16,7 @@ from fixtures.small_models import save_untrained
 from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 
-from losh.commands.check import check_inputs
+from losh.checks.check import check_inputs
 from losh.core.params import Params
 from losh.core.params.start import EMBEDDED_START, Start
 from losh.core.runtime.files import write_json

@@ -15,7 +15,7 @@ from safetensors.torch import load_file, save_file
 
 from losh.bases.mttr.network import MTTR
 from losh.bases.mttr.parameters import Losses, Parameters
-from losh.commands.check import check_inputs
+from losh.checks.check import check_inputs
 from losh.core.params import EMBEDDED_START, check_params, parse_yaml
 from losh.errors import UserError
 from losh.networks.backbones.weights import build_backbone

@@ -9,8 +9,8 @@ import pytest
 from dvc.repo import Repo
 from project import ROOT
 
-from losh.commands.experiments import references
 from losh.errors import UserError
+from losh.experiments.runs import references
 
 pytestmark = pytest.mark.integration
 

@@ -95,7 +95,7 @@ def test_every_form_of_import_is_followed(text, expected, tmp_path, monkeypatch)
 @pytest.mark.parametrize(
     ("file", "readers"),
     [
-        ("bases/objects/geometry.py", {"objects"}),
+        ("video_tool/chooser/geometry.py", {"objects"}),
         ("short_text/things.py", {"objects"}),
         ("bases/deformable/heads.py", {"referformer", "sgmg"}),
         ("core/params/zero_shot.py", set()),

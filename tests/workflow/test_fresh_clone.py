@@ -6,7 +6,7 @@ import pytest
 from project import clone
 from test_whole_pipeline import call
 
-from losh.commands.experiments import references
+from losh.experiments.runs import references
 
 pytestmark = pytest.mark.integration
 

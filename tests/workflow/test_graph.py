@@ -133,7 +133,7 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
 
     project.run("git", "checkout", "-q", "params.yaml")
     project.repro()
-    assert edit("bases/objects/network.py") == set()
+    assert edit("video_tool/chooser/network.py") == set()
     assert "train" not in edit("short_text/things.py") | set(project.repro())
     assert edit("bases/deformable/heads.py") == {"train", "evaluate"}
     (project.root / "tmp/network").mkdir(parents=True)
@@ -145,7 +145,7 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
     for key in MODELS["losh_sam2"]:
         project.set(f"zero_shot.{key}", "tmp/network")
     project.repro()
-    assert "train" in edit("bases/objects/network.py") & set(project.repro())
+    assert "train" in edit("video_tool/chooser/network.py") & set(project.repro())
     edit("short_text/things.py")
     assert "train" in project.repro()
     project.run("git", "checkout", "-q", ".")

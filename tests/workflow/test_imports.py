@@ -12,7 +12,7 @@ from fixtures import fork_server
 from fixtures.tiny_training import ROOT, tiny_params, tiny_raw
 from safetensors.numpy import save_file
 
-from losh.commands import check
+from losh.checks import check
 from losh.core.reuse import cache_key, code
 from losh.core.runtime import stage
 from losh.evaluate.evaluation import evaluate
@@ -85,7 +85,7 @@ def edit(monkeypatch, name):
         ),
         (
             {"train__start_from": "given.safetensors", "train__epochs": 0},
-            "bases/objects/network.py",
+            "video_tool/chooser/network.py",
             {"evaluate"},
         ),
         (
@@ -93,7 +93,7 @@ def edit(monkeypatch, name):
             "video_tool/candidates/rules.py",
             {"evaluate"},
         ),
-        ({"train__fallback": "losh_sam2"}, "bases/objects/network.py", {"train", "evaluate"}),
+        ({"train__fallback": "losh_sam2"}, "video_tool/chooser/network.py", {"train", "evaluate"}),
         (
             {"train__fallback": "losh_sam2"},
             "video_tool/trained_head/subjects.py",

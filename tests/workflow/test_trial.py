@@ -15,11 +15,11 @@ from fixtures.dataset_fixtures import make_a2d, make_refer_youtube_vos, one_line
 from fixtures.fake_estimator import FakeEstimator
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 
-from losh.commands.check import check_inputs
-from losh.commands.recipe import use_recipe
+from losh.checks.check import check_inputs
 from losh.commands.summary import print_summary
 from losh.core.configuration import check_params, print_notes, read_yaml
 from losh.core.params import PublishedParams
+from losh.core.recipes import use_recipe
 from losh.core.runtime import stage, timing
 from losh.core.runtime.files import write_json
 from losh.core.runtime.progress import Progress

@@ -22,9 +22,9 @@ from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 from pydantic import TypeAdapter, ValidationError
 
-from losh.commands import check
-from losh.commands.recipe import merge, read_recipe
+from losh.checks import check
 from losh.core.params import Params, Section, check_params, parse_yaml
+from losh.core.recipes import merge, read_recipe
 from losh.core.reuse.code import Imports
 from losh.core.runtime import stage
 from losh.data.flow import compute as flow

@@ -1,9 +1,9 @@
 """The base pipelines that LoSh wraps, one folder each, found by their folder's name.
 
-`objects` is the chooser. They import `data` and the folders below that.
+They import `data` and the folders below that. `objects` only names the video tool's chooser.
 
 A pipeline's folder has `parameters.py` (class `Parameters`: its section of params.yaml),
-`network.py` (class `Pipeline`) and any other modules that it needs. No code outside names one.
+`network.py` (class `Pipeline`) and any other modules that it needs.
 A base that reads no frames has `task.py` (class `Training`), and needs no `Pipeline`.
 """
 

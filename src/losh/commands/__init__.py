@@ -1,4 +1,4 @@
-"""The commands of `losh`, the checks before a run, and projects without a clone.
+"""The commands of `losh`, and projects without a clone.
 
 It may import any folder; only `cli.py` imports it.
 """

@@ -16,11 +16,11 @@ from pathlib import Path
 import torch
 from torch import Tensor
 
-from losh.commands.recipe import TEMPLATE
 from losh.core.configuration import check_params, read_yaml
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
+from losh.core.recipes import TEMPLATE
 from losh.core.runtime.distributed import launch, processes_wanted
 from losh.core.runtime.files import atomic_write, read_json
 from losh.core.runtime.layout import ROOT

@@ -10,14 +10,14 @@ from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from losh.commands.experiments import COMMIT_BASELINE
 from losh.commands.merging import merged
 from losh.commands.project import RECORD, digests, output_paths, project_files, read_record
-from losh.commands.recipe import RECIPES, SHIPPED_RECIPE, use_recipe
 from losh.core.configuration import parse_yaml
+from losh.core.recipes import RECIPES, SHIPPED_RECIPE, use_recipe
 from losh.core.runtime.files import atomic_write, sha256_of, write_json
 from losh.core.runtime.layout import ROOT, SOURCE
 from losh.errors import UserError
+from losh.experiments.runs import COMMIT_BASELINE
 
 RESERVED = (".dvc", "dvc.lock", "scratch", SOURCE)
 """Not written, but DVC or the stages would take them for the project's."""

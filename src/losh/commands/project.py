@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from losh.commands.models import code_of_stages
+from losh.checks.models import code_of_stages
 from losh.core.configuration import read_yaml
 from losh.core.params import load_params
 from losh.core.reuse.cache_key import CODE_DIGESTS

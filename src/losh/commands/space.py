@@ -8,7 +8,7 @@ from pathlib import Path
 import typer
 from tabulate import tabulate
 
-from losh.commands.disk import SHARED, as_size
+from losh.checks.disk import SHARED, as_size
 from losh.commands.unused import Unused, find_unused
 from losh.core.reuse.digests import COPIES
 from losh.core.reuse.dvc_files import cached_file, dvc_cache

@@ -14,11 +14,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from losh.commands.experiments import dvc
 from losh.core.configuration import load_params
 from losh.core.params import Params
 from losh.core.runtime.layout import SCRATCH
 from losh.errors import UserError, friendly
+from losh.experiments.runs import dvc
 
 SCRIPT = Path("scripts/slurm/stage.sbatch")
 

@@ -7,7 +7,6 @@ from typing import Any
 
 from tabulate import tabulate
 
-from losh.commands.ablation.results import MAIN_SCORES, params_digest
 from losh.core.dotted import flat
 from losh.core.params import Params, load_params
 from losh.evaluate.main_scores import BRIEF, GIVEN, main_keys, marks_of, parts_of
@@ -29,6 +28,7 @@ from losh.evaluate.report.scores import (
     splits_of,
 )
 from losh.evaluate.report.subjects import subject_table
+from losh.experiments.ablation.results import MAIN_SCORES, params_digest
 
 SHOWN = (
     "mean_iou",

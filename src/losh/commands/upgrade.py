@@ -12,7 +12,6 @@ from ruamel.yaml import YAMLError
 from losh import bases
 from losh.commands.init import update_files
 from losh.commands.project import RECORD
-from losh.commands.recipe import PARAMS, RECIPES, TEMPLATE, keep_copy
 from losh.core.configuration import (
     add_defaults,
     check_params,
@@ -21,6 +20,7 @@ from losh.core.configuration import (
     read_text,
     read_yaml,
 )
+from losh.core.recipes import PARAMS, RECIPES, TEMPLATE, keep_copy
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.layout import DATA_METRICS
 from losh.errors import UserError

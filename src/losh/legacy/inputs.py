@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from losh.commands.models import loaded_models
+from losh.checks.models import loaded_models
 from losh.core.params import Params
 
 

@@ -2,12 +2,12 @@
 
 import re
 
-from losh.bases.objects.inputs import ORDINALS
 from losh.short_text import words as lists
 from losh.short_text.negation import written_out
 from losh.short_text.sides import GOING
 from losh.short_text.wording import PLACES, STILL
 from losh.short_text.words import any_of, word_set
+from losh.video_tool.chooser.inputs import ORDINALS
 
 PLAINER = {
     "largest": "big bigger biggest large larger huge greatest",

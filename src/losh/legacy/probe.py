@@ -9,7 +9,6 @@ import numpy as np
 import pandas as pd
 from tabulate import tabulate
 
-from losh.commands.experiments import cached_output
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.files import write_json
@@ -21,6 +20,7 @@ from losh.data.moving_shapes.truth import read_truth
 from losh.errors import UserError
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded
+from losh.experiments.runs import cached_output
 from losh.inference.factory import Options, make_segmenter
 from losh.inference.overlap import areas_of, iou
 from losh.inference.segmenter import SampleSet, Segmenter

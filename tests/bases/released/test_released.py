@@ -24,8 +24,8 @@ from losh.bases.released.convert import (
     read_released,
 )
 from losh.bases.released.formats import FORMATS, MTTR_LOSSES, ONE_OBJECT_LOSSES, SGMG_LOSSES
-from losh.commands.check import check_inputs
-from losh.commands.check import import_released as import_released_start
+from losh.checks.check import check_inputs
+from losh.checks.check import import_released as import_released_start
 from losh.core.params import ModelParams
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate

@@ -10,7 +10,7 @@ from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import ROOT, shipped, tiny_params
 
 from losh import bases
-from losh.commands.check import check_inputs
+from losh.checks.check import check_inputs
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import TOOL
 from losh.core.reuse.items import settings_mark

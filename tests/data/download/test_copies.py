@@ -13,7 +13,7 @@ import pytest
 from fixtures.dataset_fixtures import make_jhmdb, one_line_error
 from fixtures.tiny_training import shipped
 
-from losh.commands.sizes import download_sizes
+from losh.checks.sizes import download_sizes
 from losh.core.media.decoding import image_size
 from losh.core.media.pictures import read_image
 from losh.core.params import PairsParams, PublishedParams, check_params

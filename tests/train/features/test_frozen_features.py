@@ -21,9 +21,9 @@ from safetensors.torch import load_file
 
 import losh
 from losh.bases.light.proposals import link_frames, redundancy
-from losh.commands.recipe import use_recipe
 from losh.core.media.resizing import InputSize
 from losh.core.params import check_params, parse_yaml
+from losh.core.recipes import use_recipe
 from losh.data.train_data import describe_train_data
 from losh.evaluate.evaluation import evaluate
 from losh.inference.predictor import Predictor, TextCache

@@ -8,14 +8,14 @@ import numpy as np
 import pytest
 import torch
 
-from losh.bases.objects.answers import Answer
-from losh.bases.objects.appearance import CUES
-from losh.bases.objects.presence import WEIGHTS, Evidence
 from losh.core.media.masks import box_of, encode
 from losh.core.params import ZeroShotParams
 from losh.video_tool.candidates import trained
 from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.candidates.regions import Region
+from losh.video_tool.chooser.answers import Answer
+from losh.video_tool.chooser.appearance import CUES
+from losh.video_tool.chooser.presence import WEIGHTS, Evidence
 
 
 def candidate(left, label="dog", score=1.0, side=10, frames=(0,), **cues):

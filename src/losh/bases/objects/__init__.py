@@ -1,4 +1,1 @@
-"""The chooser: a small LoSh that reads a sentence and chooses among candidate objects.
-
-Here lie its network, inputs, cached scenes and training. losh_sam2 chooses by it.
-"""
+"""The base that trains the video tool's chooser. Its code is `losh.video_tool.chooser`."""

@@ -8,18 +8,17 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, SerializeAsAny, field_validator, model_validator
 
-from losh.core.params.data import (
+from losh.core.params.datasets import (
     DATASET_NAME,
     DatasetParams,
-    FlowParams,
     FolderParams,
-    FramesParams,
     MovingShapesParams,
     PairsParams,
     PublishedParams,
-    ShortTextParams,
 )
 from losh.core.params.evaluate import EvaluateParams
+from losh.core.params.flow import FlowParams
+from losh.core.params.frames import FramesParams
 from losh.core.params.model import (
     BackboneParams,
     DeformableParams,
@@ -28,6 +27,7 @@ from losh.core.params.model import (
     PipelineParams,
 )
 from losh.core.params.section import Conflict, Fraction, NotNegative, Section, explain
+from losh.core.params.short_text import ShortTextParams
 from losh.core.params.start import EMBEDDED_START, RELEASED
 from losh.core.params.training import (
     AugmentationParams,

@@ -32,7 +32,7 @@ OF_A_BASE = ("train", "evaluate")
 _OF_EACH_BASE = ("__init__.py", "parameters.py", "network.py", "task.py")
 TOOL = "tool"
 """Among the bases, this name says that those stages may run `OF_THE_TOOL`."""
-OF_THE_TOOL = ("video_tool/", "bases/objects/", "core/media/tiles.py")
+OF_THE_TOOL = ("video_tool/", "core/media/tiles.py")
 """Imports of these inside functions are not followed for a network that reads frames."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""

@@ -15,7 +15,6 @@ from statistics import fmean
 
 import numpy as np
 
-from losh.bases.objects.kinds import means_several
 from losh.core.media.masks import share_within, union
 from losh.short_text.classes import names
 from losh.short_text.wording import things_of
@@ -25,6 +24,7 @@ from losh.video_tool.candidates.neighbours import SURE
 from losh.video_tool.candidates.proposals import Proposer
 from losh.video_tool.candidates.regions import Region
 from losh.video_tool.candidates.rules import salience
+from losh.video_tool.chooser.kinds import means_several
 from losh.video_tool.tracking.thresholds import PART, WEAKER
 
 OTHERS, UNNAMED = 8, 6

@@ -1,4 +1,4 @@
-"""Choose by LoSh over objects (`losh.bases.objects`): the shipped weights, or a user's own."""
+"""Choose by LoSh over objects (`losh.video_tool.chooser`): the shipped weights, or a user's own."""
 
 import sys
 from collections.abc import Sequence
@@ -12,27 +12,6 @@ import numpy as np
 import torch
 from scipy.special import expit, logit
 
-from losh.bases.objects.answers import PRESENT, Answer, answer
-from losh.bases.objects.appearance import (
-    CUES,
-    Looks,
-    colour_shares,
-    cues_of,
-)
-from losh.bases.objects.files import load_chooser, read_chooser, require_encoders
-from losh.bases.objects.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
-from losh.bases.objects.kinds import (
-    CONFIDENT,
-    HOLDS,
-    RESEMBLES,
-    confirmed,
-    contenders,
-    is_named,
-    means_several,
-)
-from losh.bases.objects.network import ChooserNetwork
-from losh.bases.objects.presence import Evidence, presence_odds
-from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import area, box_within, decode
 from losh.core.params.zero_shot import ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
@@ -48,6 +27,27 @@ from losh.video_tool.candidates.neighbours import SURE
 from losh.video_tool.candidates.regions import NOISE, embed
 from losh.video_tool.candidates.scene import SUREST
 from losh.video_tool.candidates.selection import Selection
+from losh.video_tool.chooser.answers import PRESENT, Answer, answer
+from losh.video_tool.chooser.appearance import (
+    CUES,
+    Looks,
+    colour_shares,
+    cues_of,
+)
+from losh.video_tool.chooser.files import load_chooser, read_chooser, require_encoders
+from losh.video_tool.chooser.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
+from losh.video_tool.chooser.kinds import (
+    CONFIDENT,
+    HOLDS,
+    RESEMBLES,
+    confirmed,
+    contenders,
+    is_named,
+    means_several,
+)
+from losh.video_tool.chooser.network import ChooserNetwork
+from losh.video_tool.chooser.presence import Evidence, presence_odds
+from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.pretrained.siglip import VIEWS, load_matcher
 from losh.video_tool.tracking.thresholds import SURE_DETECTION
 

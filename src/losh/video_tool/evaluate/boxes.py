@@ -12,18 +12,18 @@ from typing import Any
 import numpy as np
 import torch
 
-from losh.bases.objects.answers import Answer, answer
-from losh.bases.objects.appearance import CUES
-from losh.bases.objects.files import load_chooser, require_encoders
-from losh.bases.objects.inputs import Question
-from losh.bases.objects.network import ChooserNetwork
-from losh.bases.objects.scenes import RIGHT, SceneStore, Sentence, foreign
-from losh.bases.objects.words import WordVectors
 from losh.core.media.masks import box_iou
 from losh.evaluate.setup import ExpressionRow, Result
 from losh.networks.pretrained.weights import find_weights
 from losh.video_tool.candidates.regions import Region
 from losh.video_tool.candidates.rules import best_in_picture
+from losh.video_tool.chooser.answers import Answer, answer
+from losh.video_tool.chooser.appearance import CUES
+from losh.video_tool.chooser.files import load_chooser, require_encoders
+from losh.video_tool.chooser.inputs import Question
+from losh.video_tool.chooser.network import ChooserNetwork
+from losh.video_tool.chooser.scenes import RIGHT, SceneStore, Sentence, foreign
+from losh.video_tool.chooser.words import WordVectors
 
 TRUE_BOXES = "true_boxes"
 BINS = 10

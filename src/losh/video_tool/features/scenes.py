@@ -12,9 +12,6 @@ import numpy as np
 import pandas as pd
 from safetensors.numpy import save
 
-from losh.bases.objects.appearance import PROBES, captions_of, colour_shares
-from losh.bases.objects.scenes import SCENES, VECTORS
-from losh.bases.objects.words import WordVectors, words_of
 from losh.core.media.masks import box_of, decode
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
@@ -26,6 +23,9 @@ from losh.data.sampling import draw
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
 from losh.train.features.plan import scene_settings
+from losh.video_tool.chooser.appearance import PROBES, captions_of, colour_shares
+from losh.video_tool.chooser.scenes import SCENES, VECTORS
+from losh.video_tool.chooser.words import WordVectors, words_of
 from losh.video_tool.features.detections import detect_pictures, read_detections
 from losh.video_tool.features.looks import BATCH, Looker, read_looks
 from losh.video_tool.pretrained.siglip import VIEWS

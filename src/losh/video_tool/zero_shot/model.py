@@ -8,7 +8,6 @@ from typing import Any, ClassVar
 
 import torch
 
-from losh.bases.objects.inputs import MOST_WORDS, words_read
 from losh.core.media.videos import F, Video
 from losh.core.params import ZeroShotParams
 from losh.core.params.zero_shot_models import MODELS
@@ -27,6 +26,7 @@ from losh.video_tool.candidates.candidate import (
 from losh.video_tool.candidates.key_frames import KeyFrames, read_key_frames
 from losh.video_tool.candidates.rules import ChoiceRule
 from losh.video_tool.candidates.trained import TrainedChooser
+from losh.video_tool.chooser.inputs import MOST_WORDS, words_read
 from losh.video_tool.tracking.cuts import find_shots, measure_changes
 from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.zero_shot.targets import follow_candidates, follow_targets

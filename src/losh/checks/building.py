@@ -1,0 +1,67 @@
+"""The part of the stage check that builds the networks, by the code that the later stages use.
+
+That imports torch and takes seconds, so scratch/ remembers what was built before.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from losh.checks.models import is_flow_file
+from losh.core.params import Params
+from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
+from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
+from losh.core.runtime.layout import SCRATCH
+from losh.errors import UserError
+
+
+def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) -> list[str]:
+    """Build the model with its start, and RAFT from a file; return the notes on the start.
+
+    Args:
+        weights: JSON values that change with the files and hub models that parameters name.
+
+    Raises:
+        UserError: what compute_flow or train would raise in building them.
+    """
+    if params.flow_datasets and is_flow_file(params.flow.checkpoint):
+        _once(partial(_load_flow, params), codes["compute_flow"], params.flow.model, weights)
+    if not (params.train.epochs and params.pipeline.reads_frames):
+        return []
+    start = params.train.model_dump(
+        include={"start_from", "start_without", "backbone_frozen_stages"}
+    )
+    sections = params.model.model_dump(), params.pipeline.model_dump(), start
+    return _once(partial(_build_model, params), codes["train"], sections, weights)
+
+
+def _once(build: Callable[[], list[str]], code: StageCode, *inputs: Any) -> list[str]:
+    name = fingerprint(code.for_dvc(), library_versions(*LIBRARIES), inputs)
+    path = resolve_in_repo(SCRATCH / "check") / f"{name}.json"
+    with suppress(UserError):
+        return list(read_json(path, "dvc repro check"))
+    write_json(path, notes := build())
+    return notes
+
+
+def _load_flow(params: Params) -> list[str]:
+    from losh.data.flow.raft import load_network
+
+    load_network(params.flow.model, params.flow.checkpoint, params.flow.iterations)
+    return []
+
+
+def _build_model(params: Params) -> list[str]:
+    from losh.networks.losh.checkpoint import build_model, without_backbone_weights
+    from losh.train.start_weights import start_from
+
+    sections = params.model
+    if sections.backbone.checkpoint in ("torchvision", "timm"):  # see `fetch_from_libraries`
+        sections = without_backbone_weights(sections)
+    model = build_model(sections, params.pipeline)
+    notes = start_from(model, params)
+    model.base.backbone.freeze_stages(params.train.backbone_frozen_stages)
+    if model.text_encoder.origin:  # SigLIP has none, and pads every sentence to one length
+        model.text_encoder.require_masked_padding()
+    return notes

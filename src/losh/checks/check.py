@@ -1,0 +1,454 @@
+"""Stage check: refuse what is wrong, and write down the data, files and models that are named.
+
+It runs first, before any output is touched.
+"""
+
+import os
+import shutil
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from losh.checks.added import BASELINE, require_stored
+from losh.checks.building import build_networks
+from losh.checks.disk import check_disk
+from losh.checks.models import (
+    code_of_stages,
+    fetch_from_libraries,
+    is_flow_file,
+    is_path,
+    loaded_models,
+    trained_chooser,
+    warned,
+    zero_shot_models,
+)
+from losh.checks.stage_needs import (
+    require_long_sides,
+    require_scored_model,
+    require_scoring,
+    require_training_data,
+)
+from losh.core.configuration import print_notes, read_yaml
+from losh.core.params import MovingShapesParams, Params
+from losh.core.params.risks import risk_notes
+from losh.core.params.unread import unread_keys, unread_notes
+from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
+from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
+from losh.core.reuse.dvc_files import missing_params, project_params
+from losh.core.reuse.run_cache import enter_equal_runs
+from losh.core.reuse.watching import NAMED_FILES, OUTPUTS
+from losh.core.runtime.files import (
+    content_digest,
+    fingerprint,
+    project_folder,
+    read_json,
+    resolve_in_repo,
+    write_json,
+)
+from losh.core.runtime.git import require_tracked
+from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
+from losh.core.runtime.locks import prune
+from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
+from losh.core.runtime.stage import TRIAL
+from losh.core.runtime.tagger import tagger_digest
+from losh.core.runtime.way_back import uncommitted_values
+from losh.errors import DISKS, UserError
+from losh.networks.pretrained.frozen.named import frozen_weights
+from losh.train.features.check import check_features
+from losh.train.features.plan import recipes
+
+STAGES = (
+    "download",
+    "parse_text",
+    "compute_flow",
+    "compute_features",
+    "find_candidates",
+    "train",
+    "evaluate",
+)
+"""Each has its own file, so that a changed file reruns only the stages that read it."""
+
+
+def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
+    """Check every file that the parameters name; write `out`/<stage>.json for each stage.
+
+    A stage's file holds what DVC cannot see: `files` (parameter -> SHA-256 of the file or folder),
+    and, if there are any, `models` (parameter -> owner/name@commit).
+    compute_flow's also says whether a loss reads flow, compute_features's what decides its items,
+    and find_candidates's which model runs. The digests of the stages' code go to data/code/.
+
+    Models are fetched now, so that a wrong name or a missing network is found before any work.
+
+    Raises:
+        UserError: a file is missing, a model cannot be fetched, an environment variable is not a
+            number, OpenCV cannot be imported, a folder of outputs is a link out of the
+            repository, edits of a file under `dvc add` are not stored, a disk is too small, or
+            the networks cannot be built with their weights.
+    """
+    require_watched_params()
+    _prepare_trial(params)
+    print_notes(params)
+    check_numbers()
+    check_device()
+    problem = opencv_problem()
+    if problem:
+        raise UserError(f"OpenCV {problem}")
+    refuse_links(out.parent)
+    require_writable_cache()
+    named, digest_of, models, codes = _checked_run(params, out.parent)
+    _note_changes(params)
+    for stage in STAGES:
+        content: dict[str, Any] = {
+            "files": {file.key: digest_of[file.key] for file in named if stage in file.stages}
+        }
+        if stage in models:
+            content["models"] = models[stage]
+        if f"{CODE_DIGESTS}/{stage}.json" not in codes[stage].entry.deps:  # an earlier dvc.yaml
+            content["code"] = fingerprint(codes[stage].for_dvc())
+        if stage == "compute_flow":
+            content["datasets"] = params.flow_datasets
+        if stage == "compute_features":
+            content["recipes"] = recipes(params)
+        if stage == "find_candidates":
+            content["model"] = params.zero_shot_model
+        if stage == "find_candidates" and params.fallback_model:  # these decide what is held out
+            keys = {"fallback", "fallback_clips", "datasets", "validation_fraction", "seed"}
+            content["train"] = params.train.model_dump(include=keys)
+        if params.trial:  # each trial runs all stages, to time them here and now
+            content["trial"] = time.time_ns()
+        write_json(out / f"{stage}.json", content)
+    watch_sources(params, out)
+    for code in codes.values():
+        code.write_digest(out.with_name("code"))
+    files = [*(file.path for file in named), *filter(None, [params.train.start.file])]
+    watched = {"files": files, "datasets": list(_dataset_folders(params))}
+    require_stored([*files, *watched["datasets"]])
+    write_json(
+        NAMED_FILES,
+        {k: [str(p) for path in v for p in (path, path.resolve())] for k, v in watched.items()},
+    )
+    check_disk(params, out.parent)
+    enter_equal_runs(codes.values())
+    _note_other_torch()
+    note_checkout()
+    note_experiment()
+
+
+def require_runnable(params: Params) -> None:
+    """Raise the UserError by which these parameters cannot run here; write no output."""
+    _checked_run(params, Path("data"), must_fetch=True)
+
+
+def _checked_run(
+    params: Params, data: Path, must_fetch: bool = False
+) -> tuple[list["NamedFile"], dict[str, str], dict[str, dict[str, str]], dict[str, StageCode]]:
+    """Refuse what cannot run; return the named files, their digests, the models and the code."""
+    if trained_chooser(params) or params.caches_scenes:
+        from losh.video_tool.zero_shot.find import refuse_part_of_text  # imports OpenCV
+
+        refuse_part_of_text(params.evaluate.candidates)
+    named = list(named_files(params))
+    for file in named:
+        require(file, data / "model")
+    require_scoring(params)
+    require_long_sides(params)
+    require_training_data(params)
+    import_released(params)
+    require_scored_model(params)
+    check_features(params)
+    fetch_from_libraries(params, must_fetch)
+    models = fetch_models(params)
+    codes = code_of_stages(params)
+    _require_tracked_code(codes.values())
+    read = {"train.start_from": params.train.start.file}  # of a released checkpoint, its conversion
+    digest_of = {
+        file.key: _checked_masks(file.path, data)
+        if file.is_masks
+        else content_digest(read.get(file.key) or file.path)
+        for file in named
+    }
+    for note in build_networks(params, codes, (digest_of, models)):
+        print(note)
+    return named, digest_of, models, codes
+
+
+def _note_changes(params: Params) -> None:
+    """Warn of settings that may ruin the training, and name the changed keys without effect."""
+    for note in risk_notes(params):
+        print(f"warning: {note}")
+    if changed := tuple(f"{key}." for key in uncommitted_values("HEAD")):
+        unread = unread_keys(project_params())
+        for note in unread_notes((key for key in unread if f"{key}.".startswith(changed)), unread):
+            print(f"note: {note}")
+
+
+def _note_other_torch(summary: Path = Path("metrics/train.json")) -> None:
+    """Say if the recorded training ran on another version of torch, which DVC does not watch."""
+    now = library_versions("torch").get("torch")
+    with suppress(UserError):  # nothing is trained yet
+        if (then := read_json(summary, "dvc repro").get("torch", now)) != now:
+            print(
+                f"note: the last training ran on torch {then}, and this is {now}. DVC reruns no "
+                "stage for that; `dvc repro -f` does"
+            )
+
+
+def _require_tracked_code(stages: Iterable[StageCode]) -> None:
+    """Refuse an experiment that would lack a new file of its code.
+
+    DVC adds untracked files only if they are deps, and only in the workspace.
+    """
+    if BASELINE not in os.environ:
+        return
+    used, listed = set[str](), set[str]()
+    for code in stages:
+        used |= {*code.for_dvc()}
+        listed |= code.digests(code.code_deps()).keys()
+        if project_folder() != Path.cwd():
+            missing = (path for path in code.imports.tried if not os.path.exists(path))
+            used |= set(map(code.name_of, missing))
+    require_tracked(name for name in used if not (name in listed and os.path.exists(name)))
+
+
+def _checked_masks(path: Path, data: Path) -> str:
+    """Refuse a folder or zip that holds no masks or is an output; return its digest."""
+    from losh.evaluate.mask_files import MaskFiles, masks_digest  # imports OpenCV
+
+    if _lies_in(path, data / "evaluate"):
+        raise UserError(
+            f"params.yaml: train.start_from names {path}, which DVC deletes before it evaluates",
+            "Copy it to another folder, such as checkpoints/",
+        )
+    MaskFiles(path)
+    return masks_digest(path)
+
+
+def _lies_in(path: Path, output: Path) -> bool:
+    # The file itself may be a link: into this folder, or out of it into DVC's cache.
+    output = resolve_in_repo(output).resolve()
+    return any(place.resolve().is_relative_to(output) for place in (path, path.parent))
+
+
+def _prepare_trial(params: Params, script: Path = Path("stages/download.py")) -> None:
+    """Remove the work of the last trial, which would make the next one look fast.
+
+    Raises:
+        UserError: this is a trial, in a project whose scripts know none.
+    """
+    if params.trial and script.is_file() and "Trial" not in script.read_text(encoding="utf-8"):
+        raise UserError("trial is set, but stages/ is of an earlier version", "Run `losh upgrade`")
+    shutil.rmtree(TRIAL, ignore_errors=True)
+
+
+def _dataset_folders(params: Params) -> Iterator[Path]:
+    """Yield the folders or archives of the datasets' own files."""
+    for name, dataset in params.datasets.items():
+        if not isinstance(dataset, MovingShapesParams):
+            from losh.data.download.versions import place_of  # imports OpenCV
+
+            yield from filter(None, [place_of(name, dataset)])
+
+
+def watch_sources(params: Params, out: Path) -> None:
+    """Write `out`/sources/<name>.json, the version of each dataset's files.
+
+    Raises:
+        UserError: files are missing that a stage with outputs must read again.
+    """
+    for name, dataset in params.datasets.items():
+        version = {}
+        if not isinstance(dataset, MovingShapesParams):
+            from losh.checks.sources import version_for_dvc  # imports OpenCV
+
+            version = version_for_dvc(name, dataset, out.parent)
+        write_json(out / "sources" / f"{name}.json", version)
+    prune(out / "sources", {f"{name}.json" for name in params.datasets})
+
+
+def fetch_models(params: Params) -> dict[str, dict[str, str]]:
+    """Fetch spaCy's model and those of the hub; return stage -> parameter -> what they are now.
+
+    Raises:
+        UserError: one cannot be fetched.
+    """
+    found = {"parse_text": {"spacy": tagger_digest()}}
+    for model in loaded_models(params):
+        if not model.is_on_hub:
+            continue
+        # A converted checkpoint may name a tokenizer that its user has yet to supply.
+        with nullcontext() if model.with_network else warned(model.stage):
+            if not model.name.startswith(PREFIX):
+                fetch_model(model.name, model.with_network)
+            identity = model_identity(model.name)
+            found.setdefault(model.stage, {})[model.key] = identity
+    return found
+
+
+def require_watched_params(path: Path = Path("params.yaml")) -> None:
+    """Refuse a params.yaml without a key that dvc.yaml names: DVC knows no defaults.
+
+    Raises:
+        UserError: names the keys and the command that adds them.
+    """
+    missing = missing_params(read_yaml(path)) if path.is_file() else []
+    if missing:
+        raise UserError(
+            f"{path} lacks {', '.join(missing)}, which DVC needs",
+            "Run `losh upgrade`; your values and comments stay",
+        )
+
+
+def import_released(params: Params) -> None:
+    """Write a model file beside a released checkpoint that `train.start_from` names.
+
+    Raises:
+        UserError: another model file is there.
+    """
+    source, out = params.train.start.source, params.train.start.file
+    if source is None or out is None or source == out:
+        return
+    from losh.bases.released.convert import (  # slow, and seldom needed
+        import_checkpoint,
+        is_made_of,
+        refresh_import,
+    )
+
+    if out.exists() and not is_made_of(source, out):
+        raise UserError(
+            f"{out} exists, but is not made of {source} as it is now",
+            "Name it in train.start_from, or remove it",
+        )
+    if not out.exists():
+        print(f"{source}: {import_checkpoint(source, out)}")
+        print(f"wrote {out}. Other sizes: `losh import-checkpoint`")
+    elif refresh_import(source, out):
+        print(f"wrote {out} again: the code that converts {source} has changed")
+
+
+def refuse_links(data: Path) -> None:
+    """Refuse an output folder that is a link out of the repository, which DVC does not accept.
+
+    DVC would fail only after a stage has done its work. data/sources may be a link.
+
+    Raises:
+        UserError: names the link.
+    """
+    for folder in (data / name for name in ("", *OUTPUTS)):
+        outside = not folder.resolve().is_relative_to(data.parent.resolve())
+        if folder.is_symlink() and outside:
+            raise UserError(
+                f"{folder} is a symbolic link out of the repository, where DVC keeps no outputs",
+                f"Put the whole repository on that disk, or scratch/ and DVC's cache ({DISKS})",
+            )
+
+
+@dataclass(frozen=True)
+class NamedFile:
+    """A file or folder that a parameter names."""
+
+    key: str
+    """The parameter, such as `flow.checkpoint`."""
+    path: Path
+    """Its path."""
+    stages: tuple[str, ...]
+    """The stages that read it."""
+    advice: str
+    """What the parameter takes, for the error where the file is missing."""
+    is_model: bool = False
+    """Whether it is the folder of a model, where the key does not tell."""
+    is_masks: bool = False
+    """Whether it is a folder or zip of masks to score."""
+
+
+def named_files(params: Params) -> Iterator[NamedFile]:
+    """Return every file that `params` names, whether it exists or not.
+
+    Names that a library resolves (a hub's, ptlflow's, torchvision's) are not files, and `embedded`
+    is part of the code.
+    """
+    if params.short_text.overrides is not None:
+        yield NamedFile(
+            "short_text.overrides",
+            resolve_in_repo(Path(params.short_text.overrides)),
+            ("parse_text",),
+            "Give a CSV with the columns long,short, or null",
+        )
+    if is_flow_file(params.flow.checkpoint):
+        yield NamedFile(
+            "flow.checkpoint",
+            resolve_in_repo(Path(params.flow.checkpoint)),
+            ("compute_flow",),
+            "Give embedded, a ptlflow checkpoint's name or a file's path",
+        )
+    if params.model.backbone.is_frozen:
+        for frozen in frozen_weights(params.model):
+            if frozen.is_folder and frozen.key != "model.text_encoder":
+                advice = "Give a hub name@commit, or the folder of a model"
+                yield NamedFile(frozen.key, frozen.folder, ("train", "evaluate"), advice, True)
+    elif params.model.backbone.checkpoint not in (None, "embedded", "torchvision", "timm"):
+        yield NamedFile(
+            "model.backbone.checkpoint",
+            resolve_in_repo(Path(params.model.backbone.checkpoint)),
+            ("train",),
+            "Give embedded, torchvision, a file's path or null",
+        )
+    name = params.model.text_encoder
+    encoder = resolve_in_repo(Path(name))
+    if name != "embedded" and (encoder.is_dir() or (is_path(name) and params.train.epochs > 0)):
+        yield NamedFile(
+            "model.text_encoder",
+            encoder,
+            ("train", "evaluate"),  # an earlier release's model file reads its tokenizer there
+            "Give embedded, the folder of a Hugging Face encoder, or a name such as roberta-base",
+        )
+    for model in zero_shot_models(params):
+        if not model.is_on_hub:
+            advice = "Give a hub name, or the folder of a model"
+            yield NamedFile(model.key, resolve_in_repo(Path(model.name)), (model.stage,), advice)
+    chooser = trained_chooser(params) or "embedded"
+    if chooser != "embedded" and not chooser.startswith(PREFIX):
+        advice = "Give embedded, rules, or a copy of a model file of the recipe losh_objects"
+        path = resolve_in_repo(Path(chooser))
+        yield NamedFile("zero_shot.chooser", path, ("find_candidates",), advice)
+    if params.evaluate.chooser is not None:
+        yield NamedFile(
+            "evaluate.chooser",
+            resolve_in_repo(Path(params.evaluate.chooser)),
+            ("evaluate",),
+            "Give a copy of data/model/model.safetensors of a training, or null",
+        )
+    if source := params.train.start.source:
+        yield NamedFile(
+            "train.start_from",
+            source,
+            ("evaluate",) if params.train.start.masks else ("train",),
+            "Give a released checkpoint, a copy of data/model/model.safetensors, a folder or zip "
+            "of masks, or null",
+            is_masks=bool(params.train.start.masks),
+        )
+
+
+def require(named: NamedFile, replaced: Path) -> None:
+    """Refuse a missing file, and one in the folder that the stage train replaces.
+
+    Raises:
+        UserError: names the parameter, the path and what the parameter takes.
+    """
+    if _lies_in(named.path, replaced):
+        raise UserError(
+            f"params.yaml: {named.key} names {named.path}, which DVC deletes before it trains",
+            "Copy it to another folder, such as checkpoints/",
+        )
+    if named.is_masks and named.path.is_dir():
+        return
+    folder = named.is_model or named.key.startswith(("model.text_encoder", "zero_shot."))
+    folder &= named.key != "zero_shot.chooser"
+    if not (named.path.is_dir() if folder else named.path.is_file()):
+        kind = "folder" if folder else "file"
+        advice = "`dvc pull` fetches it" if Path(f"{named.path}.dvc").is_file() else named.advice
+        raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", advice)
+    if folder and not (named.path / "config.json").is_file():
+        raise UserError(f"params.yaml: {named.key}: {named.path} has no config.json", named.advice)

@@ -1,0 +1,137 @@
+"""`losh report`: the report's page again, compared with a commit or an experiment."""
+
+from collections.abc import Sequence
+from contextlib import nullcontext, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from losh.core.dotted import flat
+from losh.core.media.stores import FrameStore
+from losh.core.params import load_params
+from losh.core.runtime.files import read_json
+from losh.core.runtime.git import git
+from losh.errors import UserError, reason
+from losh.evaluate.bootstrap import paired_intervals
+from losh.evaluate.mask_files import MASKS_ZIP, MaskFiles
+from losh.evaluate.report.dataset import Case
+from losh.evaluate.report.earlier import ComparedRun
+from losh.evaluate.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
+from losh.evaluate.report.provenance import Provenance
+from losh.evaluate.report.scores import Intervals
+from losh.evaluate.side_by_side import SideBySide
+from losh.experiments.runs import cached_output, references, sample_table
+
+
+def write_comparison(name: str, out: Path, show: Sequence[str] = ()) -> None:
+    """Write the page of what was evaluated here, compared with `name`.
+
+    Where the scores of single samples of both are at hand, differences are paired over clips.
+    Where both have written their masks, some samples are shown side by side.
+
+    Args:
+        name: of a commit, branch, tag or DVC experiment.
+        out: the page, .html; not the stage's own.
+        show: those samples (`SideBySide.named`); by default the ones that differ most.
+
+    Raises:
+        UserError: `out` cannot be written, nothing is called `name`, one side has no scores, or
+            a sample of `show` cannot be shown.
+    """
+    _check_out(out)
+    chosen, params = find_run(name), load_params()
+    paired = {dataset: paired_with(chosen, dataset) for dataset in evaluated_datasets(params)}
+    cases = _side_by_side(chosen, list(paired), show)
+    try:
+        write_report(params, out, chosen=chosen, paired=paired, side_by_side=cases)
+    except OSError as error:
+        raise UserError(
+            f"{out} cannot be written ({reason(error)})", "Name another file for -o"
+        ) from None
+
+
+def find_run(name: str) -> ComparedRun:
+    """Find the commit or experiment with that name. As in DVC, git's names come first.
+
+    Raises:
+        UserError: nothing has that name, or there is no git repository.
+    """
+    root = Path()
+    if git(root, "rev-parse", "--git-dir") is None:
+        raise UserError(
+            f"{root.absolute()} is not in a git repository, or git is missing",
+            "Scores to compare with come from git: work in a clone",
+        )
+    # No name begins with a dash: git would take it for an option.
+    if name and not name.startswith("-"):
+        commit = git(root, "rev-parse", "--verify", "--quiet", f"{name}^{{commit}}")
+        if commit:
+            return ComparedRun(name, commit.strip())
+        for experiment in references(root):  # the newest first: each commit may have one
+            if experiment.name == name:
+                short = git(root, "rev-parse", "--short", experiment.start)
+                return ComparedRun(name, experiment.commit, (short or experiment.start[:7]).strip())
+    raise UserError(f"no commit, branch, tag or experiment is called {name!r}", LISTS)
+
+
+def paired_with(chosen: ComparedRun, dataset: str) -> Intervals:
+    """Return the interval of each score's difference to `chosen`, paired over the same clips.
+
+    Empty where one side's table of samples is missing (neither in git nor in DVC's cache), or where
+    the tables hold other samples.
+    """
+    ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
+    if ours is None or theirs is None:
+        return {}
+    scores = read_json(HERE.scores_of(dataset), f"dvc repro evaluate@{dataset}")
+    return paired_intervals(ours, theirs, flat(scores))
+
+
+def _side_by_side(
+    chosen: ComparedRun, datasets: list[str], show: Sequence[str]
+) -> dict[str, list[Case]]:
+    """Draw samples of each dataset for which both runs have written masks."""
+    cases, unknown, example = {}, list(show), ""
+    provenances = Provenance(), Provenance(chosen.commit)
+    for dataset in datasets:
+        path = HERE.data / "evaluate" / dataset / MASKS_ZIP
+        if not path.is_file() or any(one.outdated(dataset) for one in provenances):
+            continue
+        ours, theirs = sample_table(dataset, "workspace"), sample_table(dataset, chosen.commit)
+        masks, frames = cached_output(path, chosen.commit), HERE.data / "frames" / dataset
+        if ours is None or theirs is None or masks is None or not (show or frames.is_dir()):
+            continue
+        both = SideBySide(FrameStore(frames), ours, theirs)
+        named = {name: both.named(name) for name in show}
+        unknown = [name for name in unknown if not named[name]]
+        example = both.name_of(both.middle_of(both.rows[0])) if both.rows else example
+        shown = [one for found in named.values() for one in found] if show else both.extremes()
+        with TemporaryDirectory() as folder:
+            (other := Path(folder, MASKS_ZIP)).write_bytes(masks)
+            runs = {"this run": MaskFiles(path), chosen.name: MaskFiles(other)}
+            # Masks of other data may have other sizes; the page says that the data differ.
+            with nullcontext() if show else suppress(UserError):
+                cases[dataset] = [both.draw(one, runs) for one in shown]
+    if unknown and not example:
+        raise UserError(
+            f"--show needs masks of the same samples, from this run and from {chosen.name}",
+            "Run both with evaluate.write_masks: true; that trains nothing again",
+        )
+    if unknown:
+        raise UserError(
+            f"--show: the two runs have no scored sample {unknown[0]}",
+            f"Give VIDEO, VIDEO/EXPRESSION or VIDEO/EXPRESSION/FRAME, such as {example}",
+        )
+    return cases
+
+
+def _check_out(out: Path) -> None:
+    if out.suffix.lower() != ".html":
+        raise UserError(f"{out} is not an .html file", "Name the file of -o something.html")
+    if out.is_dir():
+        raise UserError(f"{out} is a directory", "Name a file for -o")
+    same_file = (out.parent.resolve(), out.name) == (PAGE.parent.resolve(), PAGE.name)
+    if same_file or (out.exists() and PAGE.exists() and out.samefile(PAGE)):
+        raise UserError(
+            f"{out} is the output of the stage `report`, which DVC keeps",
+            "Name another file for -o",
+        )
