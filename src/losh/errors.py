@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import sys
+import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -27,6 +28,16 @@ _LOST_WORKER = re.compile(r"DataLoader worker \(pid.*(killed by signal|exited un
 AFTER_A_KILL = (
     "The same command resumes. If the machine ran out of memory, lower LOSH_WORKERS or "
     "LOSH_PROCESSES"
+)
+_TIMED_OUT = re.compile(r"Timed out waiting \d+ms for (send|recv)|collective operation timeout")
+"""How Gloo and NCCL say that a process did not join an exchange."""
+AFTER_A_STALL = (
+    "The same command resumes. On GPUs, try NCCL_P2P_DISABLE=1; if a step can take so long, raise "
+    "LOSH_STALL_LIMIT (docs/cluster.md#when-a-training-stalls)"
+)
+OPENCV_ADVICE = (
+    "Install libgl1 and libglib2.0-0 of your system, or `pip install opencv-python-headless` in "
+    "place of opencv-python"
 )
 LESS_MEMORY = "Lower the frames' size, --chunk (evaluate.chunk), the batch size or LOSH_WORKERS"
 NO_ROOM = {errno.ENOSPC: "no space left on device", errno.EDQUOT: "quota exceeded"}
@@ -87,12 +98,33 @@ def memory_message(error: BaseException) -> str:
 
 
 def failure_line(error: BaseException) -> str | None:
-    """Describe a user's mistake, a lack of memory or a killed loader worker; None for a bug."""
+    """Describe a user's mistake, a fault of the machine or a lost process; None for a bug."""
     if isinstance(error, UserError):
         return str(error)
     if _LOST_WORKER.match(str(error)):
         return f"a process that loads clips was lost ({first_line(error).strip()}). {AFTER_A_KILL}"
-    return memory_message(error) if is_out_of_memory(error) else None
+    if _TIMED_OUT.search(str(error)):
+        return f"the processes have waited too long for each other. {AFTER_A_STALL}"
+    if is_out_of_memory(error):
+        return memory_message(error)
+    if isinstance(error, ImportError):
+        frames = traceback.walk_tb(error.__traceback__)
+        if "cv2" in (error.name, *(frame.f_globals.get("__name__") for frame, _ in frames)):
+            return f"OpenCV cannot be imported ({first_line(error)}). {OPENCV_ADVICE}"
+    return None
+
+
+def explain_uncaught_errors() -> None:
+    """Show an error's `failure_line` also outside of `one_line_errors`, as during imports."""
+    usual = sys.excepthook
+
+    def show(kind: type[BaseException], error: BaseException, at: Any) -> None:
+        if line := failure_line(error):
+            print(f"error: {line}", file=sys.stderr)
+        else:
+            usual(kind, error, at)
+
+    sys.excepthook = show
 
 
 def full_disk_error(error: BaseException | None) -> OSError | None:

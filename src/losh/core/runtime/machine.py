@@ -7,15 +7,18 @@ from __future__ import annotations
 
 import ctypes
 import functools
+import math
 import multiprocessing
 import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from losh.core.runtime.cgroups import core_quota, memory_quota
 from losh.core.runtime.gpus import driver_problem, kernel_problem, nvidia_driver
-from losh.errors import UserError
+from losh.errors import OPENCV_ADVICE, UserError
 
 if TYPE_CHECKING:
     import torch
@@ -24,19 +27,37 @@ if TYPE_CHECKING:
 KEEP_MEMORY = {-4: 0, -1: 2**31 - 1, -2: 64 * 2**20}
 # M_MMAP_MAX and M_MMAP_THRESHOLD: blocks of 32 MB and more are mapped one by one.
 _RETURN_MEMORY = {-4: 65536, -3: 32 * 2**20}
+_DEFAULT_THREADS = "LOSH_DEFAULT_THREADS"
+"""Tells a child process that OMP_NUM_THREADS is our choice, and not the user's."""
 
 
 def core_count() -> int:
-    """Count the cores that this process may use."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    """Count the cores that this process may use, by its affinity and its container's quota."""
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    return math.ceil(min(cores or 1, core_quota()))
+
+
+def memory_size() -> int:
+    """Return the bytes of the machine's memory, or the container's or job's limit; without swap."""
+    return int(min(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), memory_quota()))
+
+
+def limit_threads(count: int) -> None:
+    """Set the threads of torch, which reads them on import, unless the user has set them."""
+    if os.environ.get("OMP_NUM_THREADS") in (None, os.environ.get(_DEFAULT_THREADS)):
+        os.environ["OMP_NUM_THREADS"] = os.environ[_DEFAULT_THREADS] = str(max(1, count))
 
 
 def cpu_has_bfloat16() -> bool:
     """Return True if the CPU computes bfloat16 natively; emulated, it is slower than float32."""
     import torch
 
-    capabilities = torch.cpu.get_capabilities()
-    native = any(capabilities.get(name) for name in ("avx512_bf16", "amx_bf16", "bf16"))
+    names = ("avx512_bf16", "amx_bf16", "bf16")
+    if hasattr(torch.cpu, "get_capabilities"):
+        native = any(map(torch.cpu.get_capabilities().get, names))
+    else:  # earlier versions of torch; Linux has the same names
+        flags = Path("/proc/cpuinfo")
+        native = flags.is_file() and not {*flags.read_text().split()}.isdisjoint(names)
     return native and torch.backends.mkldnn.is_available()  # oneDNN has the kernels
 
 
@@ -46,11 +67,7 @@ def opencv_problem() -> str | None:
     done = subprocess.run(command, capture_output=True, text=True)
     if not done.returncode:
         return None
-    return (
-        f"cannot be imported ({done.stderr.strip().splitlines()[-1]}). Install libgl1 "
-        "and libglib2.0-0 of your system, or "
-        "`pip install opencv-python-headless` in place of opencv-python"
-    )
+    return f"cannot be imported ({done.stderr.strip().splitlines()[-1]}). {OPENCV_ADVICE}"
 
 
 def worker_count(items: int) -> int:
@@ -157,7 +174,7 @@ def check_numbers() -> None:
     for name in ("LOSH_PROCESSES", "LOSH_CLIPS_PER_DEVICE"):
         whole_number(name)
     whole_number("LOSH_WORKERS", least=0)
-    for name in ("LOSH_SAVE_EVERY", "LOSH_CLUSTER_WAIT"):
+    for name in ("LOSH_SAVE_EVERY", "LOSH_CLUSTER_WAIT", "LOSH_STALL_LIMIT"):
         seconds(name, 0.0)
 
 

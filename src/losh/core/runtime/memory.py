@@ -1,30 +1,22 @@
 """Refuse frames that cannot fit into memory, before the system ends the process without a word."""
 
 import resource
-from contextlib import suppress
-from pathlib import Path
 
 import psutil
 
+from losh.core.runtime.machine import memory_size
 from losh.errors import UserError
 
 LIBRARIES = 700e6
 """Bytes of PyTorch, the tagger and the smallest model."""
 WORKING = 10
 """Bytes per pixel, at least, for the decoder and for one frame's probabilities."""
-CGROUPS = Path("/sys/fs/cgroup")
 
 
 def memory_limit() -> int:
     """Return the bytes that this process may use: the machine's, `ulimit`'s or its container's."""
-    swap = psutil.swap_memory().total
-    limits = [psutil.virtual_memory().total + swap]
+    limits = [memory_size() + psutil.swap_memory().total]
     limits += [resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA)]
-    with suppress(OSError):  # not Linux
-        group = Path(Path("/proc/self/cgroup").read_text().rpartition("::/")[2].strip())
-        for folder in (group, *group.parents):  # Slurm limits the job, above its steps
-            with suppress(OSError, ValueError):  # "max"
-                limits.append(int((CGROUPS / folder / "memory.max").read_text()) + swap)
     return min(limit for limit in limits if limit > 0)
 
 

@@ -29,6 +29,8 @@ from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.machine import (
     core_count,
     keep_freed_memory,
+    limit_threads,
+    memory_size,
     pick_device,
     seconds,
     whole_number,
@@ -116,8 +118,7 @@ def _on_machine(items: int, needs: WorkerRequirements) -> Iterator[Callable[...,
     gpus = _visible_gpus() if needs.gpu else []
     limit = items // needs.min_items
     if needs.memory:
-        memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 1e9
-        limit = min(limit, int(memory / needs.memory))
+        limit = min(limit, int(memory_size() / 1e9 / needs.memory))
     if gpus:  # only the user knows whether several processes fit into a GPU's memory
         asked = whole_number("LOSH_WORKERS", least=0) is not None
         limit = max(len(gpus), limit) if asked else len(gpus)
@@ -160,7 +161,7 @@ def _begin_worker(free_gpus: Any, threads: int) -> None:
     threading.Thread(target=_end_with_parent, daemon=True).start()
     keep_freed_memory()
     cv2.setNumThreads(1)
-    os.environ.setdefault("OMP_NUM_THREADS", str(threads))  # torch reads it on import
+    limit_threads(threads)
     if free_gpus is not None:
         os.environ["CUDA_VISIBLE_DEVICES"] = free_gpus.get()
 
