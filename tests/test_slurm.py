@@ -107,3 +107,21 @@ def test_workers_join_the_scheduler_that_is_named(slurm: dict[str, str]):
     assert of_cores.endswith(" THREADS=1")
     assert " --nworkers 1 --resources GPU=1 " in of_a_gpu and of_a_gpu.endswith(" THREADS=4")
     assert start(slurm, "workers").wait(60) != 0
+
+
+@pytest.mark.parametrize("file", ["stage", "workers"])
+@pytest.mark.parametrize(
+    ("active", "is_switched"),
+    [
+        ({}, True),
+        ({"CONDA_DEFAULT_ENV": "base"}, True),
+        ({"CONDA_DEFAULT_ENV": "cu126"}, False),
+        ({"VIRTUAL_ENV": "/elsewhere"}, False),
+    ],
+)
+def test_a_job_keeps_the_submitters_environment(slurm, tmp_path, file, active, is_switched):
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    (tmp_path / ".venv/bin/activate").write_text("touch switched")
+    more = {"PATH": f"{tmp_path / 'bin'}:/usr/bin:/bin", "LOSH_CLUSTER": "tls://head:8786"}
+    assert start(slurm, file, "train", STEP="true", **more, **active).wait(60) == 0
+    assert (tmp_path / "switched").exists() == is_switched

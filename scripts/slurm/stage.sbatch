@@ -19,7 +19,10 @@
 
 set -u
 cd "${SLURM_SUBMIT_DIR:?submit it with sbatch, from the repository}"
-[ -f .venv/bin/activate ] && source .venv/bin/activate
+# A job keeps the environment that was active when it was submitted.
+if [ -z "${VIRTUAL_ENV:-}" ] && [ "${CONDA_DEFAULT_ENV:-base}" = base ] && ! command -v losh >/dev/null; then
+    [ -f .venv/bin/activate ] && source .venv/bin/activate
+fi
 stage=${1:?name a stage: train, or evaluate NAME}
 
 per_node=${LOSH_PROCESSES_PER_NODE:-gpu} threads=4

@@ -18,7 +18,10 @@
 
 set -u
 cd "${SLURM_SUBMIT_DIR:?submit it with sbatch, from the repository}"
-[ -f .venv/bin/activate ] && source .venv/bin/activate
+# A job keeps the environment that was active when it was submitted.
+if [ -z "${VIRTUAL_ENV:-}" ] && [ "${CONDA_DEFAULT_ENV:-base}" = base ] && ! command -v losh >/dev/null; then
+    [ -f .venv/bin/activate ] && source .venv/bin/activate
+fi
 export DASK_CONFIG=${DASK_CONFIG:-$PWD/tmp/cluster/dask.yaml}
 export PYTHONPATH=$PWD/src${PYTHONPATH:+:$PYTHONPATH} OMP_NUM_THREADS=1
 # A worker for each core; one with all the cores where the job has a GPU, for that GPU's videos.

@@ -16,7 +16,7 @@ from typing import Annotated, Any, Literal, NoReturn
 
 import typer
 
-from losh.commands import repeat_options, require_repository
+from losh.commands import repeat_options, require_repository, warn_of_other_code
 from losh.commands.ablation_app import app as ablation
 from losh.commands.grouped_help import GroupedHelp, show_all
 from losh.core.runtime.layout import DEFAULT_MODEL
@@ -83,6 +83,8 @@ def main(arguments: list[str] | None = None) -> None:
     if isinstance(sys.stdout, io.TextIOWrapper):  # the locale may lack a letter of a name
         sys.stdout.reconfigure(errors="backslashreplace")
     try:
+        if arguments is None:  # a program that calls this has chosen its package
+            warn_of_other_code()
         given = sys.argv[1:] if arguments is None else arguments
         status = app(repeat_options(given or ["--help"]), prog_name="losh", standalone_mode=False)
         sys.stdout.flush()

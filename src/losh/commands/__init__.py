@@ -3,8 +3,11 @@
 It may import any folder; only `cli.py` imports it.
 """
 
+import filecmp
+import sys
 from pathlib import Path
 
+from losh.core.runtime.layout import PACKAGE, ROOT, SHIPPED, SOURCE
 from losh.errors import UserError
 
 
@@ -24,6 +27,22 @@ def require_repository(command: str) -> None:
             f"{Path().absolute()} is not a clone of the repository (no dvc.yaml and params.yaml)",
             f"cd into yours or into a project of `losh init FOLDER`, then `{command}`",
         )
+
+
+def warn_of_other_code() -> None:
+    """Warn in a clone whose src/ is not the code that runs: its stages would run another."""
+    clone = next((one for one in (Path.cwd(), *Path.cwd().parents) if is_repository(one)), None)
+    own = clone / SOURCE if clone else PACKAGE
+    if not own.is_dir() or own.samefile(PACKAGE):
+        return
+    modules = [str(file.relative_to(own)) for file in own.rglob("*.py")]
+    if ROOT == SHIPPED and filecmp.cmpfiles(own, PACKAGE, modules)[0] == modules:
+        return  # `pip install .` of this very code
+    print(
+        f"warning: this command runs the code in {PACKAGE}, and not this clone's. Run `make "
+        "install` and `source .venv/bin/activate` here, or `pip install -e .`",
+        file=sys.stderr,
+    )
 
 
 def repeat_options(arguments: list[str]) -> list[str]:

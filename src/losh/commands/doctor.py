@@ -4,6 +4,7 @@ import os
 import platform
 import re
 import shutil
+import sys
 from importlib.metadata import PackageNotFoundError, requires, version
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from losh.core.runtime.machine import (
     check_device,
     check_numbers,
     core_count,
+    memory_size,
     opencv_problem,
     pick_device,
 )
@@ -27,6 +29,7 @@ from losh.errors import UserError
 SHOWN = ("torch", "torchvision", "transformers", "ptlflow", "spacy", "av", "dvc")
 CONFLICT = "\n<<<<<<< "
 RWLOCK = ".dvc/tmp/rwlock"
+_SITE_CACHE = Path("/var/tmp/dvc")
 NAME = re.compile(r"[\w.-]+")
 
 
@@ -83,12 +86,11 @@ def print_gpu_check() -> None:
 
 
 def _machine(missing: list[str]) -> list[tuple[str, str]]:
-    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     return [
         ("losh", f"{__version__}, Python {platform.python_version()}, {platform.platform()}"),
         ("packages", ", ".join(f"{name} {_version(name)}" for name in SHOWN)),
         ("missing", ", ".join(missing)) if missing else ("device", _device()),
-        ("memory", f"{memory / 2**30:.0f} GiB, {core_count()} cores"),
+        ("memory", f"{memory_size() / 2**30:.0f} GiB, {core_count()} cores"),
     ]
 
 
@@ -100,10 +102,16 @@ def _print_rows(rows: list[tuple[str, str]]) -> None:
 
 def next_command(here: Path, missing: list[str]) -> str:
     """Return what to type next."""
-    is_clone = (here / "requirements.lock").is_file()
+    # `make` would install a second environment beside one of the user's own.
+    is_of_make = (
+        Path(sys.prefix, ".installed").exists() or Path(sys.prefix) == here.resolve() / ".venv"
+    )
+    uses_make = (here / "requirements.lock").is_file() and is_of_make
     if missing:
-        install = "make install" if is_clone else f"pip install {' '.join(missing)}"
+        install = "make install" if uses_make else f"pip install {' '.join(missing)}"
         return f"{install} (packages are missing)"
+    if is_repository(here) and (cure := _for_the_site_cache(here)):
+        return cure
     if CONFLICT in _text(here / "dvc.lock"):
         return "git checkout --theirs dvc.lock, then dvc repro (it holds marks of a merge conflict)"
     if (here / RWLOCK).is_file() and not (here / RWLOCK).stat().st_size:
@@ -118,9 +126,20 @@ def next_command(here: Path, missing: list[str]) -> str:
             '"SENTENCE" -o overlay.mp4 --model FILE'
         )
     if _dataset_names(here) in ([], ["moving_shapes"]):
-        run = "make run" if is_clone else "dvc repro"
+        run = "make run" if uses_make else "dvc repro"
         return f"{run} (generates the data, trains, evaluates)"
     return "dvc repro (runs params.yaml as it stands; says which files a dataset needs)"
+
+
+def _for_the_site_cache(here: Path) -> str:
+    """Return what lets DVC start where /var/tmp is read-only; "" if it can start."""
+    configured = (_text(here / ".dvc" / name) for name in ("config", "config.local"))
+    if "DVC_SITE_CACHE_DIR" in os.environ or "site_cache_dir" in "".join(configured):
+        return ""
+    folder = next(one for one in (_SITE_CACHE, *_SITE_CACHE.parents) if one.exists())
+    if sys.platform != "linux" or os.access(folder, os.W_OK):
+        return ""
+    return f"export DVC_SITE_CACHE_DIR=~/.cache/dvc (DVC cannot write into {folder})"
 
 
 def _for_a_first_commit(here: Path) -> str:

@@ -60,6 +60,8 @@ def _remedy(error: BaseException) -> str:
 
     if re.search("no space left|quota exceeded|read-only file|permission denied", str(error), re.I):
         return f"Make room in {constants.HF_HUB_CACHE}, or set HF_HOME to a writable folder"
+    if "socksio" in str(error):
+        return "Your proxy is a SOCKS one: run `pip install socksio`"
     if constants.HF_HUB_OFFLINE:
         return "Unset HF_HUB_OFFLINE to use the network, or name a folder or file that you have"
     if any("xet" in frame.f_code.co_name for frame, _ in traceback.walk_tb(error.__traceback__)):
