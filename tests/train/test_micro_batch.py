@@ -7,17 +7,19 @@ from functools import partial
 
 import numpy as np
 import pytest
+import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.launched_training import finished, start_training, stopped_at
 from fixtures.pretend_gpu import pretend_gpu
 from fixtures.tiny_training import tiny_params
 
 from losh.core.media.resizing import InputSize
-from losh.core.runtime.distributed import launch
+from losh.core.runtime.distributed import Processes, launch
 from losh.data.clips.augmentation import AugmentedClips, draw_transform
 from losh.data.clips.samples import group_samples
 from losh.inference.predictor import Predictor
 from losh.train import micro_batch, training
+from losh.train.clip_training import ClipTraining
 from losh.train.inputs import load_train_samples
 from losh.train.trainer import Trainer
 
@@ -245,3 +247,29 @@ def test_validation_halves_its_batch_and_loses_no_sample(tiny_data, tmp_path, mo
     assert "predicted in batches of 1" in capsys.readouterr().out
     with pytest.raises(RuntimeError, match="out of memory"):
         validated(0)
+
+
+@pytest.mark.parametrize(
+    ("record", "resumes", "asked", "wanted"),
+    [
+        ({}, False, None, 4),
+        ({}, True, 4, 4),
+        ({}, True, None, 1),
+        ({"device": "Tesla V100"}, True, None, 4),
+        ({"limit": {"micro_batch": 2, "checkpointing": False}}, False, 4, 2),
+        ({"limit": {"micro_batch": 2, "checkpointing": False}, "device": "T4"}, False, 4, 4),
+    ],
+)
+def test_an_earlier_start_limits_the_micro_batch_only_with_a_reason(
+    record, resumes, asked, wanted, tiny_data, tmp_path, monkeypatch, capsys
+):
+    params, alone = tiny_params(train__micro_batch=asked), Processes(0, 1, torch.device("cpu"))
+    task, file = ClipTraining(params, tiny_data), tmp_path / "micro_batch.json"
+    file.write_text(json.dumps({"micro_batch": 1, "checkpointing": True, "device": "cpu"} | record))
+    monkeypatch.setattr(micro_batch.MicroBatching, "_fits", lambda *_: True)
+    clips = task.prepare_items(tmp_path, alone)
+    batching = micro_batch.MicroBatching(task, clips, 4, params.train, alone, file, resumes)
+    batching.choose(print)
+    assert batching.chosen == {"micro_batch": wanted, "checkpointing": wanted == 1}
+    said = capsys.readouterr().out
+    assert (str(file) in said) == (wanted < 4) and "did not fit" not in said

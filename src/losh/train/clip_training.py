@@ -1,5 +1,6 @@
 """The training of bases that read frames: samples, model, clips, validation, model file."""
 
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import asdict
 from pathlib import Path
@@ -9,7 +10,7 @@ from losh.bases.task import HeldOut, TrainingTask
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
-from losh.core.runtime.distributed import Processes
+from losh.core.runtime.distributed import Processes, stall_limit
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.pairs import PairedClips
@@ -120,7 +121,7 @@ def validate(
     A sample counts once per annotated frame that shows its instance.
     """
     stores = {name: FrameStore(root / "frames" / name) for name in {s.dataset for s in samples}}
-    overlap = Overlap()
+    overlap, began = Overlap(), time.monotonic()
     share = slice(processes.rank, None, processes.world)
     for batch, predictions in predictor.windows(samples, root, best_only=True, share=share):
         padded = size_of(batch.clips.frames.shape[-2:])
@@ -134,8 +135,10 @@ def validate(
                 mask = predictor.masks(prediction, k, sizes, store.index["protocol"])[0]
                 overlap.add(f"{sample.dataset}/{sample.sample_id}/{k}", mask, truth)
     total = Overlap()
-    for part in processes.gather(overlap):
-        total.merge(part)
+    # The shares are equal, so the others get as long again as this one took.
+    with processes.stalled_after(stall_limit() + time.monotonic() - began, "the validation"):
+        for part in processes.gather(overlap):
+            total.merge(part)
     return total.scores()
 
 

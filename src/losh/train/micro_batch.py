@@ -32,6 +32,7 @@ from losh.train.clip_task import ClipTask
 _VARIABLE = "LOSH_CLIPS_PER_DEVICE"
 _PEAK = 1.5
 """A CPU's peak memory over the activations that a clip keeps: temporaries and heap fragments."""
+_FIELDS = ("micro_batch", "checkpointing")
 _Size = tuple[int, int]
 
 
@@ -51,7 +52,8 @@ class MicroBatching:
 
     Args:
         share: the most clips of a step that one process gets.
-        record: a JSON file that keeps the choice. A resumed training takes none above it.
+        record: a JSON file that keeps the choice; see `_earlier_limit`.
+        resumes: whether the training has a saved state.
     """
 
     def __init__(
@@ -62,17 +64,38 @@ class MicroBatching:
         params: TrainParams,
         processes: Processes,
         record: Path,
+        resumes: bool = True,
     ) -> None:
         self.task, self.dataset, self.share = task, dataset, share
         self.params, self.processes, self.record = params, processes, record
         found = read_json(record, f"rm {record}") if processes.is_main and record.exists() else {}
-        self.chosen: dict[str, Any] = processes.gather(found)[0]
+        self._record: dict[str, Any] = processes.gather(found)[0]
+        self.chosen = {key: value for key, value in self._record.items() if key in _FIELDS}
         """The setting in use, as the record and metrics/train.json have it."""
-        before = _Setting(**self.chosen) if self.chosen else None
-        self._settings = _settings(share, params.checkpoint_blocks, before, params.micro_batch)
+        self._device = processes.gather(_device_name(processes.device))[0]
+        if self._record.get("device", self._device) != self._device:
+            self._record = {}
+        limit, self._why_limited = self._earlier_limit(resumes)
+        self._settings = _settings(share, params.checkpoint_blocks, limit, params.micro_batch)
+        self._fastest = _settings(share, params.checkpoint_blocks, None, params.micro_batch)[0]
         self._checkpointing = params.checkpoint_blocks
         self._kept: dict[bool, float] = {}
         self._room = _room_on_host(list(task.model.parameters()))
+
+    def _earlier_limit(self, resumes: bool) -> tuple[_Setting | None, str]:
+        """Return the fastest setting that earlier starts on this kind of device allow, and why.
+
+        What a start found to fit depends on other programs, and is tried anew. Only saved steps
+        keep it, for an exact resume, and only if `train.micro_batch` asks for no size.
+        """
+        if resumes and self._record and self.params.micro_batch is None:
+            return _Setting(**self.chosen), "its saved steps took this setting"
+        if limit := self._record.get("limit"):
+            return _Setting(**limit), "memory ran out in an earlier step"
+        return None, ""
+
+    def _write(self, setting: _Setting, **more: object) -> None:
+        write_json(self.record, self._record | asdict(setting) | {"device": self._device} | more)
 
     def choose(self, attempt: Callable[[list[LoadedClip]], None]) -> None:
         """Take the fastest setting that fits the devices of all processes; print and record it.
@@ -103,19 +126,26 @@ class MicroBatching:
         self._use(self._settings[0])
         self.chosen = asdict(self._settings[0])
         if self.processes.is_main:
-            write_json(self.record, self.chosen)
+            self._write(self._settings[0])
             print(
                 f"train: {self.share} clip(s) per process and step, in {self._settings[0]}; the "
                 f"largest clip has {largest}",
                 flush=True,
             )
-            self._note_if_not_as_asked()
+            is_limited = first == 0 and self._settings[0] != self._fastest
+            self._note_if_not_as_asked(is_limited)
+            if is_limited:
+                print(
+                    f"note: no faster setting was tried, because {self._why_limited}. To try "
+                    f"again, remove {self.record}",
+                    flush=True,
+                )
 
-    def _note_if_not_as_asked(self) -> None:
+    def _note_if_not_as_asked(self, is_limited: bool) -> None:
         asked, used = self.params.micro_batch, self._settings[0].micro_batch
         if asked in (None, used):
             return
-        why = "more did not fit into memory"
+        why = self._why_limited if is_limited else "more did not fit into memory"
         if whole_number(_VARIABLE):
             why = f"{_VARIABLE} is set"
         elif used == self.share:
@@ -134,7 +164,7 @@ class MicroBatching:
         """
         if len(self._settings) == 1:
             raise self._too_large(where)
-        write_json(self.record, asdict(self._settings[1]))
+        self._write(self._settings[1], limit=asdict(self._settings[1]))
         restart(
             self.processes,
             f"memory ran out {where}; the training resumes from its last save in "
@@ -210,6 +240,10 @@ def _settings(
         return [_Setting(sizes[0], False), *(_Setting(size, True) for size in sizes)]
     settings = [_Setting(size, checkpointing) for size in sizes]
     return settings if checkpointing else [*settings, _Setting(sizes[-1], True)]
+
+
+def _device_name(device: torch.device) -> str:
+    return torch.cuda.get_device_name(device) if device.type == "cuda" else device.type
 
 
 def _state_bytes(weights: list[torch.nn.Parameter]) -> int:

@@ -6,10 +6,9 @@ For clips, the forward pass with its losses is `TrainingStep.forward` in criteri
 
 import contextlib
 import math
-import signal
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -27,6 +26,7 @@ from losh.core.runtime.distributed import Processes, read_later
 from losh.core.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
 from losh.core.runtime.machine import seconds
 from losh.core.runtime.precision import flushed_denormals, pick_precision
+from losh.core.runtime.stopping import SIGNALS, StopRequest
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
@@ -47,27 +47,6 @@ INITIAL_SCALE = 2.0**16
 """Of the loss under fp16: PyTorch's default."""
 LEAST_SCALE = 2.0**-8
 """Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
-
-
-class StopRequest:
-    """Notes SIGTERM and Ctrl-C during a block, instead of ending the process."""
-
-    signal = 0
-    """The signal's number, 0 until there is one."""
-
-    @contextlib.contextmanager
-    def noted(self) -> Iterator[None]:
-        """Note signals during the block; restore the handlers afterwards."""
-
-        def note(number: int, _: object) -> None:
-            self.signal = number
-
-        before = {n: signal.signal(n, note) for n in (signal.SIGTERM, signal.SIGINT)}
-        try:
-            yield
-        finally:
-            for number, handler in before.items():
-                signal.signal(number, handler)
 
 
 @dataclass
@@ -161,12 +140,14 @@ class Trainer:
         self.scaled = self.dtype == torch.float16
         self.scaler = torch.amp.GradScaler(self.device.type, INITIAL_SCALE if self.scaled else 1.0)
         self.wrapped: nn.Module = task.step
+        state = load_state(state_path) if processes.main_sees(state_path) else None
         self.micro_batching = None
         if isinstance(task, ClipTask) and isinstance(dataset, AugmentedClips):
             share = math.ceil(batches.batch_size / processes.world)
             record = state_path.with_name(MICRO_BATCH)
-            self.micro_batching = MicroBatching(task, dataset, share, params, processes, record)
-        state = load_state(state_path) if processes.main_sees(state_path) else None
+            self.micro_batching = MicroBatching(
+                task, dataset, share, params, processes, record, resumes=state is not None
+            )
         self.progress = TrainingState(**state["progress"]) if state else TrainingState()
         self._unreached: list[str] = []
         if self.progress.epoch < params.epochs:
@@ -344,24 +325,44 @@ class Trainer:
             with atomic_write(self.state_path) as file:
                 torch.save(state, file)
         self._saved = time.monotonic()
-        self.processes.wait()
+        self.processes.sum(torch.zeros(1))  # waits for the others, up to the stall limit
 
     def _save_if_due(self) -> None:
-        # All processes must stop at the same step, or some would wait for ever.
-        due = time.monotonic() - self._saved >= self._save_every
-        flags = torch.tensor([self.stop.signal, int(due)])
-        signals, due = self.processes.sum(flags).tolist()
-        if signals or due:
+        is_due = time.monotonic() - self._saved >= self._save_every
+        number, is_due = self._agree(is_due)
+        if number or is_due:
             self.save()
-        if signals:
-            number = self.stop.signal or signals
-            if self.processes.is_main:
-                tqdm.write(
-                    f"stopped by signal {number}; the state is saved in {self.state_path.parent}, "
-                    "and the same command resumes",
-                    file=sys.stderr,
-                )
-            raise SystemExit(128 + number)
+        self._end_after(number)
+
+    def finish_epoch(self) -> None:
+        """Save a checkpoint, and obey a signal that came since the last step.
+
+        Raises:
+            SystemExit: 128 + the signal's number.
+        """
+        self.save()
+        self._end_after(self._agree(False)[0])
+
+    def _agree(self, is_due: bool) -> tuple[int, bool]:
+        """Return a signal that any process has got, or 0, and whether any wants to save.
+
+        All must stop at the same step, or some would wait for ever.
+        """
+        flags = torch.tensor([*(self.stop.signal == one for one in SIGNALS), is_due]).long()
+        *counts, due = self.processes.sum(flags).tolist()
+        got = (int(one) for one, count in zip(SIGNALS, counts, strict=True) if count)
+        return next(got, 0), due > 0
+
+    def _end_after(self, number: int) -> None:
+        if not number:
+            return
+        if self.processes.is_main:
+            tqdm.write(
+                f"stopped by signal {number}; the state is saved in {self.state_path.parent}, "
+                "and the same command resumes",
+                file=sys.stderr,
+            )
+        raise SystemExit(128 + number)
 
     @flushed_denormals()
     def _step(self, loaded: list[Any]) -> tuple[list[str], Callable[[], list[float]], str]:

@@ -60,6 +60,7 @@ def train(
         return take_model(params, out, metrics) if is_main else {}
     folder, processes = RunFolder(params, root, scratch), start()
     try:
+        processes.try_exchange()
         with (
             folder.opened(processes),
             tf32_products(params.train.tf32),
@@ -120,7 +121,7 @@ def _run_training(
                     task.save(folder.best)
             if is_main and epoch in options.kept_epochs:
                 task.save(folder.epoch_file(epoch))
-            trainer.save()
+            trainer.finish_epoch()
         if not is_main:
             return {}
         if not folder.last.exists():

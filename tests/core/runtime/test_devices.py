@@ -8,14 +8,17 @@ import torch
 from losh.commands.doctor import version_line
 from losh.core.runtime import machine
 from losh.core.runtime.distributed import processes_wanted
-from losh.core.runtime.gpus import kernel_problem
+from losh.core.runtime.gpus import driver_problem, kernel_problem
 from losh.errors import UserError
 
 
 @pytest.fixture
 def equip(tmp_path, monkeypatch):
-    def equip(driver="580.65.06", gpus=(), built=("sm_75", "sm_86", "sm_90a"), cuda="13.2"):
-        (tmp_path / "nvidia-smi").write_text(f"#!/bin/sh\necho {driver}\n")
+    def equip(
+        driver="580.65.06", gpus=(), built=("sm_75", "sm_86", "sm_90a"), cuda="13.2", sm="8.6"
+    ):
+        answer = f'case "$1" in *compute_cap) echo {sm};; *) echo {driver};; esac'
+        (tmp_path / "nvidia-smi").write_text(f"#!/bin/sh\n{answer}\n")
         (tmp_path / "nvidia-smi").chmod(0o755)
         monkeypatch.setattr("torch.version.cuda", cuda)
         monkeypatch.setattr("torch.cuda.is_available", lambda: bool(gpus))
@@ -97,6 +100,24 @@ def test_mps_is_used_where_asked_by_one_process(equip, monkeypatch):
     ],
 )
 def test_which_cpus_compute_bfloat16(monkeypatch, flag, kernels, native):
-    monkeypatch.setattr("torch.cpu.get_capabilities", lambda: {"avx512_bf16": False, flag: True})
+    capabilities = {"avx512_bf16": False, flag: True}
+    monkeypatch.setattr("torch.cpu.get_capabilities", lambda: capabilities, raising=False)
     monkeypatch.setattr("torch.backends.mkldnn.is_available", lambda: kernels)
     assert machine.cpu_has_bfloat16() is native
+
+
+@pytest.mark.parametrize(
+    ("driver", "sm", "said", "unsaid"),
+    [
+        ("535.183.01", "7.0", "2.9.1", "580"),
+        ("535.183.01", "6.1", "cu126", "2.9.1"),
+        ("580.65.06", "6.1", "cu126", "nvidia-smi"),
+        ("470.82.01", "7.0", "driver 525", "580"),
+        ("470.82.01", "3.7", "No build", "Install"),
+        ("535.183.01", "8.0", "driver 580", "cu126"),
+        ("535.183.01", "unknown field", "driver 580", "cu126"),
+    ],
+)
+def test_the_advice_fits_the_gpu(equip, driver, sm, said, unsaid):
+    equip(driver, sm=sm)
+    assert said in driver_problem() and unsaid not in driver_problem()

@@ -77,3 +77,35 @@ def test_a_lost_process_ends_all_within_a_minute(which, code, line, tmp_path, mo
     assert process.returncode == code, said
     (only,) = [one for one in said.splitlines() if one.strip() and "Gloo" not in one]
     assert only.startswith(line)
+
+
+@pytest.mark.parametrize(
+    ("what", "advice"),
+    [
+        ("stalled sum", "NCCL_P2P_DISABLE=1"),
+        ("stalled first exchange", "NCCL_P2P_DISABLE=1"),
+        ("breakpoint", "LOSH_PROCESSES=1"),
+    ],
+)
+def test_a_stall_or_a_breakpoint_ends_all_with_advice(what, advice, monkeypatch):
+    monkeypatch.setenv("LOSH_STALL_LIMIT", "4")
+    process = launched(what)
+    output, messages = process.communicate(timeout=120)
+    (line,) = re.findall("^error:.*", messages, re.MULTILINE)
+    assert process.returncode == 1 and advice in line and "Traceback" not in messages
+    assert ("waited" in output) == (what == "stalled sum")
+
+
+def test_a_second_signal_kills_processes_that_do_not_obey():
+    process = launched("deaf")
+    pids: list[str] = []
+    while len(pids) < 2:
+        pids += re.findall(r"pid (\d+)", process.stdout.readline())
+    for _ in range(2):  # at once, as `timeout` sends them
+        process.send_signal(signal.SIGTERM)
+        time.sleep(0.1)
+    time.sleep(2.5)
+    assert process.poll() is None
+    process.send_signal(signal.SIGINT)
+    assert "last save" in process.communicate(timeout=20)[1] and process.returncode == 143
+    assert not any(Path(f"/proc/{pid}").exists() for pid in pids)

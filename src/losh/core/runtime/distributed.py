@@ -12,7 +12,9 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from bdb import BdbQuit
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from multiprocessing.connection import wait
@@ -25,18 +27,35 @@ import torch.distributed as dist
 import torch.multiprocessing as mp
 from tqdm import tqdm
 
-from losh.core.runtime.machine import core_count, keep_freed_memory, pick_device, whole_number
-from losh.core.runtime.stopping import Stopped, say_stopped
+from losh.core.runtime.machine import (
+    core_count,
+    keep_freed_memory,
+    limit_threads,
+    pick_device,
+    seconds,
+    whole_number,
+)
+from losh.core.runtime.stopping import KILLED, SIGNALS, Stopped, StopRequest, say_stopped
 from losh.core.runtime.timing import recorded
-from losh.errors import AFTER_A_KILL, UserError, failure_line, first_line
+from losh.errors import AFTER_A_KILL, AFTER_A_STALL, UserError, failure_line, first_line
 
 RENDEZVOUS = "LOSH_RENDEZVOUS"
 """Environment variable: the address where the processes of `launch` meet; torchrun has its own."""
 
 PATIENCE = timedelta(days=1)
-"""Processes wait so long for each other: one may have the longest videos of a dataset."""
+"""`gather` and `wait` wait so long: one process may have the longest videos of a dataset."""
+_STALL_LIMIT = 600.0
+"""Seconds that a step waits for the other processes, as NCCL's own default."""
+_FIRST_EXCHANGE = 120.0
+"""Seconds for the first sum of one number, in which NCCL connects the GPUs."""
 _GRACE = 30
 """Seconds in which a process may save its state after its launcher has died."""
+_AFTER_A_SIGNAL = 60
+"""Seconds in which the processes may finish a step and save their state."""
+_patient_group: Any = None
+"""The Gloo group of `PATIENCE`. The default group, of a step's sums, has `stall_limit`."""
+_to_launcher: Any = None
+"""The pipe through which a process of `launch` reports its error."""
 
 
 class Restart(UserError):
@@ -72,7 +91,7 @@ class Processes:
         if self.world == 1:
             return [value]
         gathered: list = [None] * self.world
-        dist.all_gather_object(gathered, value)
+        dist.all_gather_object(gathered, value, group=_patient_group)
         return gathered
 
     def main_sees(self, path: Path) -> bool:
@@ -85,7 +104,41 @@ class Processes:
     def wait(self) -> None:
         """Wait until all processes are here."""
         if self.world > 1:
-            dist.barrier()
+            dist.barrier(group=_patient_group)
+
+    @contextmanager
+    def stalled_after(self, limit: float, what: str) -> Iterator[None]:
+        """End this process with an error if others keep it in the block for `limit` seconds."""
+
+        def end() -> None:  # the main thread may be inside NCCL, where no exception reaches it
+            line = f"{what} stalled for {limit:.0f} s. {AFTER_A_STALL}"
+            if _to_launcher:
+                _to_launcher.send(line)
+            else:
+                os.write(2, f"\nerror: {line}\n".encode())
+            os._exit(1)
+
+        timer = threading.Timer(limit, end)
+        timer.daemon = True
+        if self.world > 1:
+            timer.start()
+        try:
+            yield
+        finally:
+            timer.cancel()
+
+    def try_exchange(self) -> None:
+        """Sum one number on the devices. GPUs that cannot reach each other hang in this."""
+        if self.world > 1:
+            self.wait()
+            limit = seconds("LOSH_STALL_LIMIT", 0) or _FIRST_EXCHANGE
+            with self.stalled_after(limit, "the first exchange between the devices"):
+                self.sum(torch.ones(1, device=self.device)).item()
+
+
+def stall_limit() -> float:
+    """Return the seconds after which a training's processes stop waiting for each other."""
+    return seconds("LOSH_STALL_LIMIT", 0) or _STALL_LIMIT
 
 
 def start() -> Processes:
@@ -94,6 +147,7 @@ def start() -> Processes:
     Raises:
         UserError: Gloo cannot connect them.
     """
+    global _patient_group
     rank, world, local = (
         int(os.environ.get(name, default))
         for name, default in (("RANK", 0), ("WORLD_SIZE", 1), ("LOCAL_RANK", 0))
@@ -103,11 +157,12 @@ def start() -> Processes:
         torch.cuda.set_device(device)
     if world > 1 and not dist.is_initialized():
         backend = "cpu:gloo,cuda:nccl" if device.type == "cuda" else "gloo"
-        address = os.environ.get(RENDEZVOUS)
+        address, limit = os.environ.get(RENDEZVOUS), timedelta(seconds=stall_limit())
         try:
             dist.init_process_group(
-                backend, timeout=PATIENCE, init_method=address, rank=rank, world_size=world
+                backend, timeout=limit, init_method=address, rank=rank, world_size=world
             )
+            _patient_group = dist.new_group(backend="gloo", timeout=PATIENCE)
         except RuntimeError as error:
             if "gloo" not in str(error).lower():
                 raise
@@ -124,9 +179,11 @@ def stop() -> None:
     """Leave the process group, if there is one."""
     # Call this in `finally`. After an error NCCL would wait for operations that the others never
     # join; without this call it drops them when the process ends.
+    global _patient_group
     failed = sys.exc_info()[0] is not None
     if dist.is_initialized() and not (failed and "nccl" in dist.get_backend()):
         dist.destroy_process_group()
+        _patient_group = None
 
 
 def restart(processes: Processes, why: str) -> NoReturn:
@@ -220,7 +277,7 @@ def launch(work: Callable[[], object], count: int) -> None:
     """Run `work` in `count` processes, or here if one is enough or torchrun is in charge.
 
     If one process fails, the others end too; after a `restart` all start again. SIGTERM and Ctrl-C
-    are passed on.
+    are passed on. A second one kills the processes, and so does a minute after the first.
 
     Args:
         work: a `functools.partial` of a module's function; each process calls `start` in it.
@@ -234,7 +291,7 @@ def launch(work: Callable[[], object], count: int) -> None:
         work()
         return
     loopback = "lo0" if sys.platform == "darwin" else "lo"
-    os.environ.setdefault("OMP_NUM_THREADS", str(max(1, core_count() // count)))
+    limit_threads(core_count() // count)
     os.environ.setdefault("GLOO_SOCKET_IFNAME", loopback)
     os.environ.setdefault("NCCL_SOCKET_IFNAME", loopback)
     os.environ["WORLD_SIZE"] = os.environ["LOCAL_WORLD_SIZE"] = str(count)
@@ -250,15 +307,15 @@ def launch(work: Callable[[], object], count: int) -> None:
 
 def _launch_once(work: Callable[[], object], count: int) -> bool:
     """Run the processes to their end; return False if one has asked for a `restart`."""
-    signals: list[int] = []
+    stop_request = StopRequest()
 
     def pass_on(number: int, _: object) -> None:
-        signals.append(number)
+        stop_request.note(number)
         for child in mp.active_children():
             if child.pid:
                 os.kill(child.pid, number)
 
-    before = {number: signal.signal(number, pass_on) for number in (signal.SIGTERM, signal.SIGINT)}
+    before = {number: signal.signal(number, pass_on) for number in SIGNALS}
     has_explained = mp.get_context("spawn").RawValue("b")
     with tempfile.TemporaryDirectory() as folder:
         # No queue, whose semaphores a killed launcher would leak; no file, for a disk may be full.
@@ -266,22 +323,27 @@ def _launch_once(work: Callable[[], object], count: int) -> bool:
         os.environ[RENDEZVOUS] = f"file://{folder}/rendezvous"
         try:
             group = mp.start_processes(_run, (work, errors, has_explained), count, join=False)
-            killed = _wait_for_end(group.processes)
+            killed = _wait_for_end(group.processes, stop_request)
             while not group.join():
                 pass
         except (mp.ProcessRaisedException, mp.ProcessExitedException) as error:
-            if _restart_mark().exists() and not signals:
+            if _restart_mark().exists() and not stop_request.signal:
                 return False
             if received.poll():
                 raise UserError(received.recv()) from None
-            if signals:
-                if signals[0] == signal.SIGINT and not has_explained.value:
+            if stop_request.signal:
+                if any(number == signal.SIGKILL for _, number in killed):
+                    print(f"\n{KILLED}", file=sys.stderr)
+                elif stop_request.signal == signal.SIGINT and not has_explained.value:
                     say_stopped()
-                raise SystemExit(128 + signals[0]) from None
+                raise SystemExit(128 + stop_request.signal) from None
             if killed:  # the others' errors only say that they lost it
                 rank, number = killed[0]
                 what = f"rank {rank} was killed by signal {number} ({signal.strsignal(number)})"
-                print(f"\nerror: {what}. {AFTER_A_KILL}", file=sys.stderr)
+                advice = AFTER_A_KILL
+                if number == signal.SIGABRT:  # by which NCCL ends a process that waited too long
+                    advice = f"If NCCL reports a timeout above, a GPU has stalled. {AFTER_A_STALL}"
+                print(f"\nerror: {what}. {advice}", file=sys.stderr)
                 raise SystemExit(128 + number) from None
             if isinstance(error, mp.ProcessRaisedException):
                 raise  # with the process's traceback
@@ -293,9 +355,14 @@ def _launch_once(work: Callable[[], object], count: int) -> bool:
     return True
 
 
-def _wait_for_end(ranks: list[BaseProcess]) -> list[tuple[int, int]]:
+def _wait_for_end(ranks: list[BaseProcess], stop_request: StopRequest) -> list[tuple[int, int]]:
     """Wait until all have ended or one has failed; return rank and signal of the killed ones."""
     while True:
+        if stop_request.is_repeated or stop_request.age > _AFTER_A_SIGNAL:
+            for one in ranks:
+                one.kill()
+            for one in ranks:
+                one.join(_GRACE)
         running = [one.sentinel for one in ranks if one.is_alive()]
         codes = [one.exitcode or 0 for one in ranks]
         if any(codes) or not running:
@@ -323,6 +390,8 @@ def _end_with_launcher(rank: int) -> None:
 
 def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any) -> None:
     """Run `work` as process `rank` of a launch."""
+    global _to_launcher
+    _to_launcher = errors
     threading.Thread(target=_end_with_launcher, args=(rank,), daemon=True).start()
     tqdm.set_lock(threading.RLock())  # its own is a semaphore, which a killed process would leak
     os.environ["RANK"] = os.environ["LOCAL_RANK"] = str(rank)
@@ -333,6 +402,8 @@ def _run(rank: int, work: Callable[[], object], errors: Any, has_explained: Any)
     except BaseException as error:
         if line := failure_line(error):
             errors.send(line)
+        elif isinstance(error, BdbQuit):  # this process has no terminal
+            errors.send("a breakpoint needs a single process. Set LOSH_PROCESSES=1")
         if isinstance(error, SystemExit) and not isinstance(error, Stopped):
             has_explained.value = True  # a training has said where its state is
         code = error.code if isinstance(error, SystemExit) else 1

@@ -1,11 +1,18 @@
-"""Ctrl-C ends a stage with one line, in all its processes and already during its imports."""
+"""Ctrl-C ends a stage with one line, already during its imports; a training first saves."""
 
 import os
 import signal
 import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 LINE = "stopped by Ctrl-C; finished work is kept, and the same command goes on"
+KILLED = "stopped without saving; the same command resumes from the last save"
+SIGNALS = (signal.SIGTERM, signal.SIGINT)
+_SAME_REQUEST = 1.0
+"""Seconds within which signals count as one: `timeout` signals a process, and then its group."""
 
 
 class Stopped(SystemExit):
@@ -13,6 +20,43 @@ class Stopped(SystemExit):
 
     def __init__(self) -> None:
         super().__init__(128 + signal.SIGINT)
+
+
+class StopRequest:
+    """Notes SIGTERM and Ctrl-C, so that work can end at a place of its choice."""
+
+    signal = 0
+    """The first signal's number, 0 until there is one."""
+    is_repeated = False
+    _since: float | None = None
+
+    @property
+    def age(self) -> float:
+        """Seconds since the first signal; 0 without one."""
+        return 0.0 if self._since is None else time.monotonic() - self._since
+
+    def note(self, number: int) -> None:
+        """Count a signal."""
+        self.is_repeated = self.age > _SAME_REQUEST
+        if self._since is None:
+            self.signal, self._since = number, time.monotonic()
+
+    @contextmanager
+    def noted(self) -> Iterator[None]:
+        """Note signals during the block. A second one ends a process that has no launcher."""
+
+        def note(number: int, _: object) -> None:
+            self.note(number)
+            if self.is_repeated and "RANK" not in os.environ:
+                os.write(2, f"\n{KILLED}\n".encode())
+                raise SystemExit(128 + self.signal)
+
+        before = {number: signal.signal(number, note) for number in SIGNALS}
+        try:
+            yield
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler)
 
 
 def handle_ctrl_c() -> None:
