@@ -35,6 +35,7 @@ from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.risks import risk_notes
 from losh.core.params.unread import unread_keys, unread_notes
+from losh.core.recipes import recipe_files
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
 from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
 from losh.core.reuse.dvc_files import missing_params, project_params
@@ -53,7 +54,7 @@ from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.locks import prune
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
 from losh.core.runtime.stage import TRIAL
-from losh.core.runtime.tagger import tagger_digest
+from losh.core.runtime.tagger import NoTagger, tagger_digest
 from losh.core.runtime.way_back import uncommitted_values
 from losh.errors import DISKS, UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
@@ -274,7 +275,7 @@ def fetch_models(params: Params) -> dict[str, dict[str, str]]:
     Raises:
         UserError: one cannot be fetched.
     """
-    found = {"parse_text": {"spacy": tagger_digest()}}
+    found = {"parse_text": {"spacy": _tagger_version(params)}}
     for model in loaded_models(params):
         if not model.is_on_hub:
             continue
@@ -285,6 +286,16 @@ def fetch_models(params: Params) -> dict[str, dict[str, str]]:
             identity = model_identity(model.name)
             found.setdefault(model.stage, {})[model.key] = identity
     return found
+
+
+def _tagger_version(params: Params) -> str:
+    """Return the digest of spaCy's model; "none" if generated datasets must do without it."""
+    try:
+        return tagger_digest()
+    except NoTagger:
+        if all(isinstance(one, MovingShapesParams) for one in params.datasets.values()):
+            return "none"  # parse_text says so, and runs again when this changes
+        raise
 
 
 def require_watched_params(path: Path = Path("params.yaml")) -> None:
@@ -421,12 +432,17 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             "Give a copy of data/model/model.safetensors of a training, or null",
         )
     if source := params.train.start.source:
+        advice = (
+            "Give a released checkpoint, a copy of data/model/model.safetensors, a folder or zip "
+            "of masks, or null"
+        )
+        if source.stem in recipe_files():
+            advice = f"The recipe {source.stem} trains it. {advice}"
         yield NamedFile(
             "train.start_from",
             source,
             ("evaluate",) if params.train.start.masks else ("train",),
-            "Give a released checkpoint, a copy of data/model/model.safetensors, a folder or zip "
-            "of masks, or null",
+            advice,
             is_masks=bool(params.train.start.masks),
         )
 

@@ -15,12 +15,18 @@ import pandas as pd
 from losh.core.params import ShortTextParams
 from losh.core.runtime.files import atomic_write, resolve_in_repo
 from losh.core.runtime.spreadsheets import write_table
+from losh.core.runtime.tagger import NoTagger
 from losh.core.tables import Table, read_typed_table, tidy
 from losh.errors import UserError, reason
-from losh.short_text.shorten import Mode, folded, shorten
+from losh.short_text.shorten import Mode, Short, folded, shorten
 
 COLUMNS = ["split", "video", "expression_id", "expression_set", "instance", "text", "short_text"]
 ALIKE = "alike"
+_GENERATED = "text_annotations/short_texts.csv"
+_GENERATED_COLUMNS = {
+    "subject": "short_query",
+    "subject_with_position": "short_query_with_position",
+}
 READ = 510
 """Words at most of a sentence that RoBERTa can read."""
 SHOWN = 10
@@ -31,7 +37,8 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     """Write `data/short_text/D.csv` from `data/raw/D/expressions.csv`, rows in the same order.
 
     docs/reference/artefacts.md has the layouts. An override wins over a published short text,
-    which wins (with `prefer_published`) over the rule.
+    which wins (with `prefer_published`) over the rule. Without spaCy's model, MovingShapes gets the
+    short texts of its generator.
 
     Returns:
         `mode`, `expressions` (rows read), `skipped` (empty ones, with `on_error: skip`), `steps`
@@ -55,17 +62,27 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
         )
     rows = table[~empty].reset_index(drop=True)
     texts = rows["text"].tolist()
-    shorts = shorten(texts, params.mode, _matched(overrides, texts))
+    matched = _matched(overrides, texts)
+    try:
+        shorts = shorten(texts, params.mode)
+    except NoTagger as error:
+        shorts = _generated(texts, params.mode, expressions_csv.parent / _GENERATED, error)
     published = rows["short_text"].str.strip()  # the annotation's own short text, or ""
     rows["step"] = [short.step for short in shorts]
     rows["short_text"] = [short.text for short in shorts]
     if params.prefer_published:
-        chosen = (published != "") & (rows["step"] != "override")
-        rows.loc[chosen, "short_text"] = published[chosen]
-        rows.loc[chosen, "step"] = "published"
+        rows.loc[published != "", "short_text"] = published
+        rows.loc[published != "", "step"] = "published"
     rows[ALIKE] = rows.get(ALIKE, "")  # tables of earlier formats lack these two columns
     if params.mode == "subject":
         rows[ALIKE] += " " + rows.get("alike_subject", "")
+    elif params.mode != "subject_with_position":  # a mode of the user's
+        rows[ALIKE] = ""
+    own = rows["text"].map(folded).map(matched).dropna()
+    # The annotation's look-alikes fit the usual short text, and need not fit another one.
+    is_other = own.map(_compared) != rows.loc[own.index, "short_text"].map(_compared)
+    rows.loc[own.index[is_other], ALIKE] = ""
+    rows.loc[own.index, "short_text"], rows.loc[own.index, "step"] = own, "override"
     rows[ALIKE] = add_alike(rows)
     with _writing(out_csv), atomic_write(out_csv) as part:
         rows[[*COLUMNS, "step", ALIKE]].to_csv(part, index=False, lineterminator="\n")
@@ -76,6 +93,25 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
         note += f"; {cut} of more than {READ} words, of which text encoders read the beginning"
     print(f"parse_text: shortened {shortened} of {len(rows)} expressions{note}")
     return {"mode": params.mode, "expressions": len(table), "skipped": skipped, "steps": steps}
+
+
+def _generated(texts: list[str], mode: Mode, table: Path, error: NoTagger) -> list[Short]:
+    """Return the short texts that MovingShapes' generator wrote into `table`.
+
+    Raises:
+        NoTagger: `error`, if the sentences are not generated ones.
+    """
+    rows = _read_csv(table) if table.is_file() else {}
+    column = _GENERATED_COLUMNS.get(mode)
+    known = dict(zip(rows["query"], rows[column], strict=True)) if column in rows else {}
+    if not known.keys() >= set(texts):
+        raise error
+    print(f"note: the generator's own short texts are used, and not the rule's: {error}")
+    return [Short(known[text], "generated") for text in texts]
+
+
+def _compared(text: str) -> str:
+    return _words(folded(text))
 
 
 def add_alike(rows: pd.DataFrame) -> list[str]:

@@ -31,7 +31,10 @@ FILES = (
 )
 """What tagging needs of the model."""
 UNUSED = ["parser", "ner", "lemmatizer", "attribute_ruler", "senter"]
-ADVICE = f"Run `python -m spacy download en_core_web_sm`, or set {VARIABLE} to the model's folder"
+ADVICE = (
+    "Run `python -m spacy download en_core_web_sm`, install conda-forge's "
+    f"spacy-model-en_core_web_sm, or set {VARIABLE} to the model's folder"
+)
 
 
 class NoTagger(UserError):
@@ -69,7 +72,7 @@ def fetch_tagger() -> Path:
     try:
         return _from_hub(cached=False)
     except UserError as error:
-        what = f"spaCy's English model is not installed, and the hub does not give {HUB}"
+        what = f"spaCy's English model is not installed, and {error.what}"
         raise NoTagger(what, ADVICE) from error
 
 
