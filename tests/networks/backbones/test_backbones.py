@@ -6,7 +6,7 @@ import torch
 
 from losh.core.params import BackboneParams
 from losh.errors import UserError
-from losh.networks.backbones.backbone import Backbone
+from losh.networks.backbones.backbone import Backbone, TimmBackbone
 from losh.networks.backbones.weights import build_backbone
 from losh.networks.losh.structures import IMAGENET
 
@@ -160,3 +160,12 @@ def test_a_random_backbone_learns_in_every_block_after_a_frozen_stage(name: str)
     first, *others = ([p for m in stage for p in m.parameters()] for stage in model.stage_modules())
     assert all(p.grad is None for p in first)
     assert all(p.grad.any() for stage in others for p in stage)
+
+
+def test_only_the_frames_of_a_timm_backbone_are_not_channels_last():
+    """In that layout, the gradient of RepVGG's first 1 x 1 convolution corrupts the heap."""
+    backbone, layouts = TimmBackbone("repvgg_a0", 1), []
+    for module in backbone.stage_modules()[0]:
+        module.register_forward_pre_hook(lambda _, x: layouts.append(x[0].is_contiguous()))
+    backbone(torch.randn(1, 2, 3, 32, 32))
+    assert layouts == [True, False]

@@ -198,3 +198,12 @@ def test_a_folder_that_is_not_a_whole_encoder_is_refused(
         (tmp_path / "tokenizer_config.json").unlink()
     with pytest.raises(UserError, match=named or re.escape(str(tmp_path))):
         TextEncoder(str(tmp_path))
+
+
+@pytest.mark.parametrize(("kind", "longest"), [("roberta", 20), ("bert", 22), ("modernbert", 22)])
+def test_a_long_sentence_is_cut_to_the_positions_of_each_kind(kind, longest):
+    sizes = {"hidden_size": 16, "intermediate_size": 16, "num_attention_heads": 2}
+    config = {"model_type": kind, "num_hidden_layers": 1, "max_position_embeddings": 22, **sizes}
+    encoder = TextEncoder(config | ({"pad_token_id": 1} if kind == "roberta" else {}))
+    encoder.tokenizer = TextEncoder("embedded").tokenizer
+    assert len(encoder.features(["a red square " * 20])[0].words) == longest

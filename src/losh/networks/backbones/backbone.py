@@ -190,10 +190,13 @@ class TimmBackbone(Backbone):
         maps = x.flatten(0, 1)
         if index == 0:
             maps = maps * self.scale + self.shift
-        # In the other memory format, a CPU reorders the input and output of every convolution.
-        maps = maps.contiguous(memory_format=torch.channels_last)
         for module in self.stage_modules()[index]:
-            maps = module(maps)
+            # In the usual memory format, a CPU reorders the input and output of every convolution.
+            # But not the frames: oneDNN corrupts memory in the gradient of a strided 1 x 1
+            # convolution of few channels-last channels (its issue 6035).
+            is_frames = maps.shape[1] == 3
+            layout = torch.contiguous_format if is_frames else torch.channels_last
+            maps = module(maps.contiguous(memory_format=layout))
         return maps.unflatten(0, x.shape[:2])
 
     def checkpoint_blocks(self) -> None:

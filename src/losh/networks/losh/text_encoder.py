@@ -156,12 +156,11 @@ class TextEncoder(nn.Module):
         if self.tokenizer is None:
             raise ValueError("this text encoder was made without a tokenizer")
         config = self.model.config
-        # RoBERTa counts positions from pad_token_id + 1, so it cannot use the first rows of its
-        # table. For other encoders the limit is a little too careful.
-        longest = min(
-            self.tokenizer.model_max_length,
-            config.max_position_embeddings - (config.pad_token_id or 0) - 1,
-        )
+        # RoBERTa's kind counts positions from its padding id + 1, and marks that row of its table.
+        table = getattr(getattr(self.model, "embeddings", None), "position_embeddings", None)
+        unused = getattr(table, "padding_idx", None)
+        positions = config.max_position_embeddings - (0 if unused is None else unused + 1)
+        longest = min(self.tokenizer.model_max_length, positions)
         encoded = self.tokenizer(list(sentences), truncation=True, max_length=longest)
         # Not the tokenizer's own padding, which may be on the left, or have no token.
         rows = [torch.as_tensor(ids, dtype=torch.long) for ids in encoded["input_ids"]]
