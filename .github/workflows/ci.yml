@@ -26,7 +26,9 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version: | # the last is the default; the weekly tier also needs 3.13
+            3.13
+            3.11
           cache: pip
           cache-dependency-path: |
             requirements.lock

@@ -1,4 +1,4 @@
-"""A temporary environment of tests/lowest.lock: the lowest versions that pyproject.toml allows."""
+"""Temporary environments with the lowest and the newest versions that pyproject.toml allows."""
 
 import re
 import shutil
@@ -47,12 +47,31 @@ def lowest_python(folder):
         entries = [entry for lock in LOCKS for entry in ENTRY.finditer(lock.read_text())]
         rest = folder / "rest.lock"
         rest.write_text("".join(e[0] for e in entries if not borrow(e[1], e[2], site)))
-        words = [sys.executable, "-m", "pip", "--python", python, "install", "-r", rest]
-        words += ["--require-hashes", "--no-deps", "--no-compile", "--retries", "2"]
-        done = subprocess.run(words, capture_output=True, text=True)
-        if done.returncode and OFFLINE.search(done.stderr):
-            pytest.skip(f"the package index cannot be reached: {done.stderr[-300:]}")
-        assert done.returncode == 0, done.stderr[-3000:]
+        install(python, "-r", rest, "--require-hashes", "--no-deps")
+        install(python, "pytest")
         yield python
     finally:
         shutil.rmtree(folder)
+
+
+@contextmanager
+def newest_python(folder, wheel):
+    """Yield Python 3.13 with what pip takes for the wheel today, without spaCy's model."""
+    found = shutil.which("python3.13")
+    if not found or subprocess.run([found, "-m", "venv", "--without-pip", folder]).returncode:
+        pytest.skip("python3.13 is not on PATH")
+    try:
+        install(folder / "bin/python", wheel, "pytest")
+        yield folder / "bin/python"
+    finally:
+        shutil.rmtree(folder)
+
+
+def install(python, *words):
+    command = [sys.executable, "-m", "pip", "--python", python, "install", *words]
+    done = subprocess.run(
+        [*command, "--no-compile", "--retries", "2"], capture_output=True, text=True
+    )
+    if done.returncode and OFFLINE.search(done.stderr):
+        pytest.skip(f"the package index cannot be reached: {done.stderr[-300:]}")
+    assert done.returncode == 0, done.stderr[-3000:]

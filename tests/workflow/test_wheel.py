@@ -11,7 +11,7 @@ import pytest
 import yaml
 from fixtures import fork_server
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
-from lowest import lowest_python
+from lowest import lowest_python, newest_python
 from project import clone, environment
 
 from losh.commands.project import RECORD, digests, project_files
@@ -121,9 +121,12 @@ def test_a_project_of_the_last_release_runs_before_and_after_its_update(wheel, t
     assert "mean_iou" in run("losh.cli", "summary", "--brief")
 
 
-@pytest.fixture(scope="module")
-def lowest(tmp_path_factory):
-    with lowest_python(tmp_path_factory.mktemp("lowest")) as python:
+@pytest.fixture(scope="module", params=["lowest", "newest"])
+def other_python(request, wheel, tmp_path_factory):
+    """The Python of each end of the allowed versions; all other tests have the locked ones."""
+    folder = tmp_path_factory.mktemp(request.param)
+    is_lowest = request.param == "lowest"
+    with lowest_python(folder) if is_lowest else newest_python(folder, wheel) as python:
         yield python
 
 
@@ -145,17 +148,16 @@ for file in sorted(package.rglob("*.py")):
 
 @pytest.mark.slow
 @pytest.mark.weekly
-def test_every_module_is_imported_with_the_lowest_versions(wheel, tmp_path, lowest):
-    installed = Installed(wheel, tmp_path, lowest)
+def test_every_module_is_imported_with_other_versions(wheel, tmp_path, other_python):
+    installed = Installed(wheel, tmp_path, other_python)
     (installed.root / "import_all.py").write_text(IMPORT_ALL)
     assert str(installed.site / "losh/data/frames.py") in installed.run("import_all")
 
 
 @pytest.mark.slow
 @pytest.mark.weekly
-def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path, lowest):
-    """With the lowest versions that pyproject.toml allows; all other tests have the locked ones."""
-    installed = Installed(wheel, tmp_path, lowest)
+def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path, other_python):
+    installed = Installed(wheel, tmp_path, other_python)
     root, run = installed.root, installed.run
     raw = tiny_raw(
         {"moving_shapes": TINY_SHAPES}, train__datasets=["moving_shapes"], train__epochs=1
@@ -178,3 +180,13 @@ def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path
     assert len(rows) == 3 and all(re.search(r" 0\.\d{3}", row) for row in rows), rows
     run("losh.cli", "recipe", "losh_a2d_sentences")
     assert "a2d_sentences" in yaml.safe_load((root / "params.yaml").read_text())["datasets"]
+
+
+@pytest.mark.slow
+@pytest.mark.weekly
+def test_one_step_matches_the_released_codes_with_other_versions(other_python):
+    files = "tests/bases/test_parity.py", "tests/core/media/test_decoding.py"
+    command = [other_python, "-m", "pytest", "-p", "no:cacheprovider", "-rs", *files]
+    variables = {name: value for name, value in os.environ.items() if "PYTEST" not in name}
+    done = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True)
+    assert done.returncode == 0 and " passed" in done.stdout, done.stdout[-3000:]
