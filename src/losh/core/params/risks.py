@@ -22,6 +22,8 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
             f"{model.text_encoder} has learnt",
             {"train.text_encoder_learning_rate": _USUAL_TEXT_RATE},
         )
+    if params.flow_datasets:
+        yield from _risks_of_augmentation(params)
     has_start = train.start.file and not train.start.is_embedded
     if has_start and "base.backbone" not in train.start_without:
         return
@@ -33,6 +35,23 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
         if count := train.backbone_frozen_stages:
             what = f"freezes {count} stage(s) of the {part} at random weights"
             yield f"train.backbone_frozen_stages {what}", {"train.backbone_frozen_stages": 0}
+
+
+def _risks_of_augmentation(params: Params) -> Iterator[tuple[str, Settings]]:
+    """Yield what takes pairs of frames from the consistency loss, or spoils them."""
+    changes, neighbours = params.train.augmentation, params.flow.neighbours
+    if changes.clips == "sparse" and changes.reach >= 2 * neighbours:
+        yield (
+            f"a sparse clip's neighbours are up to {changes.reach} frames away, but flow reaches "
+            f"{neighbours}: the consistency loss gets only about {neighbours / changes.reach:.0%} "
+            "of its pairs",
+            {"train.augmentation.reach": neighbours},
+        )
+    if changes.colour.is_on and changes.colour.drawn_for == "frame":
+        yield (
+            "each frame gets other colours, which the consistency loss takes for errors",
+            {"train.augmentation.colour.drawn_for": "clip"},
+        )
 
 
 def risk_notes(params: Params) -> list[str]:
