@@ -3,7 +3,7 @@ PYTHON ?= $(shell command -v python3.11 || echo python3)
 VENV := .venv
 export PATH := $(CURDIR)/$(VENV)/bin:$(PATH)
 export DVC_NO_ANALYTICS := 1
-CODE := src stages scripts tests docs/conf.py
+CODE := src stages scripts tests examples docs/conf.py
 # DVC cannot start where /var/tmp is read-only, as in some containers.
 ifneq ($(shell [ -w /var/tmp ] || echo closed),)
 export DVC_SITE_CACHE_DIR ?= $(CURDIR)/tmp/dvc
@@ -42,7 +42,7 @@ test-all: test test-rest test-weekly ## run all tests; downloads 2 GB of weights
 test-rest: $(VENV)/.for-tests ## run the slower tier: DVC, real weights, whole runs
 	$(PYTEST) -m "(integration or slow) and not weekly"
 
-test-weekly: $(VENV)/.for-tests ## test the lowest versions, other tools' readers and a recorded experiment
+test-weekly: $(VENV)/.for-tests ## test the lowest and newest versions, other tools' readers and a recorded experiment
 	$(PYTEST) -m weekly
 
 test-sweep: $(VENV)/.for-tests ## change every parameter in three tiny workflows; about 90 CPU minutes

@@ -160,7 +160,7 @@ stages:
   compute_features:
     foreach: ${datasets}
     do:
-      desc: Cache what frozen networks see (bases light and objects); empty for other models
+      desc: Cache what frozen encoders and detectors see; empty for other models
       cmd: python stages/compute_features.py ${key}
       deps:
         - stages/compute_features.py
@@ -217,16 +217,19 @@ stages:
       - model
       - ${model.base}
       - train
+      - short_text.mode # the model file records it
     deps:
       - stages/train.py
       - src/losh/bases/${model.base}
       - src/losh/bases/deformable
       - src/losh/networks/backbones
       - src/losh/networks/losh
+      - src/losh/train/building.py
       - src/losh/train/clip_task.py
       - src/losh/train/consistency.py
       - src/losh/train/criterion.py
       - src/losh/train/optimizers.py
+      - src/losh/train/step.py
       - src/losh/train/trainer.py
       - src/losh/train/training.py
       - data/code/train.json

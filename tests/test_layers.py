@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tomllib
 from functools import cache
+from graphlib import TopologicalSorter
 from importlib import import_module
 from pathlib import Path
 
@@ -123,20 +124,9 @@ def test_the_tool_masks_a_video_without_train_and_evaluate():
     }
 
 
-@pytest.mark.parametrize(
-    "start",
-    [
-        *("inference/segmenter.py", "video_tool/predict/inverse.py", "data/candidates.py"),
-        *sorted(file for file in FILES if file.startswith(("core/runtime/", "core/reuse/"))),
-    ],
-)
-def test_no_import_leads_back_even_for_a_type(start):
-    reached, waiting = set(), [start]
-    while waiting:
-        found = {other for _, other in imports(waiting.pop()) if other}
-        waiting += found - reached
-        reached |= found
-    assert start not in reached
+def test_no_import_leads_back_even_for_a_type():
+    graph = {file: {other for _, other in imports(file) if other} - {file} for file in FILES}
+    assert len([*TopologicalSorter(graph).static_order()]) == len(FILES)  # else a CycleError
 
 
 def test_the_stages_use_change_tracking_through_a_small_interface():
@@ -225,3 +215,16 @@ def test_no_code_imports_a_module_that_has_moved():
 def test_what_may_end_early_imports_no_network_library(module):
     code = f"import sys, {module}; sys.exit('torch' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        "networks/losh/losh.py",
+        "networks/losh/streams.py",
+        "train/criterion.py",
+        "train/consistency.py",
+    ],
+)
+def test_the_method_imports_nothing_for_earlier_releases(file):
+    assert not [name for name, _ in imports(file) if name.startswith("losh.legacy")]

@@ -14,12 +14,12 @@ import numpy as np
 import pandas as pd
 import typer
 
+from losh.core.media.overlap import a2d_scores, areas_of, iou
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import quoted, read_json
 from losh.data.clips.samples import build_samples, read_expressions
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.evaluate.average_precision import Queries, average_precision
-from losh.inference.overlap import a2d_scores, areas_of, iou
 from losh.inference.segmenter import frame_of
 from losh.video_tool.candidates.candidate import FoundObject
 from losh.video_tool.candidates.rules import CUES, choose

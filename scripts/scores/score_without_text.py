@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 
 import pandas as pd
 
-from losh.core.params import load_params
+from losh.core.configuration import load_params
 from losh.core.runtime.files import write_json
 from losh.errors import one_line_errors
 from losh.evaluate.evaluation import evaluate

@@ -33,7 +33,8 @@ from matplotlib.figure import Figure
 from safetensors.torch import save_file
 from torch import Tensor, nn
 
-from losh.core.params import MovingShapesParams, load_params
+from losh.core.configuration import load_params
+from losh.core.params import MovingShapesParams
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import pad_frames

@@ -1,7 +1,8 @@
 """LoSh: long-short referring video object segmentation as a workflow of DVC stages.
 
-As a library: `losh.load(FILE).segment(frames, "the red car")` (docs/video_tool/own_video.md).
-What that needs is imported when it is first asked for, so that `import losh` takes no time.
+To train in your own loop: `build_network`, `TrainingClips` and `build_criterion`
+(docs/reference/python.md). To mask a video: `losh.load(FILE).segment(frames, "the red car")`.
+What these need is imported when it is first asked for, so that `import losh` takes no time.
 """
 
 import sys
@@ -17,15 +18,61 @@ if sys.version_info < (3, 11):  # noqa: UP036  (DVC starts a stage with any `pyt
 from losh.legacy.imports import keep_old_paths
 
 if TYPE_CHECKING:
+    from losh.core.params import Params
+    from losh.data.clips.dataset import LoadedClip
+    from losh.networks.losh.losh import LoSh
+    from losh.networks.losh.structures import LoShOutput
+    from losh.train.criterion import Criterion
+    from losh.train.plain import (
+        TrainingClips,
+        build_criterion,
+        build_network,
+        load_network,
+        load_params,
+        save_network,
+    )
+    from losh.train.step import TrainingBatch
     from losh.video_tool.predict.masked import Instance, MaskedFrame
     from losh.video_tool.predict.model import Model, load
     from losh.video_tool.predict.settings import Settings
     from losh.video_tool.pretrained.prompts import Prompt
 
-__version__ = "0.10.0"
-__all__ = ["Instance", "MaskedFrame", "Model", "Prompt", "Settings", "__version__", "load"]
+__version__ = "0.11.0"
+__all__ = [
+    "Criterion",
+    "Instance",
+    "LoSh",
+    "LoShOutput",
+    "LoadedClip",
+    "MaskedFrame",
+    "Model",
+    "Params",
+    "Prompt",
+    "Settings",
+    "TrainingBatch",
+    "TrainingClips",
+    "__version__",
+    "build_criterion",
+    "build_network",
+    "load",
+    "load_network",
+    "load_params",
+    "save_network",
+]
 
 _PLACES = {
+    "Params": "losh.core.params",
+    "LoadedClip": "losh.data.clips.dataset",
+    "LoSh": "losh.networks.losh.losh",
+    "LoShOutput": "losh.networks.losh.structures",
+    "Criterion": "losh.train.criterion",
+    "TrainingBatch": "losh.train.step",
+    "TrainingClips": "losh.train.plain",
+    "build_criterion": "losh.train.plain",
+    "build_network": "losh.train.plain",
+    "load_network": "losh.train.plain",
+    "load_params": "losh.train.plain",
+    "save_network": "losh.train.plain",
     "Instance": "losh.video_tool.predict.masked",
     "MaskedFrame": "losh.video_tool.predict.masked",
     "Model": "losh.video_tool.predict.model",

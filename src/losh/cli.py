@@ -47,6 +47,10 @@ Outputs, Input, Correct, Network = (
 Out = typer.Option("--out", "-o")
 Rule = Annotated[settings.Rule, Network(help="how the masks of both streams are joined")]
 Mode = Annotated[settings.Mode, Network(help="what a short expression keeps")]
+ModelsMode = Annotated[
+    settings.Mode | None,
+    Network(help="what a short expression keeps (default: as the model was trained)"),
+]
 Model = Annotated[
     Path | None,
     typer.Option(
@@ -226,7 +230,7 @@ def predict(
     rule: Rule = DEFAULTS.rule,
     threshold: Threshold = DEFAULTS.threshold,
     chunk: Chunk = DEFAULTS.chunk,
-    mode: Mode = DEFAULTS.mode,
+    mode: ModelsMode = None,
     refine: Refine = None,
     help_all: Annotated[
         bool,
@@ -291,7 +295,14 @@ def predict(
         raise UserError("--alias needs two names", 'Write it as --alias "vocal cord=vocal fold"')
     aliases = {"aliases": {name: subject for name, _, subject in pairs}} if pairs else {}
     chosen = Settings(
-        rule, threshold, chunk, mode, refine, zero_shot | aliases, quality, _number(scale)
+        rule,
+        threshold,
+        chunk,
+        mode or DEFAULTS.mode,
+        refine,
+        zero_shot | aliases,
+        quality,
+        _number(scale),
     )
     chosen = replace(chosen, strict=strict, fixed_camera=fixed_camera)
     if zero_shot and model not in (None, settings.READY_MODEL):
@@ -344,7 +355,7 @@ def demo(
     rule: Rule = "mean",
     threshold: Threshold = DEFAULTS.threshold,
     chunk: Chunk = DEFAULTS.chunk,
-    mode: Mode = DEFAULTS.mode,
+    mode: ModelsMode = None,
     max_megabytes: Annotated[float, typer.Option(min=0.1, help="largest file")] = 100,
     max_seconds: Annotated[float, typer.Option(min=0.1, help="longest clip")] = 30,
     max_side: Annotated[
@@ -354,7 +365,7 @@ def demo(
     quality: Quality = None,
 ) -> None:
     """Try a model in the browser: a clip, a sentence, masks."""
-    chosen = Settings(rule, threshold, chunk, mode, refine, quality=quality)
+    chosen = Settings(rule, threshold, chunk, mode or DEFAULTS.mode, refine, quality=quality)
     model = model or settings.default_model()
     check_model_file(model)
     from losh.video_tool.demo.server import serve
@@ -433,7 +444,7 @@ def flow(
     out: Annotated[Path, Out],
 ) -> None:
     """Show a clip's optical flow (RAFT) as a video."""
-    from losh.core.params import load_params
+    from losh.core.configuration import load_params
     from losh.video_tool.commands.flow import show_flow
 
     show_flow(clip, out, load_params().flow)

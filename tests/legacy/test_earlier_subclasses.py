@@ -7,6 +7,10 @@ from fixtures.small_models import (
     small_model,
     words,
 )
+from fixtures.tiny_training import tiny_params
+
+from losh.core.runtime.distributed import Processes
+from losh.train.clip_training import ClipTraining
 
 RESNET_18 = {"name": "timm/resnet18", "checkpoint": None}
 
@@ -64,3 +68,14 @@ def test_overrides_of_the_shortcuts_of_0_9_are_called_and_give_the_same_masks():
     model.base.__class__, model.base.refiner.__class__ = Base, Refiner
     torch.testing.assert_close(masks(), expected)
     assert called == [3, "terms"]
+
+
+def test_a_step_still_takes_a_batchs_parts_one_by_one(tiny_data, tmp_path):
+    task = ClipTraining(tiny_params(), tiny_data)
+    clips = task.prepare_items(tmp_path, Processes(0, 1, torch.device("cpu")))
+    (part,) = task.parts([clips[0]], torch.device("cpu"))
+    *inputs, flow = batch = task.arguments(part)
+    counts = task.count(part)
+    expected = task.step.eval()(batch, counts)
+    torch.testing.assert_close(task.step(*inputs, flow, counts), expected)
+    torch.testing.assert_close(task.step(*inputs, flow=flow, counts=counts), expected)

@@ -1,16 +1,23 @@
 """The commands and edits of docs/research.md, as they stand there, on a few clips."""
 
 import json
+import os
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
+import torch
 import yaml
+from fixtures import fork_server
 from fixtures.repository import default_params
 from fixtures.tiny_training import ROOT, changed
 from project import clone
 from safetensors.numpy import load_file
+from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 from test_readme import commands, install, type_in
+
+from losh.train.stopped import STATE
 
 pytestmark = pytest.mark.integration
 
@@ -43,6 +50,7 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
         for line in commands(section):
             # `losh report` draws the page once; the stage would draw it in every run.
             target = " evaluate" if line.startswith("dvc exp run") else ""
+            target = " train" if line.endswith("-n extended") else target
             said[line] = type_in(root, f"COLUMNS=300 {line}{target}", forked=True)
 
     training = json.loads((root / "metrics/train.json").read_text())
@@ -63,3 +71,52 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     page = (root / "comparison.html").read_text()
     assert "are those of the masks in checkpoints/theirs.zip" in page
     assert "over the same clips" in page and 'alt="theirs"' in page
+    assert [*root.glob("scratch/logs/extended-*/events.*")]
+
+
+STOPPED_AND_WHOLE = """
+import sys, torch
+from pathlib import Path
+from fixtures.launched_training import stopped_at
+from fixtures.tiny_training import tiny_params
+from losh.train import training
+from losh.train.clip_training import ClipTraining
+
+def validate(task, processes, usual=ClipTraining.validate):
+    torch.save(task.model.state_dict(), "validated.pt")
+    return usual(task, processes)
+
+def train(out):
+    params = tiny_params(train__epochs=2, train__steps_per_epoch=2, train__batch_size=2)
+    training.train(params, Path(out), Path(out), Path(sys.argv[1]), Path(out, "scratch"))
+
+ClipTraining.validate = validate
+train("whole")
+with stopped_at(3):
+    train("resumed")
+train("resumed")
+"""
+
+
+def test_a_new_loss_averaged_weights_and_tensorboard_survive_a_resume(tiny_data, tmp_path):
+    root = clone(tmp_path / "clone")
+    edits = EDIT.findall(PAGE.partition("## Other usual changes")[2])
+    assert len(edits) == 3
+    for name, diff in edits:
+        apply_edit(root / name, diff)
+    variables = os.environ | {"PYTHONPATH": f"{root / 'src'}:{ROOT / 'tests'}"}
+    command = [fork_server.python(), "-c", STOPPED_AND_WHOLE, tiny_data]
+    subprocess.run(command, cwd=tmp_path, env=variables, check=True)
+
+    whole, resumed = (tmp_path / run / "last.safetensors" for run in ("whole", "resumed"))
+    assert whole.read_bytes() == resumed.read_bytes()
+    (state,) = map(torch.load, tmp_path.glob(f"resumed/scratch/train/*/{STATE}"))
+    name = "base.kernel_head.layers.0.weight"
+    exported, validated = load_file(resumed)[name], torch.load(tmp_path / "validated.pt")[name]
+    assert (exported == state["saved_too"]["average"][f"module.{name}"].numpy()).all()
+    assert (exported == validated.numpy()).all()
+    assert (exported != state["model"][name].detach().numpy()).any()
+    (logs,) = tmp_path.glob("resumed/scratch/logs/*")
+    events = EventAccumulator(str(logs)).Reload()
+    assert [one.step for one in events.Scalars("loss/alignment_short")] == [1, 2, 3, 4]
+    assert [one.step for one in events.Scalars("validation/mean_iou")] == [2, 4]

@@ -51,7 +51,7 @@ def shares(
 ) -> None:
     """Print each part's share of the gradient."""
     require_repository("losh ablation")
-    from losh.core.params import load_params
+    from losh.core.configuration import load_params
     from losh.experiments.ablation.shares import shares as run
 
     print(run(load_params(), model, batches).round(3).to_string())

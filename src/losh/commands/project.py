@@ -13,8 +13,7 @@ from typing import Any
 import yaml
 
 from losh.checks.models import code_of_stages
-from losh.core.configuration import read_yaml
-from losh.core.params import load_params
+from losh.core.configuration import load_params, read_yaml
 from losh.core.reuse.cache_key import CODE_DIGESTS
 from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import write_json
@@ -48,6 +47,7 @@ DISPENSABLE = FOR_THE_RECORD | {
     "data/inputs/sources/${key}.json in the deps of download",
     "data/candidates in the deps of train_data",
     "train.start_from in the params of evaluate",
+    "short_text.mode in the params of train",
 }
 """An earlier project runs without these, as it did with its own version."""
 UPGRADE = "`losh upgrade`, or `losh init . --update`, which leaves params.yaml alone"

@@ -7,8 +7,9 @@ from typing import Any
 
 from tabulate import tabulate
 
+from losh.core.configuration import load_params
 from losh.core.dotted import flat
-from losh.core.params import Params, load_params
+from losh.core.params import Params
 from losh.evaluate.main_scores import BRIEF, GIVEN, main_keys, marks_of, parts_of
 from losh.evaluate.report.dataset import Workspace
 from losh.evaluate.report.likeness import RunData, caveat_among

@@ -100,6 +100,14 @@ def use_recipe(
     print(f"{params} now holds the recipe {name}{saved}. Next: `dvc repro`")
 
 
+def recipe_values(name: str, folder: Path = RECIPES) -> dict[str, Any]:
+    """Return the values that `use_recipe` writes into params.yaml."""
+    whole = read_yaml(folder / f"{TEMPLATE}.yaml")
+    if name != TEMPLATE:
+        merge(whole, with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
+    return whole
+
+
 def keep_copy(params: Path, previous: Path) -> Path:
     """Copy a file to `previous`, with a number where that exists; return the copy's path."""
     numbered = (previous.with_stem(f"{previous.stem}.{n}") for n in count(2))
@@ -142,9 +150,7 @@ def _is_a_recipe(params: Path, folder: Path) -> bool:
         return False
     for name in recipe_files(folder):
         with suppress(UserError):  # a fault in another recipe does not matter now
-            whole = copy.deepcopy(default)
-            merge(whole, with_defaults(read_recipe(name, folder, parse_yaml), name)[0])
-            if whole == values:
+            if recipe_values(name, folder) == values:
                 return True
     return False
 

@@ -10,26 +10,26 @@ import numpy as np
 import pandas as pd
 
 from losh.core.media.masks import box_iou, box_of
+from losh.core.media.overlap import a2d_scores, areas_of, iou
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import average_precision, queries_of
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
 from losh.evaluate.setup import (
-    EvaluationSetup,
     ExpressionRow,
+    ModelSetup,
     Result,
     ScoredSample,
     ShownMask,
     encode,
 )
 from losh.evaluate.shards import SampleShard
-from losh.inference.overlap import a2d_scores, areas_of, iou
 from losh.inference.segmenter import SamplePrediction, SampleSet, frame_of
 
 MODEL = "LoSh"
 
 
-def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
+def evaluate_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
     """Predict each sample's annotated frame, and score the masks by IoU, precision and mAP.
 
     The best query's mask gives the IoUs and precisions. mAP is computed from all queries' masks, as
@@ -39,7 +39,7 @@ def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
     shard, baselines = SampleShard(setup, samples), Baselines(setup.store, setup.params.trivial)
     for batches in shard.unfinished():
         # Prediction: for a trained network, `NetworkSegmenter` in losh/inference/network.py.
-        for sample, predicted in setup.segmenter.annotated_frames(batches):
+        for sample, predicted in setup.model.annotated_frames(batches):
             # IoU of the predicted masks with the true one.
             shard.add(sample, _score_sample(setup, baselines, sample, predicted, batches))
 
@@ -50,7 +50,7 @@ def evaluate_samples(setup: EvaluationSetup, samples: list[Sample]) -> Result:
 
 
 def _score_sample(
-    setup: EvaluationSetup,
+    setup: ModelSetup,
     baselines: Baselines,
     sample: Sample,
     predicted: SamplePrediction,

@@ -13,9 +13,9 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
+from losh.core.media.overlap import iou
 from losh.core.runtime.spreadsheets import unescaped
 from losh.evaluate.oracles import GROUPS, OUTCOMES
-from losh.inference.overlap import iou
 
 DRAWS = 10_000
 SEED = 0

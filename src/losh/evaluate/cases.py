@@ -18,15 +18,15 @@ import numpy as np
 
 from losh.core.media.drawing import caption, overlay
 from losh.core.media.masks import decode
+from losh.core.media.overlap import areas_of, iou
 from losh.core.media.resizing import resize_frame, resize_mask
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, TRUTH, draw_masks, enlarged, grey
-from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, ShownMask
+from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, ShownMask
 from losh.inference.interface import Tracker
-from losh.inference.overlap import areas_of, iou
 from losh.inference.segmenter import SampleSet
 from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import size_of
@@ -39,7 +39,7 @@ MASKS = {"long": "long stream", "short": "short stream", "joint": "joint mask"}
 """Mask -> its label on the page."""
 
 
-def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
+def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
     """Write as many cases as `pictures` says: a third best, a third median, a third worst.
 
     pictures/ holds an overlay of each; file names begin with the quality. cases/ holds the strips
@@ -89,7 +89,7 @@ def write_cases(setup: EvaluationSetup, rows: list[ExpressionRow]) -> None:
 
 
 def write_comparison(
-    setup: EvaluationSetup, cases: list[tuple[str, ExpressionRow, float, np.ndarray]]
+    setup: DatasetSetup, cases: list[tuple[str, ExpressionRow, float, np.ndarray]]
 ) -> None:
     """Write strips of a frame and its masks before and after training to subjects/.
 
@@ -155,7 +155,7 @@ def draw_overlay(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> np.
 
 
 def draw_strip(
-    setup: EvaluationSetup, row: ExpressionRow, shown: ShownMask
+    setup: DatasetSetup, row: ExpressionRow, shown: ShownMask
 ) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
     """Yield the pictures of a case, uint8 [h, w, 3] RGB, each with its entry in cases.json.
 
@@ -200,7 +200,7 @@ def _partner(
 
 
 def _masks_of(
-    setup: EvaluationSetup, row: ExpressionRow, shown: ShownMask
+    setup: DatasetSetup, row: ExpressionRow, shown: ShownMask
 ) -> tuple[dict[str, np.ndarray], str]:
     """Return the masks of MASKS that there are, bool [H, W] each, and which of them is scored.
 
@@ -211,7 +211,8 @@ def _masks_of(
     if shown.streams:
         streams = {name: decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
-    both, size = setup.segmenter.with_both_streams(), size_of(scored.shape)
+    both = setup.model.with_both_streams() if isinstance(setup, ModelSetup) else None
+    size = size_of(scored.shape)
     if both is None:
         return {"joint": scored}, "joint"
     if shown.sample is None:

@@ -8,8 +8,8 @@ from typing import Any
 
 import numpy as np
 
+from losh.core.media.overlap import areas_of, iou
 from losh.evaluate.setup import ExpressionRow
-from losh.inference.overlap import areas_of, iou
 
 
 def is_right_object(mask: np.ndarray, truths: dict[str, np.ndarray], instance: str) -> bool | None:

@@ -5,7 +5,7 @@ masks, which `losh.inference` predicts.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -29,7 +29,7 @@ from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.result_files import rounded as rounded
 from losh.evaluate.result_files import write_result
-from losh.evaluate.setup import EvaluationSetup, Result
+from losh.evaluate.setup import DatasetSetup, Result
 from losh.evaluate.shards import resumable
 from losh.evaluate.subset import mark_trial
 from losh.evaluate.untrained import score_untrained
@@ -38,7 +38,7 @@ from losh.inference.segmenter import Segmenter
 from losh.networks.losh.checkpoint import read_model_file
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, FINE_TUNED, GIVEN_MASKS
 
-_Scored = tuple[EvaluationSetup, Result]
+_Scored = tuple[DatasetSetup, Result]
 """The setup with the model that was scored, and its result."""
 
 
@@ -110,7 +110,7 @@ def evaluate(
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
         store = FrameStore(root / "frames" / name)
-        data = EvaluationSetup(None, store, root, params, processes, out)
+        data = DatasetSetup(store, root, params, processes, out)
         path = model_file(Path(model or root / "model" / "model.safetensors"))
         config = read_model_file(path, weights=False)[0] if path.is_file() else {}
         if GIVEN_MASKS not in config:
@@ -129,11 +129,11 @@ def evaluate(
         stop()
 
 
-def _score_network(data: EvaluationSetup, request: _Request) -> _Scored:
+def _score_network(data: DatasetSetup, request: _Request) -> _Scored:
     """Score a network or a zero-shot model and, if asked, the weights before training."""
-    setup = replace(data, model=_segmenter(data, request, request.model))
+    setup = data.with_model(_segmenter(data, request, request.model))
     protocol, expressions = protocol_of(data.store.index), _expressions(data, request)
-    is_fine_tuned = setup.segmenter.network and request.config.get(FINE_TUNED)
+    is_fine_tuned = setup.model.network and request.config.get(FINE_TUNED)
     with tf32_products(data.params.tf32):
         result = protocol.evaluate(setup, expressions, request.name)
         if data.params.untrained and request.start and is_fine_tuned:
@@ -146,7 +146,7 @@ def _score_network(data: EvaluationSetup, request: _Request) -> _Scored:
 
 def _kind_of_evaluation(
     config: dict[str, Any], protocol: str
-) -> Callable[[EvaluationSetup, _Request], _Scored]:
+) -> Callable[[DatasetSetup, _Request], _Scored]:
     """Choose how to score, by the model file's configuration and the dataset's protocol."""
     if GIVEN_MASKS in config:
         return _score_given_masks
@@ -157,11 +157,11 @@ def _kind_of_evaluation(
     return _score_network
 
 
-def _score_given_masks(data: EvaluationSetup, request: _Request) -> _Scored:
+def _score_given_masks(data: DatasetSetup, request: _Request) -> _Scored:
     """Score another method's masks."""
     assert request.masks is not None
     masks = GivenMasks(request.masks, data.store, skips=data.params.on_error == "skip")
-    setup, given = replace(data, model=masks), request.config[GIVEN_MASKS]
+    setup, given = data.with_model(masks), request.config[GIVEN_MASKS]
     if request.has_others and not masks.files.mentions(data.store.videos):
         result, notes = Result(), [f"it has no video of {request.name}, which gets no scores"]
     else:
@@ -173,7 +173,7 @@ def _score_given_masks(data: EvaluationSetup, request: _Request) -> _Scored:
     return setup, result
 
 
-def _score_boxes(data: EvaluationSetup, request: _Request) -> _Scored:
+def _score_boxes(data: DatasetSetup, request: _Request) -> _Scored:
     """Score a chooser by the boxes that it picks among cached detections."""
     from losh.video_tool.evaluate.boxes import evaluate_boxes  # imports the detectors
 
@@ -185,17 +185,17 @@ def _score_boxes(data: EvaluationSetup, request: _Request) -> _Scored:
     return data, evaluate_boxes(request.model, request.name, data.root, rule, device)
 
 
-def _score_with_fallback(data: EvaluationSetup, request: _Request) -> _Scored:
+def _score_with_fallback(data: DatasetSetup, request: _Request) -> _Scored:
     """Score a model of `train.fallback` and, if asked, the untrained model alone."""
     from losh.video_tool.evaluate.subjects import evaluate_with_fallback  # imports the chooser
 
-    setup = replace(data, model=_segmenter(data, request, request.model))
+    setup = data.with_model(_segmenter(data, request, request.model))
     expressions = _expressions(data, request)
     with tf32_products(data.params.tf32):
         return setup, evaluate_with_fallback(setup, expressions, request.name, request.scratch)
 
 
-def _segmenter(data: EvaluationSetup, request: _Request, file: Path) -> Segmenter:
+def _segmenter(data: DatasetSetup, request: _Request, file: Path) -> Segmenter:
     """Load a model file with the settings of the section `evaluate`."""
     options = Options(
         data.protocol,
@@ -207,7 +207,7 @@ def _segmenter(data: EvaluationSetup, request: _Request, file: Path) -> Segmente
     return make_segmenter(file, data.processes.device, options)
 
 
-def _start_segmenter(data: EvaluationSetup, request: _Request, file: Path) -> Segmenter:
+def _start_segmenter(data: DatasetSetup, request: _Request, file: Path) -> Segmenter:
     """Load the weights before training, for the windows that the training gave them."""
     segmenter = _segmenter(data, request, file)
     if segmenter.network:
@@ -215,11 +215,11 @@ def _start_segmenter(data: EvaluationSetup, request: _Request, file: Path) -> Se
     return segmenter
 
 
-def _expressions(data: EvaluationSetup, request: _Request) -> pd.DataFrame:
+def _expressions(data: DatasetSetup, request: _Request) -> pd.DataFrame:
     return read_expressions(data.root / "short_text" / f"{request.name}.csv")
 
 
-def _write_masks(setup: EvaluationSetup) -> None:
+def _write_masks(setup: DatasetSetup) -> None:
     """Join the masks of all processes' finished batches and videos in masks.zip, if asked."""
     parts = [file for files in setup.processes.gather(setup.finished.files) for file in files]
     if setup.processes.is_main:

@@ -9,11 +9,11 @@ from losh.core.reuse.code import TOOL
 from losh.core.runtime.files import content_digest, read_json, resolve_in_repo
 from losh.core.runtime.precision import pick_precision
 from losh.evaluate.mask_files import masks_digest
-from losh.evaluate.setup import EvaluationSetup
+from losh.evaluate.setup import DatasetSetup
 from losh.networks.losh.checkpoint import read_model_file
 
 
-def code_identity(setup: EvaluationSetup, model: Path) -> list[str]:
+def code_identity(setup: DatasetSetup, model: Path) -> list[str]:
     """Return the digest of the `cache_key`, with the base of each model file that is run."""
     configs = (read_model_file(file, weights=False)[0] for file in _model_files(setup, model))
     bases = [config.get("model", {}).get("base", "") for config in configs]
@@ -21,7 +21,7 @@ def code_identity(setup: EvaluationSetup, model: Path) -> list[str]:
     return [key.digest(setup.params.model_dump(include=key.readers.keys() - key.exempt))]
 
 
-def input_identity(setup: EvaluationSetup, model: Path, masks: Path | None) -> list[Any]:
+def input_identity(setup: DatasetSetup, model: Path, masks: Path | None) -> list[Any]:
     """Return JSON values that change with the files, parameters and device."""
     root, name, device = setup.root, setup.store.root.name, setup.processes.device
     files = [
@@ -42,6 +42,6 @@ def input_identity(setup: EvaluationSetup, model: Path, masks: Path | None) -> l
     ]
 
 
-def _model_files(setup: EvaluationSetup, model: Path) -> Iterator[Path]:
+def _model_files(setup: DatasetSetup, model: Path) -> Iterator[Path]:
     chooser = [resolve_in_repo(Path(setup.params.chooser))] if setup.params.chooser else []
     return (file for file in (model, *chooser) if file.is_file())

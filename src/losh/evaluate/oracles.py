@@ -10,6 +10,7 @@ from typing import Any
 
 import numpy as np
 
+from losh.core.media.overlap import areas_of, iou
 from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import Sample
 from losh.data.moving_shapes.scene import COLOURS, Scene
@@ -21,7 +22,6 @@ from losh.data.moving_shapes.truth import (
     is_true_of,
     read_truth,
 )
-from losh.inference.overlap import areas_of, iou
 
 GROUPS: dict[str, tuple[str, ...]] = {
     "looks": ("plain", "misleading"),

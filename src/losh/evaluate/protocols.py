@@ -9,7 +9,7 @@ import pandas as pd
 
 from losh.data.clips.samples import build_samples
 from losh.evaluate.annotated_frames import evaluate_samples
-from losh.evaluate.setup import EvaluationSetup, Result
+from losh.evaluate.setup import ModelSetup, Result
 from losh.evaluate.videos import evaluate_davis, evaluate_own_videos, evaluate_youtube_vos
 from losh.networks.losh.header import require_window
 
@@ -23,7 +23,7 @@ class Protocol(ABC):
     own_data: bool = False
     """A user's folder: several splits are reported separately, and text is read as in training."""
 
-    def evaluate(self, setup: EvaluationSetup, expressions: pd.DataFrame, name: str) -> Result:
+    def evaluate(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
         """Score dataset `name`, given the table of all its expressions."""
         held_out = expressions[expressions["split"] != "train"]
         if held_out.empty:
@@ -39,7 +39,7 @@ class Protocol(ABC):
         return Result.joined(parts.values(), metrics)
 
     @abstractmethod
-    def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
+    def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """Score these expressions together."""
 
 
@@ -50,9 +50,9 @@ class AnnotatedFrames(Protocol):
     windows: bool = True
     """A frame comes with the window around it; False for pictures."""
 
-    def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
+    def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol. Windows of another length than the network's are refused."""
-        if self.windows and (network := setup.segmenter.network):
+        if self.windows and (network := setup.model.network):
             require_window(network.config, setup.store.index["window"])
         samples, left_out = build_samples(setup.store, expressions, train=False)
         reasons = (f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
@@ -64,9 +64,9 @@ class AnnotatedFrames(Protocol):
 class WholeVideos(Protocol):
     """One sample per expression, scored by J and F over its video."""
 
-    scorer: Callable[[EvaluationSetup, pd.DataFrame], Result]
+    scorer: Callable[[ModelSetup, pd.DataFrame], Result]
 
-    def score(self, setup: EvaluationSetup, expressions: pd.DataFrame, title: str) -> Result:
+    def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
         if setup.given:  # they are not submitted, so only those with a truth are needed
             private = [name for name, row in setup.store.videos.items() if not row["annotated"]]
@@ -105,6 +105,6 @@ def protocol_of(index: dict[str, Any], whole_videos: bool = False) -> Protocol:
     return replace(protocol, own_data=True)
 
 
-def _say(setup: EvaluationSetup, text: str) -> None:
+def _say(setup: ModelSetup, text: str) -> None:
     if setup.processes.is_main:
         print(f"evaluate {text}")

@@ -15,6 +15,7 @@ from losh.data.clips.samples import read_expressions
 from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
+from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.main_scores import (
     GAPS,
     LOWERED,
@@ -24,13 +25,11 @@ from losh.evaluate.main_scores import (
     main_scores,
     marks_of,
 )
-from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
+from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
 from losh.inference.cached import UncachedSize
 
 
-def write_result(
-    setup: EvaluationSetup, result: Result, name: str, metrics: Path
-) -> dict[str, Any]:
+def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:
     """Write the scores, tables, plots and pictures of dataset `name`; return the scores."""
     for why in result.skipped[:10]:
         print(f"skipped: {why}")
@@ -71,12 +70,13 @@ def write_result(
     return summary
 
 
-def _marks(setup: EvaluationSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say where the scores are not those of model.safetensors as it was trained."""
     epoch, changes = setup.params.epoch, []
-    if epoch and not setup.given:
+    model = setup.model if isinstance(setup, ModelSetup) else None  # boxes are scored without one
+    if epoch and not isinstance(model, GivenMasks):
         changes.append("the last epoch" if epoch == "last" else f"epoch {epoch}")
-    network = setup.model.network if setup.model else None
+    network = model.network if model else None
     if network and isinstance(size := network.predictor.input_size, UncachedSize):
         changes.append(f"an input of {size.short_side} by at most {size.long_side} px")
     marks = {VARIANT: " and ".join(changes)} if changes else {}
@@ -87,7 +87,7 @@ def _marks(setup: EvaluationSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     return marks
 
 
-def _subset_mark(setup: EvaluationSetup, result: Result, name: str) -> dict[str, str]:
+def _subset_mark(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
     """Say what `on_error: skip`, here or in an earlier stage, has kept from being scored."""
     table = read_expressions(setup.root / "short_text" / f"{name}.csv")
     videos = set(table.loc[table["split"] != "train", "video"])

@@ -1,9 +1,9 @@
-"""The inputs and outputs of an evaluation protocol: `EvaluationSetup`, scored rows, `Result`."""
+"""The inputs and outputs of an evaluation protocol: `ModelSetup`, scored rows, `Result`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
@@ -20,8 +20,6 @@ from losh.evaluate.average_precision import Queries
 from losh.evaluate.finished import FinishedParts
 from losh.evaluate.given_masks import GivenMasks
 from losh.inference.interface import Tracker
-from losh.inference.network import NetworkSegmenter
-from losh.inference.predictor import Predictor
 from losh.inference.segmenter import Segmenter
 
 Rle = dict[str, Any]
@@ -183,13 +181,9 @@ class Result:
 
 
 @dataclass
-class EvaluationSetup:
-    """One dataset, one model, one process.
+class DatasetSetup:
+    """One dataset in one process."""
 
-    The model is `model`, or else is made of a bare `predictor` or of `candidates`.
-    """
-
-    predictor: Predictor | None
     store: FrameStore
     root: Path
     """The folder data/."""
@@ -197,10 +191,24 @@ class EvaluationSetup:
     processes: Processes
     out: Path
     """The folder data/evaluate/D."""
-    candidates: Tracker | None = None
-    """Chooses among objects that a zero-shot model has found."""
-    model: Segmenter | None = None
     finished: FinishedParts = field(default_factory=FinishedParts)
+
+    @property
+    def protocol(self) -> str:
+        """The dataset's: a2d, youtube_vos, davis, refcoco or mevis."""
+        return self.store.index["protocol"]
+
+    def with_model(self, model: Segmenter) -> ModelSetup:
+        """Return the setup that scores a model on this dataset."""
+        values = {one.name: getattr(self, one.name) for one in fields(DatasetSetup)}
+        return ModelSetup(**values, model=model)
+
+
+@dataclass
+class ModelSetup(DatasetSetup):
+    """One model on one dataset in one process."""
+
+    model: Segmenter = field(kw_only=True)
 
     @property
     def given(self) -> GivenMasks | None:
@@ -208,24 +216,9 @@ class EvaluationSetup:
         return self.model if isinstance(self.model, GivenMasks) else None
 
     @property
-    def protocol(self) -> str:
-        """The dataset's: a2d, youtube_vos, davis, refcoco or mevis."""
-        return self.store.index["protocol"]
-
-    @property
-    def segmenter(self) -> Segmenter:
-        """The model that is scored."""
-        if self.model is not None:
-            return self.model
-        if self.predictor is not None:
-            return NetworkSegmenter(self.predictor, {}, self.protocol, self.params.chunk)
-        assert self.candidates is not None
-        return Segmenter(self.candidates)
-
-    @property
     def tracker(self) -> Tracker:
         """The model's tracker, which masks whole videos."""
-        return self.segmenter.tracker
+        return self.model.tracker
 
     def encoded_streams(self, masks: np.ndarray) -> dict[str, Rle]:
         """Encode the streams' masks for pictures, bool [S, H, W]: stream -> RLE.

@@ -24,18 +24,18 @@ from losh.errors import UserError
 from losh.evaluate.finished import Part, finished_parts
 from losh.evaluate.identity import code_identity, input_identity
 from losh.evaluate.mask_files import MaskNames, mask_png
-from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, ScoredSample
+from losh.evaluate.setup import DatasetSetup, ExpressionRow, ModelSetup, Result, ScoredSample
 from losh.inference.segmenter import SampleSet
 
 
 @contextmanager
 def resumable(
-    setup: EvaluationSetup,
+    setup: DatasetSetup,
     model: Path,
     masks: Path | None,
     zero_shot: ZeroShotParams,
     scratch: Path,
-) -> Iterator[EvaluationSetup]:
+) -> Iterator[DatasetSetup]:
     """Yield `setup` with a folder for finished batches and videos, which is removed on success.
 
     The folder's name is a hash of the code and the inputs, so only the same evaluation resumes.
@@ -61,12 +61,12 @@ def resumable(
 class SampleShard:
     """This process's batches of samples, for protocols that score annotated frames."""
 
-    def __init__(self, setup: EvaluationSetup, samples: list[Sample]) -> None:
+    def __init__(self, setup: ModelSetup, samples: list[Sample]) -> None:
         self._setup, self._skipped = setup, list[str]()
         share = slice(setup.processes.rank, None, setup.processes.world)
         skipped = self._skipped if setup.params.on_error == "skip" else None
         self._samples = SampleSet(samples, setup.store, setup.root, share, skipped)
-        self._batches = setup.segmenter.batches(self._samples)
+        self._batches = setup.model.batches(self._samples)
         self._batch_of = {_key(sample): batch for batch in self._batches for sample in batch}
         self._scored = dict[tuple[str, str], ScoredSample]()
         for batch in self._batches:
@@ -121,7 +121,7 @@ class SampleShard:
 class VideoShard:
     """This process's videos, each once per expression set, for protocols of whole videos."""
 
-    def __init__(self, setup: EvaluationSetup, expressions: pd.DataFrame) -> None:
+    def __init__(self, setup: ModelSetup, expressions: pd.DataFrame) -> None:
         self._setup, self._skipped = setup, list[str]()
         groups = list(expressions.groupby(["expression_set", "video"]))
         self._groups = groups[setup.processes.rank :: setup.processes.world]
@@ -163,6 +163,6 @@ def _key(sample: Sample) -> tuple[str, str]:
     return sample.sample_id, sample.expression_set
 
 
-def _progress(setup: EvaluationSetup, unit: str, total: int, done: int = 0) -> Progress:
+def _progress(setup: ModelSetup, unit: str, total: int, done: int = 0) -> Progress:
     title, hidden = f"evaluate {setup.store.index['name']}", not setup.processes.is_main
     return Progress(desc=title, total=total, initial=done, unit=unit, disable=hidden)

@@ -14,7 +14,7 @@ from losh.core.reuse.code import TOOL
 from losh.core.runtime.files import read_json, resolve_in_repo, sha256_of, write_json
 from losh.core.runtime.locks import keep_newest
 from losh.evaluate.protocols import Protocol
-from losh.evaluate.setup import EvaluationSetup, ExpressionRow, Result, Rle
+from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, Rle
 from losh.inference.segmenter import Segmenter
 
 KEPT = 8
@@ -60,7 +60,7 @@ class Untrained:
 
 
 def score_untrained(
-    setup: EvaluationSetup,
+    setup: ModelSetup,
     protocol: Protocol,
     expressions: pd.DataFrame,
     model: Callable[[], Segmenter],
@@ -77,7 +77,7 @@ def score_untrained(
     store, processes = setup.store, setup.processes
     params = setup.params.model_copy(update=_PLAIN)
     data = sha256_of(store.root / "index.json"), expressions.to_csv()
-    trained = network.config.get("model", {}) if (network := setup.segmenter.network) else {}
+    trained = network.config.get("model", {}) if (network := setup.model.network) else {}
     key = cache_key("evaluate", store.root.name, other_bases=[trained.get("base", ""), TOOL])
     mark = key.digest(identity, params.model_dump(), data, processes.device.type)
     path = resolve_in_repo(scratch / "evaluate") / mark / "scores.json"

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 import numpy as np
 import pandas as pd
 
+from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
@@ -18,15 +19,14 @@ from losh.evaluate.given_masks import MOST_PROPOSALS
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
 from losh.evaluate.setup import (
-    EvaluationSetup,
     ExpressionRow,
+    ModelSetup,
     Result,
     ShownMask,
     encode,
 )
 from losh.evaluate.shards import VideoShard
 from losh.inference.interface import TrackedObject, Tracker
-from losh.inference.overlap import Overlap
 from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import size_of
 
@@ -74,7 +74,7 @@ class _Track:
 class VideoScorer:
     """Scores expressions over whole videos by J and F, and fills the collectors that are given."""
 
-    setup: EvaluationSetup
+    setup: ModelSetup
     submission: Submission | None = None
     """Gets the masks of every frame for the expressions that are `submitted`."""
     overlap: Overlap | None = None

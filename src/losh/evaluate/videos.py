@@ -13,6 +13,7 @@ from typing import Any
 import pandas as pd
 
 from losh.core.media.decoding import NOTHING
+from losh.core.media.overlap import Overlap
 from losh.core.runtime.files import atomic_write
 from losh.evaluate.davis import JF, mean_scores
 from losh.evaluate.instances import InstanceCounts
@@ -20,12 +21,11 @@ from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
 from losh.evaluate.mask_files import Submission, merge_submissions
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.setup import (
-    EvaluationSetup,
     ExpressionRow,
+    ModelSetup,
     Result,
 )
 from losh.evaluate.video_scorer import VideoScorer
-from losh.inference.overlap import Overlap
 
 IN_TIME = ("t_iou", "v_iou")
 """Scores of when an object is found (Long-RVOS)."""
@@ -33,7 +33,7 @@ SERVERS = {"youtube_vos": ("Annotations/", None), "mevis": ("", "valid")}
 """Protocol -> the submission's folder, and the one split that its server scores (None: all)."""
 
 
-def evaluate_youtube_vos(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
+def evaluate_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     """Write the submission zip, and score locally every expression whose masks are public.
 
     No zip is written where nothing is for the server (MeViS without the split valid), nor of
@@ -85,7 +85,7 @@ def presence_accuracy(rows: list[ExpressionRow]) -> dict[str, float]:
     return {"n_acc": 1 - sum(absent) / len(absent), "t_acc": sum(present) / len(present)}
 
 
-def evaluate_davis(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
+def evaluate_davis(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     """Score the expression sets: two annotators x (first frame, full video).
 
     `davis_unsupervised` is as papers print it: the mean over the objects of all videos under the
@@ -114,7 +114,7 @@ def evaluate_davis(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
     return result
 
 
-def _object_marks(setup: EvaluationSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+def _object_marks(setup: ModelSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say where DAVIS's sentences may have met other objects than their own."""
     videos, marks = setup.store.videos, {}
     if not all(videos[row.video].get("benchmark_masks") for row in rows):
@@ -143,7 +143,7 @@ def _by_kind(rows: list[ExpressionRow]) -> dict[str, Any]:
     return {"kinds": kinds} if any(row.kind for row in rows) else {}
 
 
-def evaluate_own_videos(setup: EvaluationSetup, expressions: pd.DataFrame) -> Result:
+def evaluate_own_videos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     """Score a user's own videos in the frames that have masks.
 
     J and F are means over expressions; the IoUs and precisions of A2D-Sentences are over all

@@ -5,9 +5,9 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from losh.core.configuration import load_params
 from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
-from losh.core.params import load_params
 from losh.core.runtime.files import read_json
 from losh.core.runtime.git import git
 from losh.errors import UserError, reason

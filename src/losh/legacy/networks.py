@@ -7,7 +7,7 @@ from inspect import signature
 from typing import Any
 
 import torch.nn.functional as F
-from torch import Tensor
+from torch import Tensor, nn
 
 from losh.networks.losh.structures import Clips, VideoFeats
 
@@ -24,17 +24,51 @@ def skip_options(model: object, neighbour_levels: int | None) -> dict[str, int |
 
 def call_encode_video(base: Any, clips: Clips) -> VideoFeats:
     """Call `base.encode_video`, whose overrides of earlier releases take no cached features."""
-    if not clips.features:
-        return base.encode_video(clips.frames, clips.pad)
-    try:
-        signature(base.encode_video).bind(clips.frames, clips.pad, clips.features)
-    except TypeError:
+    if _takes_features(base):
+        return base.encode_video(clips.frames, clips.pad, clips.features)
+    if clips.features:
         return base.adapt(clips.features, clips.frames, clips.pad)
-    return base.encode_video(clips.frames, clips.pad, clips.features)
+    return base.encode_video(clips.frames, clips.pad)
+
+
+def _takes_features(base: Any) -> bool:
+    try:
+        signature(base.encode_video).bind(None, None, ())
+    except TypeError:
+        return False
+    return True
+
+
+def _encode_as_before(
+    model: Any, given: tuple[Any, ...], named: dict[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]] | None:
+    """Give `LoSh.forward` the features of an earlier subclass's methods; a forward pre-hook."""
+    base = model.base
+    if _takes_features(base) and not base.has_own_encode_clips:
+        return None
+    if (given[3] if len(given) > 3 else named.get("video")) is not None:
+        return None
+    clips = given[0] if given else named["clips"]
+    if base.has_own_encode_clips:
+        vars(base).pop("select_frames", None)  # of a pass that failed
+        video, selected = base.encode_clips(clips, None)
+
+        def select_once(*_: object) -> VideoFeats:
+            del base.select_frames
+            return selected
+
+        base.select_frames = select_once
+    else:
+        video = call_encode_video(base, clips)
+    return given[:3], named | {"video": video}
 
 
 class EarlierPipeline:
     """`RVOSPipeline`'s members of 0.9.0."""
+
+    def wrapped_by(self, model: nn.Module) -> None:
+        """Let the LoSh that is built on this pipeline call its overrides of earlier releases."""
+        model.register_forward_pre_hook(_encode_as_before, with_kwargs=True)
 
     @property
     def has_own_encode_clips(self) -> bool:

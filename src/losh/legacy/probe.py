@@ -9,6 +9,7 @@ import numpy as np
 import pandas as pd
 from tabulate import tabulate
 
+from losh.core.media.overlap import areas_of, iou
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.files import write_json
@@ -22,7 +23,6 @@ from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded
 from losh.experiments.runs import cached_output
 from losh.inference.factory import Options, make_segmenter
-from losh.inference.overlap import areas_of, iou
 from losh.inference.segmenter import SampleSet, Segmenter
 from losh.legacy.swaps import Swap, swap_of
 

@@ -7,8 +7,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise, takewhile
-from typing import Literal
 
+from losh.core.params.short_text_modes import Mode as Mode
 from losh.core.runtime.limits import check_length
 from losh.core.runtime.progress import Progress
 from losh.short_text import words as lists
@@ -35,8 +35,6 @@ from losh.short_text.words import (
     listed,
     tag_words,
 )
-
-Mode = Literal["subject", "subject_with_position"]
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """The task of bases that read frames: padded clips, their sentences, LoSh's criterion."""
 
-from typing import Any
-
 import torch
 
 from losh.bases.task import Task
@@ -10,7 +8,8 @@ from losh.data.clips.batches import Batch, make_batch, micro_batches
 from losh.data.clips.dataset import LoadedClip
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.losh import LoSh
-from losh.train.criterion import Counts, Criterion, TrainingStep
+from losh.train.criterion import Counts, Criterion
+from losh.train.step import TrainingBatch, TrainingStep
 
 
 class ClipTask(Task):
@@ -32,9 +31,8 @@ class ClipTask(Task):
     def count(self, part: Batch) -> Counts:
         return self.criterion.count(part.targets, part.flow)
 
-    def arguments(self, part: Batch) -> tuple[Any, ...]:
-        long, short = self.texts.inputs(part.long), self.texts.inputs(part.short)
-        return part.clips, long, short, part.targets, part.flow
+    def arguments(self, part: Batch) -> TrainingBatch:
+        return TrainingBatch.of(part, self.texts)
 
     def describe(self, loaded: list[LoadedClip]) -> str:
         return "clips: " + ", ".join(one.sample_id for clip in loaded for one in clip.samples)

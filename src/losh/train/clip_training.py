@@ -1,37 +1,29 @@
 """The training of bases that read frames: samples, model, clips, validation, model file."""
 
 import time
-from collections.abc import Callable, Iterator
-from dataclasses import asdict
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 from losh.bases.task import HeldOut, TrainingTask
-from losh.core.media.resizing import InputSize
+from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes, stall_limit
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
-from losh.data.clips.pairs import PairedClips
-from losh.data.clips.samples import Sample, group_samples, read_expressions, without_copies
+from losh.data.clips.samples import Sample, group_samples, read_expressions
 from losh.data.validation import valid_videos
 from losh.inference.cached import open_features
-from losh.inference.overlap import Overlap
 from losh.inference.predictor import Predictor
-from losh.networks.losh.checkpoint import build_model, save_model
-from losh.networks.losh.header import FINE_TUNED
+from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import FrameSizes, size_of
+from losh.train.building import clips_class, initial_network, input_size, model_config, read_samples
 from losh.train.clip_task import ClipTask
 from losh.train.inputs import (
-    load_train_samples,
-    load_validation,
     read_sentences,
     text_cache,
-    without_held_out,
 )
-from losh.train.start_weights import start_file, start_from
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
@@ -44,37 +36,16 @@ class ClipTraining(ClipTask, TrainingTask):
 
     def __init__(self, params: Params, root: Path) -> None:
         self.params, self.root, options = params, root, params.train
-        self.size = InputSize(options.short_side, options.long_side, options.resize_filter)
-        is_dense = params.pipeline.is_dense
-        self.samples, left_out = load_train_samples(options.datasets, root, dense=is_dense)
-        self.held_out = [without_copies(s) for s in load_validation(params, self.samples, root)]
-        videos = {(s.dataset, s.video) for s in self.held_out}
-        self.held_out_videos = _by_split(videos, root)
-        drawn = self.samples
-        if options.augmentation.clips == "sparse" and not is_dense:
-            drawn, left_out = load_train_samples(options.datasets, root, sparse=True)
-        self.trained = without_held_out(drawn, videos)
+        self.size, self.make_clips = input_size(options), clips_class(options)
+        samples = read_samples(params, root)
+        self.samples, self.trained, self.held_out = samples.every, samples.trained, samples.held_out
+        self.held_out_videos = _by_split({(s.dataset, s.video) for s in self.held_out}, root)
         self.summary = f"{len(self.trained)} samples, {len(self.held_out)} held out for validation"
-        notes = [f"{n} expressions left out: {why}" for why, n in sorted(left_out.items())]
+        notes = [f"{n} expressions left out: {why}" for why, n in sorted(samples.left_out.items())]
         notes += _validation_notes(self.held_out_videos, params, root)
-        self.notes = [f"train: {note}" for note in notes]
-
-        self.model = build_model(params.model, params.pipeline)
-        self.notes += start_from(self.model, params)
-        if options.checkpoint_blocks:
-            self.model.checkpoint_blocks()
-        self.model.base.backbone.freeze_stages(options.backbone_frozen_stages)
-        self.config: dict[str, Any] = {
-            "model": params.model.model_dump(),
-            "pipeline": params.pipeline.model_dump(),
-            "window": len(self.trained[0].window),
-            "datasets": {name: params.datasets[name].kind for name in options.datasets},
-            **asdict(self.size),
-            **({FINE_TUNED: True} if start_file(params) else {}),
-        }
-        self.make_clips: Callable[..., AugmentedClips] = (
-            PairedClips if options.augmentation.pairs.probability else AugmentedClips
-        )
+        self.model, of_weights = initial_network(params)
+        self.notes = [*(f"train: {note}" for note in notes), *of_weights]
+        self.config = model_config(params, len(self.trained[0].window))
         self.sources = [group[0].dataset for group in self._windows()]
         super().__init__(self.model, text_cache(self.model, params, root), options)
 

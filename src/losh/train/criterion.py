@@ -6,13 +6,11 @@ from typing import TypeVar
 
 import torch
 from scipy.optimize import linear_sum_assignment
-from torch import Tensor, nn
+from torch import Tensor
 from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import ConsistencyParams, LossParams
-from losh.legacy.networks import EarlierCriterion
 from losh.networks.losh.contract import RVOSPipeline
-from losh.networks.losh.losh import Text
 from losh.networks.losh.losses import (
     Loss,
     frame_chunks,
@@ -21,7 +19,7 @@ from losh.networks.losh.losses import (
     matched_pairs,
     resized,
 )
-from losh.networks.losh.structures import ClipFlow, Clips, Indices, LoShOutput, Targets
+from losh.networks.losh.structures import ClipFlow, Indices, LoShOutput, Targets
 from losh.train.consistency import consistency_loss
 
 Counts = dict[str, float]
@@ -47,7 +45,7 @@ class StreamTargets:
         return ~torch.tensor(self.counted).to(device, non_blocking=True)
 
 
-class Criterion(EarlierCriterion):
+class Criterion:
     """Matching and losses of LoSh on a base pipeline.
 
     Args:
@@ -63,6 +61,11 @@ class Criterion(EarlierCriterion):
         self.objective = pipeline.objective()
         self.weights = losses
         self.consistency = consistency
+
+    @property
+    def neighbour_levels(self) -> int:
+        """How many backbone levels the consistency loss reads, from the finest."""
+        return max(self.consistency.levels) + 1 if self.weights.consistency else 0
 
     def count(self, targets: list[Targets], flow: ClipFlow | None) -> Counts:
         """Count what the losses of one (micro-)batch are divided by."""
@@ -106,7 +109,7 @@ class Criterion(EarlierCriterion):
         """Compute all losses by (part, name).
 
         Parts are `long` and `short`, the losses of one stream; `encoder`; `intersection`;
-        `consistency`.
+        and each of `clip_losses`.
         """
         size, last = output.video.size, len(output.long) - 1
         layers = [last, *range(last)] if self.weights.auxiliary else [last]
@@ -126,10 +129,26 @@ class Criterion(EarlierCriterion):
                 cells = [cells[0], tuple(_without_gradient(x, skipped) for x in cells[1])]
             encoder = self.objective.encoder_losses(cells, targets, output.video.strides)
             losses |= {("encoder", name): loss for name, loss in encoder.items()}
-            if self.weights.consistency and flow is not None:
-                apart = consistency_loss(output.video, output.annotated, flow, self.consistency)
-                weight = self.weights.consistency
-                losses["consistency", "consistency"] = Loss(apart, "flow_pairs", weight)
+            of_clips = self.clip_losses(output, targets, flow, matches[: len(targets)])
+            return losses | {(name, name): loss for name, loss in of_clips.items()}
+
+    def clip_losses(
+        self,
+        output: LoShOutput,
+        targets: list[Targets],
+        flow: ClipFlow | None,
+        matches: list[Indices],
+    ) -> dict[str, Loss]:
+        """Compute the losses that are not one per stream and layer: the place for a new one.
+
+        Args:
+            output: has both streams' queries and masks, both texts' features, and all frames'.
+            matches: (query, instance) of each expression in the last decoder layer.
+        """
+        losses: dict[str, Loss] = {}
+        if self.weights.consistency and flow is not None:
+            apart = consistency_loss(output.video, output.annotated, flow, self.consistency)
+            losses["consistency"] = Loss(apart, "flow_pairs", self.weights.consistency)
         return losses
 
     def prepare(self, targets: list[Targets], size: tuple[int, int]) -> StreamTargets:
@@ -229,31 +248,6 @@ def _recomputed(losses: Callable[[], _Result]) -> _Result:
 def _without_gradient(x: Tensor, rows: Tensor) -> Tensor:
     """Return x [M, ...] with no gradient through some rows (bool [M])."""
     return torch.where(rows.view(-1, *[1] * (x.ndim - 1)), x.detach(), x)
-
-
-class TrainingStep(nn.Module):
-    """LoSh and its criterion: what DistributedDataParallel wraps.
-
-    Matching and refining lie inside, because a pipeline may refine the matched queries by weights
-    of its own (SgMg), and those must take part in the wrapped forward pass.
-    """
-
-    def __init__(self, model: nn.Module, criterion: Criterion) -> None:
-        super().__init__()
-        self.model = model
-        self.criterion = criterion
-
-    def forward(
-        self,
-        clips: Clips,
-        long: Text,
-        short: Text,
-        targets: list[Targets],
-        flow: ClipFlow | None,
-        counts: Counts,
-    ) -> dict[str, Tensor]:
-        """Return the losses of a (micro-)batch, see `Criterion`; `counts` are the whole step's."""
-        return self.criterion(self.model(clips, long, short), targets, flow, counts)
 
 
 def assign(costs: list[Tensor]) -> list[Indices]:

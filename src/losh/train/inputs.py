@@ -123,14 +123,19 @@ def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> l
     return rest
 
 
+def folds_text(model: LoSh, datasets: list[str], root: Path) -> bool:
+    """Whether a training on these datasets lower-cases its sentences."""
+    protocols = [FrameStore(root / "frames" / name).index["protocol"] for name in datasets]
+    return all(model.base.folds_text(protocol, training=True) for protocol in protocols)
+
+
 def text_cache(
     model: LoSh, params: Params, root: Path, device: torch.device | str = "cpu"
 ) -> TextCache:
     """Put the text encoder on a device; return a cache that encodes sentences as they come."""
     frozen = params.train.text_encoder_learning_rate == 0
     model.text_encoder.frozen = frozen
-    protocols = [FrameStore(root / "frames" / n).index["protocol"] for n in params.train.datasets]
-    folds = all(model.base.folds_text(protocol, training=True) for protocol in protocols)
+    folds = folds_text(model, params.train.datasets, root)
     return TextCache(model.text_encoder.to(device), torch.device(device), frozen, folds)
 
 

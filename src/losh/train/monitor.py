@@ -1,5 +1,6 @@
 """Show a training while it runs: DVCLive's files by step, and a line per epoch."""
 
+import os
 import time
 from collections import defaultdict
 from datetime import timedelta
@@ -12,6 +13,12 @@ _MOST_STEPS = 50
 """Between two points of a curve; a training of fewer than 5,000 steps gets about 100 points."""
 
 
+def log_folder(run: Path) -> Path:
+    """Return scratch/logs/[EXPERIMENT-]KEY for a training's folder scratch/train/KEY."""
+    name = "-".join(filter(None, [os.environ.get("DVC_EXP_NAME"), run.name]))
+    return run.parent.with_name("logs") / name if run.parent.name else run / "logs"
+
+
 class Monitor:
     """Logs losses, rates, speed, time left and validation scores by step.
 
@@ -20,10 +27,17 @@ class Monitor:
         points: the rows so far, each with its `step`. New ones are added to this list, which is
             saved with the training's state: a resumed curve has neither gaps nor repeated steps.
         out: DVCLive's folder, which is written anew; None: no files, as in other processes.
+        logs: a folder for other loggers, not yet made. It outlives `dvc exp run --temp`.
     """
 
-    def __init__(self, total: int, points: list[dict[str, float]], out: Path | None = None) -> None:
-        self.total, self.points = total, points
+    def __init__(
+        self,
+        total: int,
+        points: list[dict[str, float]],
+        out: Path | None = None,
+        logs: Path | None = None,
+    ) -> None:
+        self.total, self.points, self.logs = total, points, logs
         self._live = None if out is None else open_live(out)
         self._losses: dict[str, list[float]] = defaultdict(list)
         self._clock: list[tuple[int, float]] = []
@@ -79,7 +93,12 @@ class Monitor:
         if self._live is None:
             return
         for point in points:
-            self._live.step = int(point["step"])
-            for name in point.keys() - {"step"}:
-                self._live.log_metric(name, point[name])
+            self.write_row(int(point["step"]), {k: v for k, v in point.items() if k != "step"})
         self._live.make_summary()
+
+    def write_row(self, step: int, row: dict[str, float]) -> None:
+        """Write one row, in the main process. Every row passes here, and again after a resume."""
+        assert self._live is not None
+        self._live.step = step
+        for name, value in row.items():
+            self._live.log_metric(name, value)

@@ -1,14 +1,14 @@
 """The steps of one epoch: learning rates, accumulation, mixed precision, exact resume.
 
 `Trainer.run_epoch` loads each batch, and `Trainer._step` runs forward, backward and the optimiser.
-For clips, the forward pass with its losses is `TrainingStep.forward` in criterion.py.
+For clips, the forward pass with its losses is `TrainingStep.forward` in step.py.
 """
 
 import contextlib
 import math
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -37,8 +37,9 @@ from losh.networks.losh.streams import TwoStreams
 from losh.train.clip_task import ClipTask
 from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching
-from losh.train.monitor import Monitor
+from losh.train.monitor import Monitor, log_folder
 from losh.train.optimizers import make_optimizer
+from losh.train.step import TrainingStep
 from losh.train.stopped import MICRO_BATCH
 
 SAVE_EVERY = 180.0
@@ -111,6 +112,9 @@ class Trainer:
         state_path: the checkpoint file, from which the training resumes if the file exists.
         task: how the dataset's items become losses; None: they are clips.
         live: the folder of the curves by step, see `Monitor`; None: no files.
+
+    Attributes:
+        saved_too: more objects with a `state_dict`, by name, which the checkpoint holds.
     """
 
     def __init__(
@@ -130,6 +134,7 @@ class Trainer:
         self.device = processes.device
         self.model = model.to(self.device)
         self.optimizer = make_optimizer(self.model, params)
+        self.saved_too: dict[str, Any] = {}
         if task is None:
             assert isinstance(model, LoSh) and texts is not None
             task = ClipTask(model, texts, params)
@@ -139,7 +144,9 @@ class Trainer:
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
         self.scaler = torch.amp.GradScaler(self.device.type, INITIAL_SCALE if self.scaled else 1.0)
-        self.wrapped: nn.Module = task.step
+        self.wrapped: nn.Module = (
+            task.step if isinstance(task.step, TrainingStep) else _Unpacked(task.step)
+        )
         state = load_state(state_path) if processes.main_sees(state_path) else None
         self.micro_batching = None
         if isinstance(task, ClipTask) and isinstance(dataset, AugmentedClips):
@@ -164,7 +171,8 @@ class Trainer:
                 gradient_as_bucket_view=True,
                 find_unused_parameters=bool(self._unreached),
             )
-        self.monitor = Monitor(total, self.progress.points, live if processes.is_main else None)
+        out, logs = live if processes.is_main else None, log_folder(state_path.parent)
+        self.monitor = Monitor(total, self.progress.points, out, logs)
         self.stop = StopRequest()
         self._save_every = seconds("LOSH_SAVE_EVERY", SAVE_EVERY)
         self._saved = time.monotonic()
@@ -187,6 +195,22 @@ class Trainer:
         if trainer.progress.epoch < params.epochs:
             trainer.progress.drop_final_validation(params.validation_every, batches.steps)
         return trainer
+
+    def exported_weights(self) -> dict[str, Tensor]:
+        """Return the weights that are validated and written to the model files."""
+        return self.model.state_dict()
+
+    @contextlib.contextmanager
+    def with_exported_weights(self) -> Iterator[None]:
+        """Give the model its `exported_weights` for the block."""
+        own, exported = self.model.state_dict(), self.exported_weights()
+        others = {name: x for name, x in exported.items() if x.data_ptr() != own[name].data_ptr()}
+        trained = {name: own[name].clone() for name in others}
+        self.model.load_state_dict(others, strict=False)
+        try:
+            yield
+        finally:
+            self.model.load_state_dict(trained, strict=False)
 
     def _weights(self) -> dict[str, Tensor]:
         trained = {n: p for n, p in self.model.named_parameters() if p.requires_grad}
@@ -216,6 +240,8 @@ class Trainer:
                 f"{self.state_path}",
             ) from None
         self.model.load_state_dict(state["model"], strict=False)
+        for name in self.saved_too.keys() & state.get("saved_too", {}).keys():
+            self.saved_too[name].load_state_dict(state["saved_too"][name])
         for group, own in zip(self.optimizer.param_groups, settings, strict=True):
             group.update(own, lr=group["lr"])  # the last step's rate is logged; each step sets one
         # Without fp16 the scale is 1; earlier releases' checkpoints say no more than that.
@@ -321,6 +347,7 @@ class Trainer:
                 "optimizer": self.optimizer.state_dict(),
                 "scaler": self.scaler.state_dict(),
                 "scaled": self.scaled,
+                "saved_too": {name: one.state_dict() for name, one in self.saved_too.items()},
             }
             with atomic_write(self.state_path) as file:
                 torch.save(state, file)
@@ -429,9 +456,9 @@ class Trainer:
         return f"loss={terms['total']:.3f}" if "total" in terms else "skipped"
 
     def _forward(self, batch: Any, counts: Counts) -> dict[str, Tensor]:
-        """Compute a batch's losses by `Task.step`; for clips, `criterion.TrainingStep`."""
+        """Compute a batch's losses; for clips, `wrapped` is a `TrainingStep`, or DDP around one."""
         with torch.autocast(self.device.type, self.dtype, enabled=self.dtype != torch.float32):
-            return self.wrapped(*self.task.arguments(batch), counts)
+            return self.wrapped(self.task.arguments(batch), counts)
 
     def _global_counts(self, parts: list[Any]) -> Counts:
         """Return what the losses of the whole global batch are divided by."""
@@ -439,6 +466,17 @@ class Trainer:
         sums = [sum(count[name] for count in local) for name in local[0]]
         values = self.processes.sum(torch.tensor(sums, dtype=torch.float64)).tolist()
         return dict(zip(local[0], values, strict=True))
+
+
+class _Unpacked(nn.Module):
+    """Calls the step of another task, which takes its `arguments` one by one."""
+
+    def __init__(self, step: nn.Module) -> None:
+        super().__init__()
+        self.step = step
+
+    def forward(self, arguments: tuple[Any, ...], counts: Counts) -> dict[str, Tensor]:
+        return self.step(*arguments, counts)
 
 
 def update_weights(

@@ -108,24 +108,14 @@ def _run_training(
             bar.set_description(f"train epoch {epoch}/{options.epochs}")
             losses = trainer.run_epoch(bar)
 
-            # Validation chooses the best epoch; without held-out videos, the last is the best.
-            is_due = not task.held_out or epoch % options.validation_every == 0
-            scores = {}
-            if task.held_out and (is_due or epoch == options.epochs):
-                scores = task.validate(processes)
-            _log_epoch(trainer, losses, scores, bar)
-            score = scores.get("mean_iou", -1.0)
-            if not task.held_out or score > state.best_score:
-                state.best_score, state.best_epoch = score, epoch
-                if is_main and is_due:  # else a longer training would not validate this epoch
-                    task.save(folder.best)
-            if is_main and epoch in options.kept_epochs:
-                task.save(folder.epoch_file(epoch))
+            with trainer.with_exported_weights():
+                _validate_and_save(trainer, task, folder, losses, bar)
             trainer.finish_epoch()
         if not is_main:
             return {}
         if not folder.last.exists():
-            task.save(folder.last)
+            with trainer.with_exported_weights():
+                task.save(folder.last)
 
     # Outputs: the model files, the curves and the summary.
     folder.export(state, out)
@@ -138,6 +128,25 @@ def _run_training(
     write_json(metrics / "train.json", summary)
     print(f"train: wrote the model of epoch {state.best_epoch} to {out}/model.safetensors")
     return summary
+
+
+def _validate_and_save(
+    trainer: Trainer, task: TrainingTask, folder: RunFolder, losses: dict[str, float], bar: Progress
+) -> None:
+    """Validate a finished epoch, log it, and write its model file if it is the best or is kept."""
+    state, options, is_main = trainer.progress, trainer.params, trainer.processes.is_main
+    is_due = not task.held_out or state.epoch % options.validation_every == 0
+    scores = {}
+    if task.held_out and (is_due or state.epoch == options.epochs):
+        scores = task.validate(trainer.processes)
+    _log_epoch(trainer, losses, scores, bar)
+    score = scores.get("mean_iou", -1.0)
+    if not task.held_out or score > state.best_score:  # without validation, the last is the best
+        state.best_score, state.best_epoch = score, state.epoch
+        if is_main and is_due:  # else a longer training would not validate this epoch
+            task.save(folder.best)
+    if is_main and state.epoch in options.kept_epochs:
+        task.save(folder.epoch_file(state.epoch))
 
 
 def _restarting(run: Callable[[], dict[str, Any]], processes: Processes) -> dict[str, Any]:

@@ -174,11 +174,12 @@ class DeformablePipeline(RVOSPipeline):
         preds = []
         read = slice(-1 if last_only else 0, None)
         for layer, class_head in zip(layers[read], self.class_heads[read], strict=True):
+            queries = layer.states.float()
             with torch.autocast(memory.device.type, enabled=False):
-                scores = class_head(layer.states.float())
+                scores = class_head(queries)
                 masks = self._masks(layer, features, sizes)
-            of_frames = (scores, masks, layer.boxes)
-            preds.append(LayerPred(*(x.unflatten(0, (clips, frames)) for x in of_frames)))
+            pred = LayerPred(scores, masks, layer.boxes, queries=queries)
+            preds.append(pred.each(lambda x: x.unflatten(0, (clips, frames))))
         return preds
 
     def _masks(self, layer: Decoded, features: Tensor, sizes: Tensor) -> Tensor:

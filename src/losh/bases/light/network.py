@@ -148,7 +148,7 @@ class Light(RVOSPipeline):
             x = layer(x, place, memory, tokens.pos, tokens.pad)
             score, kernels = self.correction(x).split([1, self.params.kernel_dim], 2)
             change = torch.einsum("mnc,mchw->mnhw", kernels, pixels) / self.params.kernel_dim
-            pred = LayerPred(prior + score, masks + change)
+            pred = LayerPred(prior + score, masks + change, queries=x)
             layers.append(pred.each(lambda y: y.float().unflatten(0, video.pad.shape[:2])))
         return layers
 

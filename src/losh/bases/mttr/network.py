@@ -135,7 +135,8 @@ class MTTR(RVOSPipeline):
         masks = torch.einsum("lmnc,mchw->lmnhw", kernels, pixels)
         masks = masks.unflatten(1, (clips, -1))  # -> [L, B, K, N, h, w]
         scores = self.reference_head(states).unflatten(1, (clips, -1))  # -> [L, B, K, N, 2]
-        return [LayerPred(s, m) for s, m in zip(scores.float(), masks.float(), strict=True)]
+        layers = zip(scores.float(), masks.float(), states.unflatten(1, (clips, -1)), strict=True)
+        return [LayerPred(s, m, queries=q.float()) for s, m, q in layers]
 
     def _query_states(self, memory: Tensor, tokens: Tokens) -> Tensor:
         """Return the normed outputs of every decoder layer, [L, M, N, D]; queries start at zero."""

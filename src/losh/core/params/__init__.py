@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic import Field, SerializeAsAny, field_validator, model_validator
 
@@ -38,9 +37,6 @@ from losh.core.params.training import (
     TrainParams,
 )
 from losh.core.params.zero_shot import ZeroShotParams
-
-if TYPE_CHECKING:
-    from losh.core.configuration import check_params, check_pipeline, load_params, parse_yaml
 
 _BACKBONE_OF = {"embedded": "video_swin", "torchvision": "video_swin_t", "timm": "timm/resnet18"}
 """Each source of pretrained weights, with a backbone that it has."""
@@ -297,10 +293,3 @@ class Params(Section):
                 {"train.losses.consistency": 0.0},
             )
         return self
-
-
-def __getattr__(name: str) -> Any:
-    # Reading a file needs the base pipelines' sections, and those import this package.
-    if name in ("check_params", "check_pipeline", "load_params", "parse_yaml"):
-        return getattr(import_module("losh.core.configuration"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -11,7 +11,8 @@ class FramesParams(Section):
     """How videos are stored."""
 
     window: int = Field(ge=1, le=64)
-    """Frames that the model sees at once. Published: 10"""
+    """Frames that the visual encoder sees at once. The decoder gets the annotated ones, often one.
+    Published: 10"""
     short_side: Side | None
     """Shrink decoded frames to this short side in px; null keeps their size. Published JPEGs are
     never resized."""

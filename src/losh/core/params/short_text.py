@@ -1,14 +1,13 @@
 """The section short_text."""
 
-from typing import Literal
-
 from losh.core.params.section import OnError, Section
+from losh.core.params.short_text_modes import Mode
 
 
 class ShortTextParams(Section):
     """How the short expression is derived from the long one."""
 
-    mode: Literal["subject", "subject_with_position"]
+    mode: Mode
     """What the short expression keeps. subject: the subject and its appearance;
     subject_with_position: also its position. Published: subject_with_position"""
     prefer_published: bool

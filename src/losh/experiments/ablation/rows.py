@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from losh import bases
+from losh.core.configuration import load_params, parse_yaml
 from losh.core.dotted import flat
-from losh.core.params import Params, load_params, parse_yaml
+from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, fingerprint

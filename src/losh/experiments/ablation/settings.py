@@ -7,8 +7,9 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
+from losh.core.configuration import check_params, parse_yaml
 from losh.core.dotted import flat
-from losh.core.params import Params, check_params, parse_yaml
+from losh.core.params import Params
 from losh.core.recipes import RECIPES, TEMPLATE, merge, read_recipe, recipe_files, with_defaults
 from losh.core.runtime.layout import ROOT
 from losh.errors import UserError

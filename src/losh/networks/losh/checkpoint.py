@@ -138,12 +138,13 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
             f"{path} chooses among the candidates of {config[CHOOSES_FOR]}, and reads no frames",
             "Name it in zero_shot.chooser, or load it by losh.load",
         )
-    try:
-        model = model_from(config)
+    try:  # only the reading: an error in a network's own code keeps its traceback
+        _ = sections_of(config), config[TEXT_CONFIG]
     except ValidationError as error:
         raise other_parameters(path, config, error) from None
     except KeyError as error:
         raise not_ours(path, error) from None
+    model = model_from(config)
     match_cross_blocks(model, state)
     faults = misfits(model.state_dict(), state)
     if faults:

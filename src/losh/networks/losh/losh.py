@@ -1,10 +1,11 @@
 """LoSh: a base pipeline run on the long and the short expression at once (arXiv 2306.08736)."""
 
+from typing import Any, NamedTuple
+
 from torch import Tensor, nn
 
 from losh.core.params import ModelParams
 from losh.errors import UserError
-from losh.legacy.networks import call_encode_video
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.layers import recompute
 from losh.networks.losh.streams import TwoStreams
@@ -22,6 +23,13 @@ from losh.networks.losh.text_encoder import TextEncoder
 Text = TextIds | TextFeats
 
 
+class _Stream(NamedTuple):
+    """What one text gives: a prediction per decoder layer, and the inputs of encoder losses."""
+
+    layers: list[LayerPred]
+    encoder: tuple[Tensor, ...]
+
+
 class LoSh(TwoStreams):
     """Two streams through one base pipeline.
 
@@ -33,9 +41,12 @@ class LoSh(TwoStreams):
     """
 
     base: RVOSPipeline
+    config: dict[str, Any] | None = None
+    """What `losh.save_network` writes beside the weights."""
 
     def __init__(self, base: RVOSPipeline, params: ModelParams) -> None:
         super().__init__(base, base.params, params)
+        base.wrapped_by(self)
 
     @property
     def text_encoder(self) -> TextEncoder:
@@ -64,28 +75,39 @@ class LoSh(TwoStreams):
         last_only: bool = False,
         neighbour_levels: int | None = None,
     ) -> LoShOutput:
-        """Segment what the expressions refer to.
+        """Segment what the expressions refer to, in the K annotated frames of B clips.
 
         Args:
-            clips: B windows.
-            long: B long expressions (E of them with `clips.rows`), as tokens or as the text
-                encoder's features.
-            short: as many short ones; None only where the short stream is switched off (else
-                ValueError). Ignored where it is.
-            video: `base.encode_video` of these clips, where it was already computed (several
-                expressions on one video).
-            joint: False: no predictions of the short stream. It then runs only as far as the long
-                stream depends on it.
+            long: B sentences (E with `clips.rows`), as tokens or as the text encoder's features.
+            short: as many short ones. Without the short stream they are ignored, and may be None.
+            video: `base.encode_video` of these clips, if it is known already.
+            joint: False: the short stream runs only as far as the long one depends on it.
             last_only: only the last decoder layer's predictions.
             neighbour_levels: ignored; the output has all levels of all frames.
-
-        Returns:
-            Predictions of both streams in the K annotated frames, and the visual encoder's features
-            of all T frames.
-
-        Raises:
-            UserError: the clips are smaller than the base pipeline takes.
         """
+        self._require_inputs(clips, short)
+
+        # One visual encoder and one text encoder serve both streams.
+        video = video or self.base.encode_video(clips.frames, clips.pad, clips.features)
+        selected = self.base.select_frames(video, clips.annotated, clips.rows)
+        texts = [self._text(long)]
+        if short is not None and self.short_stream and (joint or self.one_batch):
+            texts.append(self._text(short))
+
+        # One transformer too. In its encoder, the long stream may attend to the short one.
+        if self.one_batch:
+            streams = self._with_cross_attention(selected, texts, joint, last_only)
+        else:
+            streams = [self._alone(selected, text, last_only) for text in texts]
+
+        long_layers, *rest = (stream.layers for stream in streams)
+        encoder = [stream.encoder for stream in streams]
+        short_layers = rest[0] if rest else None
+        return LoShOutput(
+            long_layers, short_layers, video, clips.annotated, selected, encoder, texts
+        )
+
+    def _require_inputs(self, clips: Clips, short: Text | None) -> None:
         smallest = min(clips.frames.shape[-2:])
         if smallest < self.base.min_side:
             raise UserError(
@@ -93,37 +115,26 @@ class LoSh(TwoStreams):
                 f"least {self.base.min_side}",
                 "Raise train.short_side, and train.long_side for wide clips",
             )
-        if video is None and self.base.has_own_encode_clips:
-            video, selected = self.base.encode_clips(clips, None)
-        else:
-            video = video or call_encode_video(self.base, clips)
-            selected = self.base.select_frames(video, clips.annotated, clips.rows)
-        texts = [self._text(long)]
         if self.short_stream and short is None:
             raise ValueError("the short stream is on: LoSh needs short expressions")
-        if short is not None and self.short_stream and (joint or self.one_batch):
-            texts.append(self._text(short))
-        common = (video, clips.annotated, selected)
-        if not self.one_batch:
-            # One after the other: a doubled batch would round differently, and the long stream is
-            # to be bit-equal to the pipeline alone.
-            streams = [
-                self._decode(*self._encode(selected, text), selected, text, last_only)
-                for text in texts
-            ]
-            layers, encoder = zip(*streams, strict=True)
-            short_layers = layers[1] if len(layers) > 1 else None
-            return LoShOutput(layers[0], short_layers, *common, [*encoder])
-        doubled, text = selected.repeat_batch(2), TextFeats.join(*texts)  # long rows first
+
+    def _with_cross_attention(
+        self, video: VideoFeats, texts: list[TextFeats], joint: bool, last_only: bool
+    ) -> list[_Stream]:
+        """Run both streams as one doubled batch, long rows first."""
+        doubled, text = video.repeat_batch(2), TextFeats.join(*texts)
         memory, tokens = self._encode(doubled, text)
         if not joint:
-            memory, tokens = memory.chunk(2)[0], tokens.halves()[0]
-            alone, outputs = self._decode(memory, tokens, selected, texts[0], last_only)
-            return LoShOutput(alone, None, *common, [outputs])
-        both, outputs = self._decode(memory, tokens, doubled, text, last_only)
-        longs, shorts = zip(*(layer.halves() for layer in both), strict=True)
-        by_stream = list(zip(*(x.chunk(2) for x in outputs), strict=True)) or [(), ()]
-        return LoShOutput(list(longs), list(shorts), *common, by_stream)
+            return [
+                self._decode(memory.chunk(2)[0], tokens.halves()[0], video, texts[0], last_only)
+            ]
+        both = self._decode(memory, tokens, doubled, text, last_only)
+        layers, encoder = [x.halves() for x in both.layers], [x.chunk(2) for x in both.encoder]
+        return [_Stream([x[i] for x in layers], tuple(x[i] for x in encoder)) for i in range(2)]
+
+    def _alone(self, video: VideoFeats, text: TextFeats, last_only: bool) -> _Stream:
+        """Run one stream. In a doubled batch it would not be bit-equal to the base alone."""
+        return self._decode(*self._encode(video, text), video, text, last_only)
 
     def _text(self, text: Text) -> TextFeats:
         features = self.text_encoder(text.ids, text.mask) if isinstance(text, TextIds) else text
@@ -136,12 +147,9 @@ class LoSh(TwoStreams):
 
     def _decode(
         self, memory: Tensor, tokens: Tokens, video: VideoFeats, text: TextFeats, last_only: bool
-    ) -> tuple[list[LayerPred], tuple[Tensor, ...]]:
-        """Return each decoder layer's prediction (or the last alone), and the encoder's outputs.
-
-        The latter are inputs of losses, which read all layers: none with `last_only`.
-        """
+    ) -> _Stream:
+        """Run the decoder and the heads. `last_only` serves no loss, and so has no `encoder`."""
         layers = self.base.decode(memory, tokens, video, text, last_only)
         if last_only:
-            return layers, ()
-        return layers, self.base.encoder_outputs(memory, tokens, video.pad.shape[0])
+            return _Stream(layers, ())
+        return _Stream(layers, self.base.encoder_outputs(memory, tokens, video.pad.shape[0]))

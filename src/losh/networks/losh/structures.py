@@ -213,6 +213,8 @@ class LayerPred(Tensors):
     """[B, K, N, 4] centre x, centre y, width, height as parts of the clip; None without boxes."""
     state: tuple[Tensor, ...] = ()
     """More inputs of the pipeline's `refine`, each [B, K, N, ...]."""
+    queries: Tensor | None = field(default=None, kw_only=True)
+    """[B, K, N, D] the object queries that leave this layer, for losses; None: not given."""
 
 
 @dataclass(frozen=True)
@@ -232,6 +234,8 @@ class LoShOutput:
     """The K annotated frames of each of the E expressions: what `refine` reads."""
     encoder: list[tuple[Tensor, ...]]
     """Per stream, the pipeline's `encoder_outputs`: inputs of losses on its encoder."""
+    texts: list[TextFeats] = field(default_factory=list)
+    """Features of the E long texts and, where that stream runs, of the short ones; width D."""
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,8 @@
 """The chooser's model file: our safetensors format, with the frozen encoders named in it."""
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -60,13 +61,21 @@ def load_chooser(path: Path) -> tuple[ChooserNetwork, dict[str, Any]]:
             f"the corrected readings of version {VERSION}, so some answers may differ",
             file=sys.stderr,
         )
-    try:
+    with _whole(path):
+        sections = sections_of(config)
         widths = len(state["base.centre"]), state["base.probes"].shape[1]
-        model = ChooserNetwork(*sections_of(config), *widths)
+    model = ChooserNetwork(*sections, *widths)  # an error in its code keeps its traceback
+    with _whole(path):
         model.load_state_dict(state)
+    return model.eval(), config
+
+
+@contextmanager
+def _whole(path: Path) -> Iterator[None]:
+    try:
+        yield
     except (KeyError, RuntimeError, ValidationError) as error:
         raise UserError(f"{path} is not a whole chooser ({first_line(error)})", ADVICE) from None
-    return model.eval(), config
 
 
 def require_encoders(path: Path, config: dict[str, Any], versions: Mapping[str, str]) -> None:

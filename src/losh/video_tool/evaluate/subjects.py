@@ -12,7 +12,7 @@ from losh.core.media.masks import decode
 from losh.core.runtime.files import content_digest, write_json
 from losh.evaluate.cases import write_comparison
 from losh.evaluate.protocols import protocol_of
-from losh.evaluate.setup import DIGITS, EvaluationSetup, ExpressionRow, Result
+from losh.evaluate.setup import DIGITS, ExpressionRow, ModelSetup, Result
 from losh.evaluate.untrained import Untrained, score_untrained
 from losh.inference.segmenter import Segmenter
 from losh.short_text.wording import subject_name
@@ -29,7 +29,7 @@ NAMED, DRAWN = 3, 12
 
 
 def evaluate_with_fallback(
-    setup: EvaluationSetup, expressions: pd.DataFrame, name: str, scratch: Path
+    setup: ModelSetup, expressions: pd.DataFrame, name: str, scratch: Path
 ) -> Result:
     """Score a model of `train.fallback` on whole videos, and, if asked, its fallback alone."""
     model, protocol = setup.tracker, protocol_of(setup.store.index, whole_videos=True)
@@ -49,7 +49,7 @@ def evaluate_with_fallback(
 
 
 def write_subjects(
-    setup: EvaluationSetup,
+    setup: ModelSetup,
     rows: list[ExpressionRow],
     before: Untrained,
     known: Mapping[str, Subject],

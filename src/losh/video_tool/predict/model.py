@@ -16,6 +16,7 @@ from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
 from losh.inference.factory import Options, make_segmenter
 from losh.inference.interface import TrackedObject
+from losh.networks.losh.header import SHORT_TEXT_MODE
 from losh.video_tool.candidates.candidate import FoundObject, Ranking, Target
 from losh.video_tool.predict.clips import ArrayClip, Clip, Frame, open_clip
 from losh.video_tool.predict.inverse import FOREGROUND, Subjects, rank
@@ -67,6 +68,7 @@ class Model:
         self.reads_short, self.trained_on = self.segmenter.reads_short, self.segmenter.description
         self.knows = self.trained_on  # `knows` and `chunk` are names of earlier releases
         if network := self.segmenter.network:
+            self.settings = settings.for_model(network.config.get(SHORT_TEXT_MODE))
             self.predictor, self.config = network.predictor, network.config
             self.window: int = network.config["window"]
             self.chunk = settings.chunk

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, get_args
 
+from losh.core.params.short_text_modes import Mode as Mode
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.hub import PREFIX
 from losh.core.runtime.layout import DEFAULT_MODEL
@@ -26,7 +28,6 @@ READY_MODEL = Path("losh_sam2")
 """Needs no training, and can be corrected."""
 WORD = re.compile(r"[^\W\d_]+")
 Rule = Literal["long", "product", "intersection", "mean"]
-Mode = Literal["subject", "subject_with_position"]
 Refine = Literal["sam2"]
 Quality = Literal["fast", "best"]
 FOR_OWN_VIDEO: dict[str, Any] = {"chooser": "embedded", "precision": "auto", "cuts": True}
@@ -34,6 +35,16 @@ FOR_OWN_VIDEO: dict[str, Any] = {"chooser": "embedded", "precision": "auto", "cu
 UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 320}
 """The same, if the keys of `TUNING` have their defaults."""
 TUNING = {"sam2_side", "sam2_track_side", "sam2_memory", "sam2_step"}
+
+
+class _DefaultMode(str):
+    """The mode that nobody chose: a model file's own takes its place."""
+
+    def __repr__(self) -> str:  # a batch's receipt must tell it from a chosen one
+        return f"default({super().__repr__()})"
+
+
+_DEFAULT_MODE: Any = _DefaultMode("subject_with_position")
 
 
 @dataclass(frozen=True)
@@ -46,8 +57,8 @@ class Settings:
     """A pixel belongs to the mask above this probability, 0 to 1."""
     chunk: int | None = 24
     """Frames at once, as evaluate.chunk; None: the whole clip, as published."""
-    mode: Mode = "subject_with_position"
-    """Of the short expression, as short_text.mode."""
+    mode: Mode = _DEFAULT_MODE
+    """Of the short expression, as short_text.mode. Unless given, that of the model's training."""
     refine: Refine | None = None
     """sam2: the most confident masks prompt SAM 2, as evaluate.refine."""
     zero_shot: Mapping[str, Any] = field(default_factory=dict, hash=False)
@@ -81,6 +92,16 @@ class Settings:
             raise UserError(what, "Give a number above 0 and at most 8, or whole")
         if self.zero_shot:
             _check_zero_shot(self.zero_shot, "settings")
+
+    def for_model(self, trained_mode: Any) -> Settings:
+        """Return these settings with a model file's mode, if it has one and none was chosen."""
+        if trained_mode in (None, self.mode):
+            return self
+        if isinstance(self.mode, _DefaultMode):
+            return replace(self, mode=trained_mode)
+        note = f"the model was trained with short_text.mode {trained_mode}, and gets {self.mode}"
+        print(f"note: {note}", file=sys.stderr)
+        return self
 
     def zero_shot_params(self) -> ZeroShotParams:
         """Return the section zero_shot of ./params.yaml, overridden by `zero_shot`.

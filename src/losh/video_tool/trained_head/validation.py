@@ -15,13 +15,13 @@ import pandas as pd
 import torch
 
 from losh.core.media.j_and_f import j_and_f
+from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
 from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.validation import held_out_videos
 from losh.inference.cached import open_features
-from losh.inference.overlap import Overlap
 from losh.inference.predictor import Predictor
 from losh.inference.tracker import WholeVideoTracker
 from losh.video_tool.trained_head.footage import FAMILIAR, Footage, likeness, scene_of

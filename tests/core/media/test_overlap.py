@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from losh.inference.overlap import Overlap, a2d_scores, areas_of, iou
+from losh.core.media.overlap import Overlap, a2d_scores, areas_of, iou
 
 
 def test_scores_worked_by_hand() -> None:

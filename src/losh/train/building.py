@@ -1,0 +1,80 @@
+"""Build a training's network, samples and criterion from the parameters.
+
+The stage `train` and the public interface, `plain.py`, both use these.
+"""
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from losh.core.media.resizing import InputSize
+from losh.core.params import Params, TrainParams
+from losh.data.clips.augmentation import AugmentedClips
+from losh.data.clips.pairs import PairedClips
+from losh.data.clips.samples import Sample, without_copies
+from losh.networks.losh.checkpoint import build_model
+from losh.networks.losh.header import FINE_TUNED, SHORT_TEXT_MODE
+from losh.networks.losh.losh import LoSh
+from losh.train.inputs import load_train_samples, load_validation, without_held_out
+from losh.train.start_weights import start_file, start_from
+
+
+@dataclass(frozen=True)
+class TrainingSamples:
+    """The samples of `train.datasets`."""
+
+    every: list[Sample]
+    """Of the split train, before any is held out."""
+    trained: list[Sample]
+    held_out: list[Sample]
+    """For validation."""
+    left_out: Counter
+    """A reason -> the expressions that give no sample for it."""
+
+
+def read_samples(params: Params, root: Path) -> TrainingSamples:
+    """Read the samples in the folder data/, and hold some videos out."""
+    names, is_dense = params.train.datasets, params.pipeline.is_dense
+    every, left_out = load_train_samples(names, root, dense=is_dense)
+    held_out = [without_copies(s) for s in load_validation(params, every, root)]
+    drawn = every
+    if params.train.augmentation.clips == "sparse" and not is_dense:
+        drawn, left_out = load_train_samples(names, root, sparse=True)
+    trained = without_held_out(drawn, {(s.dataset, s.video) for s in held_out})
+    return TrainingSamples(every, trained, held_out, left_out)
+
+
+def input_size(params: TrainParams) -> InputSize:
+    """Return the size to which frames are resized."""
+    return InputSize(params.short_side, params.long_side, params.resize_filter)
+
+
+def clips_class(params: TrainParams) -> Callable[..., AugmentedClips]:
+    """Return the dataset that loads and augments the clips."""
+    return PairedClips if params.augmentation.pairs.probability else AugmentedClips
+
+
+def initial_network(params: Params) -> tuple[LoSh, list[str]]:
+    """Return the network before its first step, and notes on the pretrained weights that it got."""
+    network = build_model(params.model, params.pipeline)
+    notes = start_from(network, params)
+    if params.train.checkpoint_blocks:
+        network.checkpoint_blocks()
+    network.base.backbone.freeze_stages(params.train.backbone_frozen_stages)
+    network.text_encoder.frozen = params.train.text_encoder_learning_rate == 0
+    return network, notes
+
+
+def model_config(params: Params, window: int) -> dict[str, Any]:
+    """Return what a model file says of its network and of its input, which has `window` frames."""
+    return {
+        "model": params.model.model_dump(),
+        "pipeline": params.pipeline.model_dump(),
+        "window": window,
+        "datasets": {name: params.datasets[name].kind for name in params.train.datasets},
+        SHORT_TEXT_MODE: params.short_text.mode,
+        **asdict(input_size(params.train)),
+        **({FINE_TUNED: True} if start_file(params) else {}),
+    }
