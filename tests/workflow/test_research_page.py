@@ -111,7 +111,7 @@ def test_a_new_loss_averaged_weights_and_tensorboard_survive_a_resume(tiny_data,
     whole, resumed = (tmp_path / run / "last.safetensors" for run in ("whole", "resumed"))
     assert whole.read_bytes() == resumed.read_bytes()
     (state,) = map(torch.load, tmp_path.glob(f"resumed/scratch/train/*/{STATE}"))
-    name = "base.kernel_head.layers.0.weight"
+    name = "base.reference_head.weight"
     exported, validated = load_file(resumed)[name], torch.load(tmp_path / "validated.pt")[name]
     assert (exported == state["saved_too"]["average"][f"module.{name}"].numpy()).all()
     assert (exported == validated.numpy()).all()

@@ -75,23 +75,27 @@ class MicroBatching:
         self._device = processes.gather(_device_name(processes.device))[0]
         if self._record.get("device", self._device) != self._device:
             self._record = {}
-        limit, self._why_limited = self._earlier_limit(resumes)
+        if not resumes:
+            self._record.pop("first", None)
+        elif self._record:
+            self._record.setdefault("first", self.chosen)  # earlier releases' records lack it
+        limit, self._why_limited = self._earlier_limit()
         self._settings = _settings(share, params.checkpoint_blocks, limit, params.micro_batch)
         self._fastest = _settings(share, params.checkpoint_blocks, None, params.micro_batch)[0]
         self._checkpointing = params.checkpoint_blocks
         self._kept: dict[bool, float] = {}
         self._room = _room_on_host(list(task.model.parameters()))
 
-    def _earlier_limit(self, resumes: bool) -> tuple[_Setting | None, str]:
+    def _earlier_limit(self) -> tuple[_Setting | None, str]:
         """Return the fastest setting that earlier starts on this kind of device allow, and why.
 
-        What a start found to fit depends on other programs, and is tried anew. Only saved steps
-        keep it, for an exact resume, and only if `train.micro_batch` asks for no size.
+        What a start found to fit depends on other programs, and is tried anew. Only a resumed
+        training keeps its first setting, to be exact, unless `train.micro_batch` asks for one.
         """
-        if resumes and self._record and self.params.micro_batch is None:
-            return _Setting(**self.chosen), "its saved steps took this setting"
         if limit := self._record.get("limit"):
             return _Setting(**limit), "memory ran out in an earlier step"
+        if "first" in self._record and self.params.micro_batch is None:
+            return _Setting(**self._record["first"]), "the saved steps began with this one"
         return None, ""
 
     def _write(self, setting: _Setting, **more: object) -> None:
@@ -126,6 +130,7 @@ class MicroBatching:
         self._use(self._settings[0])
         self.chosen = asdict(self._settings[0])
         if self.processes.is_main:
+            self._record.setdefault("first", self.chosen)
             self._write(self._settings[0])
             print(
                 f"train: {self.share} clip(s) per process and step, in {self._settings[0]}; the "
