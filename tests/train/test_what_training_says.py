@@ -10,12 +10,13 @@ import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.own_folder_fixture import ROWS, make_own_folder, write_rows
-from fixtures.tiny_training import store_dataset, tiny_raw
+from fixtures.tiny_training import store_dataset, tiny_params, tiny_raw
 
 from losh.core.params import FolderParams, check_params
 from losh.core.runtime.files import write_json
 from losh.data.train_data import describe_train_data
 from losh.train import training
+from losh.train.clip_training import ClipTraining
 from losh.train.criterion import Criterion
 from losh.train.features.compute import compute_features
 from losh.train.trainer import Trainer
@@ -183,3 +184,9 @@ def test_the_metrics_record_that_the_embedded_start_did_not_fit(data, tmp_path):
     run(tmp_path, data, train__start_from="embedded")
     recorded = json.loads((tmp_path / "metrics/train.json").read_text())
     assert recorded["dropped_start"] == "model.base sgmg"
+
+
+def test_a_training_that_validates_only_its_last_epoch_does_not_say_that_it_chooses(tiny_data):
+    for every, chooses in ((1, True), (2, True), (3, False), (5, False)):
+        notes = str(ClipTraining(tiny_params(train__validation_every=every), tiny_data).notes)
+        assert ("is chosen" in notes) == chooses == ("the only one validated" not in notes)

@@ -125,12 +125,15 @@ def _by_split(videos: set[tuple[str, str]], root: Path) -> HeldOut:
 def _validation_notes(held_out: HeldOut, params: Params, root: Path) -> Iterator[str]:
     """Say which videos choose the epoch, and why none does where a user would expect it."""
     asked = params.train.validation_fraction > 0
+    use = "the epoch is chosen"
+    if 1 < params.train.epochs <= params.train.validation_every:
+        use = "the last epoch is kept, and is the only one validated"
     for name in params.train.datasets:
         for split, videos in held_out.get(name, {}).items():
             what = "videos held out of train" if split == "train" else f"the split {split}"
             more = len(videos) - NAMED
             rest = f" and {more} more (see metrics/train.json)" if more > 0 else ""
-            yield f"the epoch is chosen on {what} of {name}: {', '.join(videos[:NAMED])}{rest}"
+            yield f"{use} on {what} of {name}: {', '.join(videos[:NAMED])}{rest}"
         table = root / "short_text" / f"{name}.csv"
         if not asked and valid_videos(name, read_expressions(table), params):
             yield (
