@@ -64,10 +64,14 @@ class UnsupervisedVideo:
             truths: bool `[O, H, W]`, the true masks of `instances`.
             void: bool `[H, W]`: pixels that count neither way.
         """
-        predictions = labels == np.arange(1, self.num_labels + 1, dtype=np.uint8)[:, None, None]
-        self.sums += pairwise_j_and_f(predictions, truths, void)
+        last = int(labels.max())
+        # All later labels are empty masks with equal scores, so the first of them stands for all.
+        count = min(last + 1, self.num_labels)
+        predictions = labels == np.arange(1, count + 1, dtype=np.uint8)[:, None, None]
+        scores = np.array(pairwise_j_and_f(predictions, truths, void))
+        self.sums += scores[:, np.minimum(np.arange(self.num_labels), count - 1)]
         self.num_frames += 1
-        self.last_label = max(self.last_label, int(labels.max()))
+        self.last_label = max(self.last_label, last)
 
     def scores(self) -> list[JF]:
         """Return the true objects' scores under the best assignment, in their order."""

@@ -15,6 +15,7 @@ paper leaves open are those of the benchmark's public evaluation
 """
 
 from math import ceil, hypot
+from typing import NamedTuple
 
 import cv2
 import numpy as np
@@ -46,29 +47,60 @@ def pairwise_j_and_f(
     Returns:
         J and F, float64 `[P, O]` each.
     """
-    if void is not None:
-        predictions, truths = predictions & ~void, truths & ~void
     radius = tolerance_of(*truths.shape[1:])
-    # No boundary lies more than a pixel outside the box around all masks, and most masks are small.
-    x, y, w, h = cv2.boundingRect(np.asarray(predictions.any(0) | truths.any(0), np.uint8))
-    around = np.s_[:, max(y - 1, 0) : y + h + 1, max(x - 1, 0) : x + w + 1]
-    predictions, truths = predictions[around], truths[around]
-    both = _counts_of_pairs(predictions, truths)
-    j = iou(both, _sizes(predictions)[:, None] + _sizes(truths) - both)
-
-    offsets = np.arange(-radius, radius + 1) ** 2
-    disk = (offsets[:, None] + offsets <= radius**2).astype(np.uint8)
-    predicted, true = ([boundary_map(mask) for mask in masks] for masks in (predictions, truths))
-    near_predicted, near_true = (
-        [cv2.dilate(boundary.astype(np.uint8), disk).astype(bool) for boundary in boundaries]
-        for boundaries in (predicted, true)
+    known = None if void is None or not void.any() else ~void
+    predicted, true = (
+        [_outlined(mask if known is None else mask & known, radius) for mask in masks]
+        for masks in (predictions, truths)
     )
-    size_predicted, size_true = _sizes(predicted)[:, None], _sizes(true)
-    precision = _counts_of_pairs(predicted, near_true) / np.maximum(size_predicted, 1)
-    recall = _counts_of_pairs(near_predicted, true) / np.maximum(size_true, 1)
-    total = precision + recall
-    f = np.where(total > 0, 2 * precision * recall / np.where(total > 0, total, 1), 0.0)
-    return j, np.where((size_predicted == 0) & (size_true == 0), 1.0, f)
+    scores = np.array([[_j_and_f(one, other) for other in true] for one in predicted])
+    scores = scores.reshape(len(predicted), len(true), 2)
+    return scores[..., 0], scores[..., 1]
+
+
+class _Outlined(NamedTuple):
+    """A mask within a box around it, since most masks are small or empty."""
+
+    corner: tuple[int, int]
+    """The box's first row and column."""
+    mask: np.ndarray
+    boundary: np.ndarray
+    near: np.ndarray
+    """The pixels within the tolerance of the boundary."""
+    area: int
+    length: int
+    """Of the boundary, in pixels."""
+
+
+def _outlined(mask: np.ndarray, radius: int) -> _Outlined:
+    if not mask.any():
+        return _Outlined((0, 0), *[mask[:0, :0]] * 3, 0, 0)
+    x, y, w, h = cv2.boundingRect(np.ascontiguousarray(mask, np.uint8))
+    margin = radius + 1  # no boundary lies more than a pixel outside the mask
+    top, left = max(y - margin, 0), max(x - margin, 0)
+    mask = np.ascontiguousarray(mask[top : y + h + margin, left : x + w + margin], bool)
+    boundary, offsets = boundary_map(mask), np.arange(-radius, radius + 1) ** 2
+    disk = (offsets[:, None] + offsets <= radius**2).astype(np.uint8)
+    near = cv2.dilate(boundary.view(np.uint8), disk).view(bool)
+    sizes = np.count_nonzero(mask), np.count_nonzero(boundary)
+    return _Outlined((top, left), mask, boundary, near, *sizes)
+
+
+def _j_and_f(predicted: _Outlined, true: _Outlined) -> JF:
+    first = np.maximum(predicted.corner, true.corner)
+    ends = (np.add(one.corner, one.mask.shape) for one in (predicted, true))
+    last = np.maximum(np.minimum(*ends), first)
+    # Where the two boxes overlap, in each one's own rows and columns.
+    ours, theirs = (
+        tuple(map(slice, first - one.corner, last - one.corner)) for one in (predicted, true)
+    )
+    both = np.count_nonzero(predicted.mask[ours] & true.mask[theirs])
+    j = float(iou(np.int64(both), np.int64(predicted.area + true.area - both)))
+    if not (predicted.length and true.length):
+        return j, float(predicted.length == true.length)
+    precision = np.count_nonzero(predicted.boundary[ours] & true.near[theirs]) / predicted.length
+    recall = np.count_nonzero(predicted.near[ours] & true.boundary[theirs]) / true.length
+    return j, 2 * precision * recall / (precision + recall) if precision + recall else 0.0
 
 
 def tolerance_of(height: int, width: int) -> int:
@@ -81,15 +113,3 @@ def boundary_map(mask: np.ndarray) -> np.ndarray:
     padded = np.pad(mask, ((0, 1), (0, 1)), "edge")
     right, below, diagonal = padded[:-1, 1:], padded[1:, :-1], padded[1:, 1:]
     return (mask ^ right) | (mask ^ below) | (mask ^ diagonal)
-
-
-def _sizes(masks: np.ndarray | list[np.ndarray]) -> np.ndarray:
-    return np.array([np.count_nonzero(mask) for mask in masks], np.int64)
-
-
-def _counts_of_pairs(
-    first: np.ndarray | list[np.ndarray], second: np.ndarray | list[np.ndarray]
-) -> np.ndarray:
-    """Count pixels in both masks of each pair: bool `[P, H, W]`, `[O, H, W]` -> int64 `[P, O]`."""
-    counts = [[np.count_nonzero(one & other) for other in second] for one in first]
-    return np.array(counts, np.int64).reshape(len(first), len(second))
