@@ -1,7 +1,7 @@
 """Check that the default beats its control. Usage: python scripts/dev/check_default.py [--train]
 
-The control is the README's experiment: the same training with LoSh switched off. It is trained,
-after `make run`, if dvc.lock records other code or parameters than these, or with --train.
+The control is the README's experiment: LoSh switched off, at the base's best learning rate. It is
+trained after `make run` if dvc.lock records other code or parameters than these, or with --train.
 `make run` repeats no stage that is up to date. Otherwise the committed score is compared with the
 recorded control, which needs neither data nor DVC's cache.
 """
@@ -21,12 +21,15 @@ from losh.experiments.runs import cached_output, dvc
 
 SCORES = Path("metrics/eval/moving_shapes.json")
 RECORDED = Path("metrics/ablation.csv")
-WITHOUT_LOSH = ("model.short_stream=false", "train.losses.consistency=0")
+WITHOUT_LOSH = (
+    *("model.short_stream=false", "train.losses.consistency=0"),
+    *("train.learning_rate=5.0e-5", "train.backbone_learning_rate=5.0e-5"),
+)
 """Cross-attention and the intersection loss go with the short stream."""
-LOWEST = 0.65
-"""Of mean IoU."""
-LEAST_GAIN = 0.05
-"""In mean IoU, over the control."""
+LOWEST = 0.68
+"""Of mean IoU: above the best trivial baseline's 0.663."""
+LEAST_GAIN = 0.10
+"""In mean IoU, over the control. Its recorded 0.592 plus this lies above `LOWEST`."""
 OUTPUTS = ("data/", "metrics/")
 
 
@@ -70,12 +73,13 @@ def train_control() -> float:
 
 
 def recorded_control() -> float:
-    """Return the recorded mean IoU of the base alone with this seed; NaN if there is none."""
+    """Return the base's recorded mean IoU with this seed and its best rate; NaN without one."""
     seed = yaml.safe_load(Path("params.yaml").read_text(encoding="utf-8"))["train"]["seed"]
     runs = read_table(RECORDED)
     runs = runs[(runs["base"] == "sgmg") & (runs["dataset"] == SCORES.stem)]  # users add theirs
-    alike = (runs["row"] == "base") & (runs["seed"] == seed) & (runs["changes"] == "")
-    return float(runs.loc[alike, "mean_iou"].mean())
+    is_of_rates = runs["changes"].str.fullmatch(r"(\S*learning_rate=\S+ ?)*")
+    alike = (runs["row"] == "base") & (runs["seed"] == seed) & is_of_rates
+    return float(runs.loc[alike, "mean_iou"].max())
 
 
 def check_default(train: bool) -> None:

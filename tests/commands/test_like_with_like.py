@@ -11,12 +11,15 @@ from evaluate.report.test_earlier import commit, repository
 from fixtures.tiny_training import tiny_params
 
 from losh.commands.summary import print_summary
+from losh.core.configuration import load_params
 from losh.core.dotted import flat
 from losh.evaluate.report.dataset import Workspace, dataset_section
+from losh.evaluate.report.page import write_report
 from losh.experiments import runs as experiments
 from losh.experiments.ablation.results import params_digest
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
+from losh.experiments.runs import Experiment
 
 SAMPLES, TRAINING = "the scored samples differ", "the training data differ"
 
@@ -138,3 +141,37 @@ def test_the_summary_says_so_beside_what_losh_adds(tmp_path, monkeypatch, capsys
         print_summary()
         said = capsys.readouterr().out
         assert "what LoSh adds" in said and (SAMPLES in said) == ("zz" in name)
+
+
+def test_the_summary_and_the_report_compare_with_the_best_rate_of_the_base(
+    tmp_path, monkeypatch, capsys
+):
+    leave(tmp_path, {"mean_iou": 0.7, "samples": 2, "skipped": 0}, {})
+    monkeypatch.chdir(tmp_path)
+    params = load_params()
+    start = flat(params.model_dump())
+    runs = [Experiment("main", "success", "main", start, {})]
+    for change, score, seeds in (
+        ([], 0.5, [0, 1]),
+        (["train.learning_rate=0.125"], 0.625, [0, 1]),
+        (["train.learning_rate=0.25"], 0.55, [0, 1]),
+        (["train.learning_rate=0.5"], 0.9, [0]),  # a lucky seed
+        (["train.epochs=77"], 0.9, [0, 1]),
+    ):
+        for name, row in plan(
+            params, seeds, change, wanted=["base"] if change else ["base", "all"]
+        ).items():
+            scores = {"folder": {"mean_iou": 0.7 if "all" in name else score}}
+            runs.append(Experiment(name, "success", "main", start | row, scores, name, "0123456"))
+    monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: runs)
+    settings = params_digest(Path("params.yaml").read_text(), "mttr")
+    monkeypatch.setattr("losh.experiments.ablation.results.params_digest_at", lambda *_: settings)
+    show()
+    capsys.readouterr()
+    print_summary()
+    said = capsys.readouterr().out
+    assert "best of 3 rates" in said and "mttr 0.625, LoSh 0.700" in said
+    effects = Path("metrics/losh_effect.json").read_text()
+    monkeypatch.setattr("losh.evaluate.report.page.text_at", lambda *_: effects)
+    write_report(params, Path("page.html"))
+    assert "folder scores <b>0.625</b>" in Path("page.html").read_text()

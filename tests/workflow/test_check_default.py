@@ -1,8 +1,10 @@
 """CI's check of the default against its control: real DVC, on a workflow of two stages."""
 
+import json
 import runpy
 import subprocess
 import sys
+from contextlib import chdir
 from pathlib import Path
 
 import pytest
@@ -36,13 +38,14 @@ seed: 0
 unused: 0
 datasets: {moving_shapes: {}}
 model: {short_stream: true}
-train: {seed: 0, losses: {consistency: 1}}
+train: {seed: 0, losses: {consistency: 1}, learning_rate: 1, backbone_learning_rate: 1}
 """,
-    LOSH: '{"mean_iou": 0.7}',
+    LOSH: '{"mean_iou": 0.72}',
     CONTROL: '{"mean_iou": 0.6}',
     RECORDED: """base,row,seed,changes,weights,dataset,start,state,mean_iou
 sgmg,base,0,,,moving_shapes,0123456,success,0.61
-sgmg,base,0,train.learning_rate=1,,moving_shapes,0123456,success,0.1
+sgmg,base,0,train.learning_rate=1,,moving_shapes,0123456,success,0.11
+sgmg,base,0,train.epochs=9,,moving_shapes,0123456,success,0.9
 sgmg,base,1,,,moving_shapes,0123456,success,0.1
 mttr,base,0,,,moving_shapes,0123456,success,0.1
 sgmg,all,0,,,moving_shapes,0123456,success,0.7
@@ -89,24 +92,34 @@ def test_after_make_run_only_the_control_is_trained():
 
 
 def test_changed_code_trains_and_a_low_score_fails():
-    edit(LOSH, "0.7", "0.649")
-    with pytest.raises(UserError, match=r"0\.649, below 0\.65"):
+    edit(LOSH, "0.72", "0.679")
+    with pytest.raises(UserError, match=r"0\.679, below 0\.68"):
         SCRIPT["check_default"](train=False)
 
 
 def test_a_control_that_catches_up_fails_and_leaves_the_workspace_alone():
     edit(CONTROL, "0.6", "0.66")
-    with pytest.raises(UserError, match=r"0\.7 with LoSh and 0\.6600 without .trained now"):
+    with pytest.raises(UserError, match=r"0\.72 with LoSh and 0\.6600 without .trained now"):
         SCRIPT["check_default"](train=False)
     assert Path("params.yaml").read_text() == FILES["params.yaml"] and not references()
     assert Path("metrics/eval/moving_shapes.json").read_text() == FILES[LOSH]
 
 
-@pytest.mark.parametrize(("old", "new"), [("0.61", "0.66"), ("base,0,,", "short,0,,")])
+@pytest.mark.parametrize(
+    ("old", "new"), [("0.61", "0.66"), ("0.11", "0.66"), ("base,0,", "short,0,")]
+)
 def test_a_recorded_control_that_is_close_or_absent_fails(old, new):
     edit(RECORDED, old, new)
-    with pytest.raises(UserError, match=r"ablation\.csv.: the gain is below 0\.05"):
+    with pytest.raises(UserError, match=r"ablation\.csv.: the gain is below 0\.1"):
         SCRIPT["check_default"](train=False)
+
+
+def test_each_limit_can_fail_the_committed_default():
+    scores = json.loads((ROOT / "metrics/eval/moving_shapes.json").read_text())
+    trivial = scores["trivial"]["random_object_of_named_colour"]["mean_iou"]
+    with chdir(ROOT):
+        control = SCRIPT["recorded_control"]()
+    assert trivial < SCRIPT["LOWEST"] < control + SCRIPT["LEAST_GAIN"]
 
 
 def test_parameters_and_commands_count():
@@ -116,7 +129,7 @@ def test_parameters_and_commands_count():
 
 
 def test_a_model_that_was_not_scored_counts():
-    edit(LOSH, "0.7", "0.75")
+    edit(LOSH, "0.72", "0.75")
     with Repo() as repo:
         repo.reproduce("train")
     assert SCRIPT["out_of_date"]() == ["evaluate: data/model"]

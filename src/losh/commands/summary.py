@@ -2,17 +2,16 @@
 
 import json
 from pathlib import Path
-from statistics import fmean
 from typing import Any
 
 from tabulate import tabulate
 
 from losh.core.configuration import load_params
-from losh.core.dotted import flat
 from losh.core.params import Params
+from losh.core.runtime.git import text_at
 from losh.evaluate.main_scores import BRIEF, GIVEN, main_keys, marks_of, parts_of
+from losh.evaluate.report.control import EFFECTS, Control, recorded_control
 from losh.evaluate.report.dataset import Workspace
-from losh.evaluate.report.likeness import RunData, caveat_among
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import (
     KINDS,
@@ -29,7 +28,6 @@ from losh.evaluate.report.scores import (
     splits_of,
 )
 from losh.evaluate.report.subjects import subject_table
-from losh.experiments.ablation.results import MAIN_SCORES, params_digest
 
 SHOWN = (
     "mean_iou",
@@ -63,11 +61,8 @@ def print_summary(brief: bool = False) -> None:
         brief: only the main scores; those of one dataset fit a screen of 80 x 24.
     """
     params = load_params()
-    base = params.model.base
-    digest = params_digest(Path("params.yaml").read_text(encoding="utf-8"), base)
-    model = params.zero_shot_model or ("LoSh" if params.model.short_stream else base)
-    recorded = Path("metrics/losh_effect.json")
-    effects = json.loads(recorded.read_text(encoding="utf-8")) if recorded.is_file() else {}
+    model = params.zero_shot_model or ("LoSh" if params.model.short_stream else params.model.base)
+    effects, text = text_at(None, EFFECTS), Path("params.yaml").read_text(encoding="utf-8")
     training, provenance = Workspace().training(), Provenance()
     for dataset, scores in recorded_scores().items():
         print(
@@ -97,9 +92,10 @@ def print_summary(brief: bool = False) -> None:
             print("\n" + tabulate(table.rows, table.header, "plain"), *table.notes, sep="\n")
         if "valid" in training.get("held_out", {}).get(dataset, {}):
             print("\nThe split valid chose the epoch, so its scores are too good.")
-        alone = effects.get(dataset, {}).get(base)
-        if alone and scores["samples"] and name == "LoSh" and alone["settings"] == digest:
-            _print_effect(base, alone, scores, RunData.of(scores, training))
+        if name == "LoSh" and (
+            control := recorded_control(effects, text, dataset, scores, training)
+        ):
+            _print_effect(params.model.base, control)
     if note := skipped_steps(training):
         print(f"\n{note}")
     if note := dropped_start(training) or partial_start(training):
@@ -133,18 +129,13 @@ def _change(params: Params) -> str:
     return f"evaluate.threshold={0.4 if params.evaluate.threshold == 0.5 else 0.5}"
 
 
-def _print_effect(base: str, alone: dict[str, Any], scores: dict[str, Any], data: RunData) -> None:
+def _print_effect(base: str, control: Control) -> None:
     """Print the recorded scores of the base pipeline alone beside those of this run."""
-    print(f"\nwhat LoSh adds ({base} alone: mean of {len(alone['base'])} recorded trainings)")
-    values = flat(scores)
-    main = next(values[key] for key in MAIN_SCORES if key in values)
-    rows = {"all sentences": (alone, main)}
-    if "misleading" in alone:
-        rows["sentences that mislead"] = (alone["misleading"], values["kinds.misleading.mean_iou"])
-    for name, (without, ours) in rows.items():
-        print(f"  {name:24}{base} {fmean(without['base']):.3f}, LoSh {ours:.3f}")
-    if caveat := alone.get("caveat") or caveat_among([alone.get("data", {}), data.names()]):
-        print(f"  not like with like: {caveat}")
+    print(f"\nwhat LoSh adds ({control.title})")
+    for name, (without, ours) in control.rows.items():
+        print(f"  {name:24}{base} {without:.3f}, LoSh {ours:.3f}")
+    if control.caveat:
+        print(f"  not like with like: {control.caveat}")
 
 
 def _print_main_scores(scores: dict[str, Any], model: str) -> None:

@@ -14,11 +14,13 @@ from losh.core.params import Params
 from losh.core.params.risks import risk_notes
 from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import DATA_METRICS
 from losh.core.runtime.timing import read_records
 from losh.data.flow.quality import flow_warning
 from losh.errors import UserError
 from losh.evaluate.report.charts import Points, line_chart
+from losh.evaluate.report.control import EFFECTS, Control, recorded_control
 from losh.evaluate.report.dataset import Case, Workspace, dataset_section, read_points
 from losh.evaluate.report.earlier import ComparedRun
 from losh.evaluate.report.estimate import print_estimate
@@ -53,7 +55,7 @@ class TrainingSection:
     """metrics/train.json by dotted key."""
     charts: list[Markup]
     held_out: dict[str, dict[str, list[str]]] = field(default_factory=dict)
-    """Dataset -> split -> the videos that chose the epoch."""
+    """Dataset -> split -> the videos held out for validation."""
     skipped: str = ""
     """`skipped_steps`."""
     dropped_start: str = ""
@@ -92,7 +94,8 @@ def write_report(
             have scores of their own.
     """
     # As the file has them, like those of the earlier commit: the schema would add its defaults.
-    raw = yaml.safe_load((places.root / "params.yaml").read_text(encoding="utf-8"))
+    text = (places.root / "params.yaml").read_text(encoding="utf-8")
+    raw = yaml.safe_load(text)
     done = evaluated_datasets(params, places)
     sections = [
         dataset_section(name, places, raw, chosen, (paired or {}).get(name)) for name in done
@@ -118,6 +121,7 @@ def write_report(
         training=training_section(places.root / places.metrics),
         risks=[*risk_notes(params), *filter(None, weak_flow)],
         of_data=of_data,
+        controls=_controls(text, [one.name for one in sections if not one.outdated], places),
         base=params.model.base,
         subject=_subject(params),
         flow=[
@@ -130,6 +134,16 @@ def write_report(
     )
     with atomic_write(out) as part:
         part.write_text(page, encoding="utf-8")
+
+
+def _controls(params: str, names: list[str], places: Workspace) -> dict[str, Control]:
+    """Return the committed control of each dataset that has one for these parameters."""
+    effects, training = text_at("HEAD", EFFECTS, places.root), places.training()
+    scores = {name: read_json(places.root / places.scores_of(name), "dvc repro") for name in names}
+    found = {
+        name: recorded_control(effects, params, name, scores[name], training) for name in names
+    }
+    return {name: control for name, control in found.items() if control}
 
 
 def _data_metrics(folder: Path, names: Iterable[str]) -> list[tuple[str, str, dict[str, float]]]:

@@ -8,12 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import pandas as pd
-import yaml
 
-from losh import bases
-from losh.core.dotted import flat
-from losh.core.runtime.files import fingerprint
 from losh.errors import UserError
+from losh.evaluate.report.control import MAIN_SCORES as MAIN_SCORES
+from losh.evaluate.report.control import SET_BY_ROWS, params_digest
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
 from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation.rows import (
@@ -46,24 +44,6 @@ SCORES = [
 """Columns of the CSV after those, as far as a run has them."""
 DATA = [SCORED, TRAINED]
 """The last columns of the CSV, as far as runs have them: `RunData.names`."""
-MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f", "val_true_boxes.box_accuracy")
-"""The rows of a dataset are compared by the first of these that it has."""
-SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values()}
-_AS_BEFORE = {
-    "train.augmentation.mirror": "after_resizing",
-    "train.augmentation.boxes": "of_masks",
-    "model.cross_attention_start": "zero",
-    "flow.neighbours": 1,
-    "train.augmentation.pairs.same_action": 0.5,
-    "datasets.moving_shapes.unnamed_colours": [],
-    "datasets.moving_shapes.motion_words": True,
-}
-"""Values of newer keys with which a training is the one that was recorded without the key."""
-OF_FROZEN_ENCODERS = {
-    "model.backbone.aligned_side",
-    "train.cache_features",
-    "train.cache_precision",
-}
 
 
 def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
@@ -143,20 +123,6 @@ def params_digest_at(commit: str, base: str) -> str:
     """
     text = cached_output(Path("params.yaml"), commit)
     return commit if text is None else params_digest(text, base)
-
-
-def params_digest(text: str | bytes, base: str) -> str:
-    """Digest the text of a params.yaml as `params_digest_at` does."""
-    others = {*bases.names(), "zero_shot"} - {base}
-    params = flat({key: part for key, part in yaml.safe_load(text).items() if key not in others})
-    # A null or a false says as much as an absent key.
-    without = {*SET_BY_ROWS, "evaluate.candidates"}  # of models that are not trained here
-    without |= {key for key, value in _AS_BEFORE.items() if params.get(key) == value}
-    if not params.get("model.backbone.aligned"):
-        without |= OF_FROZEN_ENCODERS
-    return fingerprint(
-        {k: v for k, v in params.items() if k not in without and v not in (None, False)}
-    )
 
 
 def _row_of(run: Experiment) -> str:

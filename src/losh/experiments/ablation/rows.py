@@ -16,18 +16,11 @@ from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, fingerprint
 from losh.core.runtime.git import git
 from losh.errors import UserError
+from losh.evaluate.report.control import BASE, RULE, SEED, SWITCHES
 from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
 from losh.experiments.runs import dvc, references
 
-BASE, SEED, RULE = "model.base", "train.seed", "evaluate.rule"
-SWITCHES = {
-    "short_stream": "model.short_stream",
-    "cross_attention": "model.cross_attention",
-    "intersection": "train.losses.intersection",
-    "consistency": "train.losses.consistency",
-}
-"""Part of the method -> the parameter that switches it; a loss is off at weight 0."""
 WEIGHTS = {"intersection": 0.8, "consistency": 0.5}
 """Weights of the losses where params.yaml has switched them off, and no `losh_` recipe fits it."""
 SHORT, ALL = frozenset({"short_stream"}), frozenset(SWITCHES)

@@ -14,6 +14,7 @@ from scipy import stats
 from losh.core.runtime.files import atomic_write, write_json
 from losh.errors import UserError
 from losh.evaluate import bootstrap
+from losh.evaluate.report.control import MISLEADING
 from losh.evaluate.report.likeness import caveat_among
 from losh.experiments.ablation import results
 from losh.experiments.ablation.results import COLUMNS, DATA, GROUP, MAIN_SCORES, SCORES, names_of
@@ -22,7 +23,6 @@ from losh.experiments.runs import cached_output, read_experiments
 
 Samples = Callable[[str, str], pd.DataFrame | None]
 """(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""
-MISLEADING = "kinds.misleading.mean_iou"
 BESIDE = ("kinds.", "sets.", "stability")
 """Scores that are shown beside the main one."""
 BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to here -->"
@@ -220,7 +220,8 @@ def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[s
         Dataset, with the changes to params.yaml if any -> base pipeline -> `base` and `losh` (the
         scores by seed), `difference`, `low` and `high` (`differences`; null where unknown), the
         same of misleading sentences in `misleading`, and `settings` (`results.params_digest_at`).
-        Where they are known also `data` (`RunData.names`), or `caveat` if the runs' data differ.
+        Where they are known also `data` (`RunData.names`), or `caveat` if the runs' data differ,
+        and `tuned` (see `_tuned_base`).
     """
     runs = runs[runs["weights"] == ""]
     table: dict[str, dict[str, Any]] = {}
@@ -236,11 +237,39 @@ def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[s
                 start = runs.loc[same, "start"].iloc[0]
                 place[row.base] = entry | {"settings": results.params_digest_at(start, row.base)}
                 used = runs[same & (runs["dataset"] == row.dataset) & (runs["row"] == "base")]
-                about = {"caveat": row.caveat} if row.caveat else {"data": names_of(used)[0]}
+                about: dict[str, Any] = (
+                    {"caveat": row.caveat} if row.caveat else {"data": names_of(used)[0]}
+                )
+                about["tuned"] = _tuned_base(runs, used, score)
                 place[row.base] |= {name: value for name, value in about.items() if value}
             elif row.base in place:
                 place[row.base]["misleading"] = entry
     return table
+
+
+def _tuned_base(runs: pd.DataFrame, usual: pd.DataFrame, score: str) -> dict[str, Any]:
+    """Return the best of the base's runs that differ from `usual` in learning rates alone.
+
+    Returns:
+        `base` (the scores by seed), the same in `misleading`, `changes` and `rates_tried`; nothing
+        if no other rate has run with the same seeds, parameters and data.
+    """
+
+    def kind(run: pd.Series) -> tuple[Any, ...]:
+        others = [one for one in run["changes"].split() if "learning_rate=" not in one]
+        settings = results.params_digest_at(run["start"], run["base"])
+        return settings, others, run.reindex(["base", "row", "dataset", *DATA]).dropna().tolist()
+
+    wanted, seeds = kind(usual.iloc[0]), set(usual["seed"])
+    alike = runs[[kind(run) == wanted and run["seed"] in seeds for _, run in runs.iterrows()]]
+    by_rate = [part for _, part in alike.groupby("changes") if part[score].count() == len(seeds)]
+    if len(by_rate) < 2:
+        return {}
+    best = max(by_rate, key=lambda part: part[score].mean())
+    tuned = {"changes": best["changes"].iloc[0], "rates_tried": len(by_rate)}
+    if MISLEADING in best and best[MISLEADING].notna().all():
+        tuned["misleading"] = {"base": best[MISLEADING].round(4).tolist()}
+    return tuned | {"base": best[score].round(4).tolist()}
 
 
 def gain_text(
