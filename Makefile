@@ -16,10 +16,10 @@ PIP_INSTALL := TMPDIR="$(CURDIR)/$(VENV)" $(VENV)/bin/python -m pip install --qu
 INSTALL_LOCKED := $(PIP_INSTALL) --progress-bar off --require-hashes -r
 COMPILE = uv pip compile pyproject.toml --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-header --no-annotate $(UPGRADE:%=--upgrade-package %)
-PYTEST := python -m pytest tests -n 2 --dist loadfile --no-loadscope-reorder
+PYTEST := python -m pytest tests -n auto --dist loadfile --no-loadscope-reorder
 
 .DEFAULT_GOAL := help
-.PHONY: help in-git moved run test test-all test-rest test-weekly test-sweep test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock
+.PHONY: help in-git moved run test test-all test-rest test-weekly test-tool test-sweep test-slow test-manual test-default test-slurm benchmark lint format params reference docs install lock
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -42,11 +42,14 @@ test-all: test test-rest test-weekly ## run all tests; downloads 2 GB of weights
 test-rest: $(VENV)/.for-tests ## run the slower tier: DVC, real weights, whole runs
 	$(PYTEST) -m "(integration or slow) and not weekly"
 
-test-weekly: $(VENV)/.for-tests ## test the lowest and newest versions, other tools' readers and a recorded experiment
+test-weekly: $(VENV)/.for-tests ## test the lowest and newest versions, the video tool and a recorded experiment
 	$(PYTEST) -m weekly
 
+test-tool: $(VENV)/.for-tests ## of those, the video tool's: real weights and other tools' readers
+	$(PYTEST) -m weekly -k video_tool
+
 test-sweep: $(VENV)/.for-tests ## change every parameter in three tiny workflows; about 90 CPU minutes
-	LOSH_SWEEP=all python -m pytest tests/sweep -n 2
+	LOSH_SWEEP=all python -m pytest tests/sweep -n auto
 
 test-slow: $(VENV)/.for-tests ## run the tests marked slow
 	python -m pytest tests -m slow

@@ -12,14 +12,14 @@ from unittest.mock import patch
 
 import pytest
 
-# Two tests run at once on two cores: more threads would only wait for each other. Before torch is
+# Each core runs a test: more threads would only wait for each other. Before torch is
 # imported, which reads the first when it starts.
 os.environ.setdefault("OMP_NUM_THREADS", "1")
 os.environ.setdefault("LOSH_PROCESSES", "1")
 # A loader's fork of this large process costs more than a tiny epoch. Tests of workers ask for them.
 os.environ.setdefault("LOSH_WORKERS", "0")
 
-from losh.core.runtime.machine import keep_freed_memory
+from losh.core.runtime.machine import core_count, keep_freed_memory, memory_size
 from losh.core.runtime.startup import tune_process
 
 # As in a stage: fewer garbage collections and page faults.
@@ -31,6 +31,16 @@ keep_freed_memory()
 from fixtures.repository import WHOLE_PARAMS
 
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
+WORKER_MEMORY = 4e9
+"""Bytes for a test process with its fork server and a stage."""
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers() -> int | None:
+    """Give `-n auto` a process per core, as far as memory allows; xdist's variable comes first."""
+    if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ:
+        return None
+    return max(1, min(core_count(), int(memory_size() // WORKER_MEMORY)))
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -14,7 +14,7 @@ from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.zero_shot.model import download_size
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.weekly]
 
 SIDE = 256
 

@@ -23,7 +23,7 @@ from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.zero_shot.losh_sam2 import LoshSam2
 from losh.video_tool.zero_shot.model import download_size
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.weekly]
 
 PARAMS, CPU = ZeroShotParams(key_frames=1), torch.device("cpu")
 PEOPLE = ROOT / "examples" / "people.mp4"
