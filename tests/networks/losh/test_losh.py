@@ -49,7 +49,7 @@ def test_the_padding_of_a_text_is_not_seen() -> None:
 
 
 def test_blocks_read_sa_ca_sa_ca_sa() -> None:
-    """The figure's order: the last of the three shared layers has no block after it."""
+    """The figure's two layers each have a block after them; a base's further layers have none."""
     model, order = small_model(), []
     for i, layer in enumerate(model.base.encoder):
         layer.register_forward_hook(lambda *_, i=i: order.append(f"SA{i}"))
