@@ -12,7 +12,7 @@ from typing import cast
 import torch
 import torch.nn.functional as F
 from torch import Tensor
-from torchvision.ops import box_convert, masks_to_boxes, sigmoid_focal_loss
+from torchvision.ops import box_convert, sigmoid_focal_loss
 
 from losh.core.params import OneObjectLosses
 from losh.networks.losh.contract import Objective
@@ -228,9 +228,19 @@ def boxes_of_masks(masks: Tensor) -> Tensor:
     [..., H, W] -> float32 [..., 4], cxcywh in parts of W and H; zeros for an empty mask.
     """
     height, width = masks.shape[-2:]
-    boxes = masks_to_boxes(masks.reshape(-1, height, width))
+    # Not torchvision's `masks_to_boxes`, whose earlier versions fail on an empty mask.
+    each = masks.reshape(-1, height, width).bool()
+    (left, right), (top, bottom) = _extent(each.any(1)), _extent(each.any(2))
+    boxes = torch.stack([left, top, right, bottom], 1).float()
     scale = tensor_like([width, height, width, height], boxes)
     return box_convert(boxes / scale, "xyxy", "cxcywh").view(*masks.shape[:-2], 4)
+
+
+def _extent(covered: Tensor) -> tuple[Tensor, Tensor]:
+    """Return the first and the last true index of each row of bool [n, L]; 0 and 0 without one."""
+    index = torch.arange(covered.shape[1], device=covered.device)
+    last = torch.where(covered, index, 0).amax(1)
+    return torch.where(covered, index, last[:, None]).amin(1), last
 
 
 def giou_distance(boxes: Tensor, others: Tensor) -> Tensor:
