@@ -2,6 +2,9 @@
 
 import gc
 import io
+import os
+import subprocess
+import sys
 from fractions import Fraction
 
 import av
@@ -206,3 +209,23 @@ def test_an_image_that_ends_early_is_our_line_alone(tmp_path, capfd, suffix):
     with one_line_error(path.name):
         read_image(path)
     assert not capfd.readouterr().err and log.getLogLevel() == level
+
+
+LEFT_MIDWAY = """
+import pathlib, sys, av.logging
+from losh.core.media.decoding import VideoDecoder
+
+av.logging.set_level(av.logging.ERROR)  # as the import of torchvision 0.24 does
+decoder = VideoDecoder(pathlib.Path(sys.argv[1]), "")
+for _ in range(50):
+    with decoder.open() as stream:
+        stream.codec_context.thread_count = 4
+        next(stream.container.decode(stream))
+    del stream
+"""
+
+
+def test_a_video_that_is_left_midway_does_not_hang_where_ffmpeg_logs(tmp_path):
+    path = write_video(tmp_path / "a.mp4", range(30), "libx264", "yuv420p")
+    variables = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    subprocess.run([sys.executable, "-c", LEFT_MIDWAY, path], env=variables, check=True, timeout=60)

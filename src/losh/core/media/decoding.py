@@ -265,7 +265,13 @@ class VideoDecoder:
             if stream is None:
                 raise UserError(f"{self.name} holds no video stream", self.advice)
             stream.thread_type = "AUTO"
-            yield stream
+            try:
+                yield stream
+            finally:
+                # PyAV frees a decoder without releasing the GIL, and waits for its threads. These
+                # wait for the GIL if they log, as they do once torchvision 0.24 is imported.
+                if (decoder := stream.codec_context) is not None:
+                    decoder.flush_buffers()
 
     def decode(self, packets: Iterator[av.Packet]) -> Iterator[av.VideoFrame | Exception]:
         """Yield the packets' frames in order, and the error of each that does not decode."""
