@@ -43,6 +43,8 @@ def tune_process() -> None:
     warnings.filterwarnings("ignore", "The pynvml package is deprecated")
     # We only draw into files, and a notebook's kernel names a backend of its own environment.
     os.environ.pop("MPLBACKEND", None)
+    # Some NFS mounts refuse locks. Our HDF5 files need none: they never change under their name.
+    os.environ.setdefault("HDF5_USE_FILE_LOCKING", "FALSE")
     # OpenMP's threads spin for milliseconds after each operation. Beside other programs, that takes
     # the core from the very thread that they wait for.
     if not {"OMP_WAIT_POLICY", "GOMP_SPINCOUNT"} & os.environ.keys():
