@@ -23,13 +23,14 @@ from losh.core.params import (
 )
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import snapshot
+from losh.data.datasets.archives import form_of, members
 from losh.data.datasets.folder import MASKS, VIDEOS, read_frames, read_runs
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
-from losh.data.datasets.sources import archives_in, needs_unpacking, packed_parts, unpacked_folder
+from losh.data.datasets.sources import unpacked_folder
+from losh.data.download.assemble import is_unpacked
 from losh.data.download.copies import takes_copies_first
-from losh.data.download.fetch import MARKS
 from losh.data.download.folder_media import frames_in, label_files, visible
-from losh.data.download.versions import files_of, place_of
+from losh.data.download.versions import files_of, place_of, survey_of
 from losh.data.flow.compute import neighbour_pairs, running_size
 from losh.data.frames import encode_frame, frames_of_windows
 from losh.errors import UserError
@@ -159,24 +160,22 @@ def _survey(name: str, params: Params) -> _Survey:
         size = dataset.height, dataset.width
         return _Survey(videos=_assumed(counts, dataset.num_frames, (3, 3), size, frames))
     source = place_of(name, dataset)
+    owner = name if isinstance(dataset, FolderParams) else files_of(name, dataset)[0]
+    kind = "jhmdb_sentences" if isinstance(dataset, PairsParams) else dataset.kind
+    found, root = survey_of(name, dataset), unpacked_folder(owner)
+    archives = [one.path for one in found.archives] if found else []
+    packed = [one for one in archives if source and not is_unpacked(one, source, root)]
+    files = [member for archive in packed for member in _members(archive)]
+    root = (found and found.root) or root
     if isinstance(dataset, FolderParams):
-        return _own_folder(source, frames) if source else _Survey()
-    owner, files = files_of(name, dataset)
-    root, packed = source or unpacked_folder(owner), []
-    if source and needs_unpacking(source, files.kind):
-        root = unpacked_folder(owner)
-        marks = {path: root / MARKS / f"{path.name}.json" for path in archives_in(source)}
-        for path in packed_parts(source, files.kind):
-            marks[path] = root / MARKS / path.relative_to(source)
-        packed = [path for path, mark in marks.items() if not mark.exists()]
-    members = [member for archive in packed for member in _members(archive)]
-    if files.kind == "jhmdb_sentences":  # its reader opens every mask file
+        survey = _own_folder(root, frames)
+    elif kind == "jhmdb_sentences":  # its reader opens every mask file
         survey = _Survey(videos=_jhmdb(dataset, frames))
     elif packed and source:
-        survey = _packed(files.kind, members, source, frames)
+        survey = _packed(kind, files, source, frames)
     else:
-        survey = _published(reader_class(files.kind)(name, files.kind, root), frames)
-    return replace(survey, unpacked=sum(size for _, size in members))
+        survey = _published(reader_class(kind)(name, kind, root), frames)
+    return replace(survey, unpacked=sum(size for _, size in files))
 
 
 def _assumed(
@@ -209,23 +208,20 @@ def _jhmdb(dataset: PublishedParams | PairsParams, frames: FramesParams) -> list
 
 def _members(archive: Path) -> list[tuple[str, int]]:
     """Return the names and sizes of an archive's files. Of a tar, only its own size is known."""
-    if not archive.name.lower().endswith(".zip"):
+    if form_of(archive) != "zip":
         return [(archive.name, archive.stat().st_size)]
-    with zipfile.ZipFile(archive) as zipped:
-        return [(member.filename, member.file_size) for member in zipped.infolist()]
+    return list(members(archive).items())
 
 
-def _packed(
-    kind: str, members: list[tuple[str, int]], source: Path, frames: FramesParams
-) -> _Survey:
+def _packed(kind: str, files: list[tuple[str, int]], source: Path, frames: FramesParams) -> _Survey:
     """Judge a dataset by the names in its archives, and by the published videos' usual sizes."""
     if kind == "a2d_sentences":
-        masks = sum(name.endswith(".h5") for name, _ in members) or len([*source.rglob("*.h5")])
+        masks = sum(name.endswith(".h5") for name, _ in files) or len([*source.rglob("*.h5")])
         counts = 0.8 * masks / 3, 0.2 * masks / 3
         return _Survey(videos=_assumed(counts, 130, (3, 3), (320, 480), frames))
     # The others have JPEGs, which are stored as they are.
-    stored = sum(size for name, size in members if name.endswith(".jpg") or ".tar" in name)
-    count = sum(name.endswith(".jpg") for name, _ in members) or stored / 160e3
+    stored = sum(size for name, size in files if name.endswith(".jpg") or ".tar" in name)
+    count = sum(name.endswith(".jpg") for name, _ in files) or stored / 160e3
     if kind.startswith("refcoco"):  # it has a quarter of COCO's pictures
         picture = _Typical(True, 1, [0], (480, 640), stored / max(1, count), count / 4)
         return _Survey("refcoco", [picture])

@@ -6,7 +6,12 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from losh.data.datasets.sources import HUB, SOURCES, open_reader, variable_of
+from losh.core.reuse.dvc_files import project_params
+from losh.core.runtime.files import resolve_in_repo
+from losh.data.datasets.sources import HUB, SOURCES, open_reader, unpacked_folder, variable_of
+from losh.data.datasets.survey import Survey
+from losh.data.download.access import require_readable, require_writable
+from losh.data.download.assemble import leftovers, store_of
 from losh.data.download.prepare import require_faultless
 from losh.data.download.versions import (
     SEEN,
@@ -14,6 +19,7 @@ from losh.data.download.versions import (
     WithFiles,
     can_be_fetched,
     lacking_parts,
+    survey_of,
     version_of,
 )
 from losh.errors import UserError
@@ -29,38 +35,84 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
     outputs stay, with a note.
 
     Raises:
-        UserError: files are missing, and DVC would delete outputs that are made of them.
+        UserError: files are missing, and DVC would delete outputs that are made of them; or the
+            source has something that cannot be read.
     """
     now = version_of(name, params)
     seen = _seen(data / "raw" / name / SEEN, may_pull=not now)
     checked, read = seen.get("checked", {}), seen.get("read", {})
+    found, fault = None, None
+    try:
+        if found := survey_of(name, params):
+            found.require_usable()
+            _require_place_to_fetch(name, params, found)
+    except UserError as error:
+        fault = error
     if not now:
-        if stage := _about_to_run(name, data):
-            if can_be_fetched(name, params):
-                return _anew(now)
-            raise UserError(
-                f"{_missing(name, params)}, and {stage} needs them to run again",
-                f"{_remedy(name, params)}, or undo the change that `dvc status` names; "
-                "nothing was deleted",
-            )
-        if seen:
-            stay = "so its outputs stay unless you force a run"
-            print(f"note: {_missing(name, params)}, {stay}. {_remedy(name, params)}")
-        return checked
+        return _without_files(name, params, data, seen, fault)
+    if fault:
+        raise fault
     if now.items() <= read.items():
-        is_packed = "unpacked" in read.keys() - now.keys()
-        return _anew(now) if is_packed and _about_to_run(name, data) else checked
-    if read and (lacking := lacking_parts(name, params)) and not can_be_fetched(name, params):
-        raise UserError(
-            f"{_place(name, params)} lacks {', '.join(lacking)}, which {name} had before",
-            f"{_remedy(name, params)}; nothing was deleted",
-        )
+        must_unpack = "unpacked" not in now and _is_packed(found, read)
+        return _anew(now) if must_unpack and _about_to_run(name, data) else checked
+    if found:
+        skips = (project_params().get("frames") or {}).get("on_error") == "skip"
+        require_readable(found, every_file=not skips)
+        lacking = lacking_parts(name, params)
+        if read and lacking and not can_be_fetched(name, params):
+            kept = "".join(f"; {path} is not read any more" for path in _left_behind(name, found))
+            raise UserError(
+                f"{_place(name, params)} lacks {', '.join(lacking)}, which {name} had before. "
+                f"{found.found()}{kept}",
+                f"{_remedy(name, params)}; nothing was deleted",
+            )
     if read:
-        if params.kind == "folder":
+        if params.kind == "folder" and found and found.root:
             _check_losses(data / "raw" / name)
         print(f"note: the files of {name} have changed")
-    is_repacked = "unpacked" in now and now.get("given") != read.get("given")
+    # DVC's cache of runs would restore the outputs, but not the links in data/sources-unpacked.
+    is_repacked = _is_packed(found, read | now) and now.get("given") != read.get("given")
     return _anew(now) if seen and (is_repacked or now == checked) else now
+
+
+def _is_packed(found: Survey | None, version: Version) -> bool:
+    """Whether a dataset is or was read from data/sources-unpacked."""
+    return "unpacked" in version or (found is not None and found.root is None)
+
+
+def _without_files(
+    name: str, params: WithFiles, data: Path, seen: dict[str, Version], fault: UserError | None
+) -> Version:
+    """Return `version_for_dvc` of a dataset of which no file can be read; `fault` may say why."""
+    missing, remedy = _missing(name, params), _remedy(name, params)
+    if fault:
+        missing += f" ({fault.what})"
+    if stage := _about_to_run(name, data):
+        if can_be_fetched(name, params) and not fault:
+            return _anew({})
+        raise UserError(
+            f"{missing}, and {stage} needs them to run again",
+            f"{remedy}, or undo the change that `dvc status` names; nothing was deleted",
+        )
+    if seen:
+        print(f"note: {missing}, so its outputs stay unless you force a run. {remedy}")
+    elif fault and os.path.lexists(_place(name, params)):  # else other datasets can go on
+        raise fault
+    return seen.get("checked", {})
+
+
+def _require_place_to_fetch(name: str, params: WithFiles, found: Survey) -> None:
+    """Refuse a read-only folder in data/sources, if download would fetch files into it."""
+    is_ours = found.source.parent == resolve_in_repo(SOURCES)
+    if is_ours and found.is_known and found.missing() and can_be_fetched(name, params):
+        wanted = (f for f in found.reader.files if not {*f.parts} <= found.parts())
+        require_writable(found.source, " and ".join(f.file for f in wanted if not f.optional))
+
+
+def _left_behind(name: str, found: Survey) -> list[Path]:
+    """Return the folders that were unpacked from archives which the source no longer has."""
+    folder = unpacked_folder(name)
+    return leftovers(folder, [store_of(one.path, found.source, folder) for one in found.archives])
 
 
 def _check_losses(raw: Path) -> None:

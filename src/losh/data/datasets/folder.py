@@ -16,7 +16,7 @@ from losh.core.media.masks import Rle, area, decode, encode_mask, union
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import Pictures, is_raw, read_labels
 from losh.data.datasets.formats import checked_code
-from losh.data.datasets.reader import DatasetReader, Expression, Video
+from losh.data.datasets.reader import DatasetReader, Expression, Layout, Video
 from losh.errors import UserError
 
 TABLE, VIDEOS, MASKS = "expressions.csv", "videos", "masks"
@@ -43,10 +43,10 @@ def object_name(number: int) -> str:
 class Reader(DatasetReader):
     """A user's folder; `record` is `Checked.record` of it."""
 
-    @classmethod
-    def watched(cls) -> list[str]:
-        """Return the table or the class, the videos and the masks."""
-        return [TABLE, CLASS, VIDEOS, MASKS]
+    layout = Layout(
+        parts={name: (name,) for name in (TABLE, CLASS, VIDEOS, MASKS)},
+        groups=((TABLE, VIDEOS, MASKS), (CLASS, VIDEOS, MASKS)),
+    )
 
     @property
     def protocol(self) -> str:

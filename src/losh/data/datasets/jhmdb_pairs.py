@@ -64,6 +64,13 @@ class Reader(DatasetReader):
             "2": np.hstack([np.zeros_like(left), right]),
         }
 
+    def presence(self) -> list[tuple[str, bool]]:
+        """Count clips, not pairs: without a clip, other pairs are drawn."""
+        parts = {clip: jhmdb.part_of(jhmdb.source_of(clip)) for clip in self.texts}
+        splits = {parts[pair["clips"][0]]: pair["split"] for pair in self.record["pairs"].values()}
+        there = self.singles.folders
+        return [(splits[part], clip in there) for clip, part in parts.items() if part in splits]
+
     def choose(self, params: PairsParams) -> dict[str, Any]:
         """Draw the pairs and their annotated frames; return the record.
 

@@ -5,7 +5,7 @@ as its `kind` in params.yaml; docs/design.md explains how to add one.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from importlib import import_module
@@ -144,7 +144,10 @@ class Layout:
 
     def missing(self, root: Path) -> list[str]:
         """Return the documented paths that the most nearly complete group lacks."""
-        existing = self.locate(root)
+        return self.lacking(self.locate(root))
+
+    def lacking(self, existing: Container[str]) -> list[str]:
+        """Return `missing` of a source that has these parts."""
         lacking = [
             [self.parts[name][0] for name in group if name not in existing] for group in self.groups
         ]
@@ -226,6 +229,13 @@ class DatasetReader(ABC):
 
     def benchmark_codes(self, video: Video, frame: int) -> dict[str, Rle] | None:
         """Return a frame's masks for the benchmark's scorer, if the sentences refer to others."""
+        return None
+
+    def presence(self) -> list[tuple[str, bool]] | None:
+        """Return the split of each published video, and whether it is there.
+
+        None: as `videos` tells. Only a reader that makes its videos of others needs this.
+        """
         return None
 
     def notes(self, videos: Sequence[Video]) -> list[str]:

@@ -9,7 +9,6 @@ import re
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import cache, lru_cache
-from itertools import product
 from pathlib import Path
 
 import yaml
@@ -17,7 +16,9 @@ import yaml
 from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
+from losh.data.datasets.archives import ARCHIVES
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
+from losh.data.datasets.survey import dead_link, survey, unreadable
 from losh.errors import UserError
 
 SOURCES = Path("data/sources")
@@ -25,9 +26,8 @@ HUB = "hf://datasets/"
 """Of a `source` on the Hugging Face hub, which download fetches into data/sources/NAME."""
 FILES = "files.json"
 """In data/raw/<name>: video -> folder -> its files' names, joined by slashes."""
-MARKS = ".unpacked"
-"""The folder that records which version of each archive was unpacked."""
-ARCHIVES = (".zip", ".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.bz", ".tbz2", ".tar.xz")
+MISSING = "missing_videos"
+"""In dataset.json and the frames' index, if there are any: split -> `missing` and `listed`."""
 
 
 def variable_of(name: str) -> str:
@@ -36,32 +36,9 @@ def variable_of(name: str) -> str:
 
 
 def archives_in(source: Path) -> list[Path]:
-    """Return the archives that a source consists of: itself, or those directly in the folder."""
+    """Return the files named like archives: the source itself, or those directly in it."""
     paths = [source] if source.is_file() else sorted(source.iterdir())
-    return [path for path in paths if path.is_file() and path.name.lower().endswith(ARCHIVES)]
-
-
-def packed_parts(source: Path, kind: str) -> dict[Path, Path]:
-    """Return archive -> the folder below `source` in whose place it lies, as on the hub.
-
-    valid/JPEGImages.tar stands for valid/JPEGImages, unless that exists, or the user has removed
-    it after a fetch and kept another split.
-    """
-    if kind == "folder":
-        return {}
-    layout, found = reader_class(kind).layout, {}
-    for part in sorted(layout.parts.keys() - layout.locate(source).keys()):
-        for path, ending in product(layout.parts[part], ARCHIVES):
-            if "/" in path and not Path(path).suffix and (source / (path + ending)).is_file():
-                found[source / (path + ending)] = Path(path)
-                break
-    if layout.missing(source):
-        return found
-    return {
-        archive: part
-        for archive, part in found.items()
-        if not (source / MARKS / archive.relative_to(source)).exists()
-    }
+    return [path for path in paths if path.name.lower().endswith(ARCHIVES) and path.is_file()]
 
 
 def unpacked_folder(name: str, sources: Path = SOURCES) -> Path:
@@ -75,37 +52,34 @@ def given_source(name: str, configured: str | None, sources: Path = SOURCES) -> 
     The environment variable comes first, then params.yaml, then data/sources/<name>.
 
     Raises:
-        UserError: the variable or params.yaml names something that does not exist.
+        UserError: the variable or params.yaml names something that does not exist, or the place is
+            a dead link or closed to us.
     """
     for origin, given in (
         (variable_of(name), os.environ.get(variable_of(name))),
         (f"datasets.{name}.source", configured),
     ):
         if given and not given.startswith(HUB):
-            source = resolve_in_repo(Path(given).expanduser())
+            source = _reached(Path(given).expanduser())
             if not source.exists():
                 raise UserError(
                     f"{origin} names {given}, which does not exist",
                     "Give the folder or the archive of the dataset",
                 )
             return source
-    source = resolve_in_repo(sources / name)
-    filled = source.is_dir() and any(not path.name.startswith(".") for path in source.iterdir())
-    return source if filled else None
+    source = _reached(sources / name)
+    try:
+        names = os.listdir(source) if source.is_dir() else []
+    except OSError as error:
+        raise unreadable(source, error) from None
+    return source if source.is_file() or any(name[0] != "." for name in names) else None
 
 
-def needs_unpacking(source: Path, kind: str) -> bool:
-    """Whether a source is an archive, or a folder with archives of parts that it lacks."""
-    if source.is_file() or packed_parts(source, kind):
-        return True
-    if kind == "folder" or not archives_in(source):
-        return False
-    reader = reader_class(kind)
-    existing = reader.layout.locate(source).keys()
-    files = [Path(file.file) for file in reader.files if not existing >= set(file.parts)]
-    lacking = {file.name.partition(".")[0] for file in files}
-    packed = any(path.name.partition(".")[0] in lacking for path in archives_in(source))
-    return packed or bool(reader.layout.missing(source))
+def _reached(path: Path) -> Path:
+    """Resolve a user's path, unless it leads through a dead link or a closed folder."""
+    if fault := dead_link(path) or dead_link(resolve_in_repo(path)):
+        raise fault
+    return resolve_in_repo(path)
 
 
 def source_of(name: str, kind: str) -> Path:
@@ -115,13 +89,17 @@ def source_of(name: str, kind: str) -> Path:
         UserError: the dataset is in none of the places, or its archives are not unpacked.
     """
     source, unpacked = given_source(name, configured_source(name)), unpacked_folder(name)
-    if source is not None and not needs_unpacking(source, kind):
-        return source
-    if unpacked.is_dir():
+    if source is not None:
+        found = survey(source, kind)
+        if found.refusals:
+            raise found.refusals[0]
+        if found.root and (found.loose or not archives_in(source)):
+            return found.root
+    if is_assembled(unpacked):
         return unpacked
     if source is not None:
         raise UserError(
-            f"the archives of {name} in {source} are not unpacked yet",
+            f"the files of {name} in {source} are not unpacked and linked yet",
             f"Run `dvc repro -f download@{name}`",
         )
     raise UserError(
@@ -129,6 +107,11 @@ def source_of(name: str, kind: str) -> Path:
         f"{SOURCES / name}, {unpacked}",
         "Put them into one of these places (docs/reference/datasets.md says what to fetch)",
     )
+
+
+def is_assembled(unpacked: Path) -> bool:
+    """Whether the download stage has put a dataset's layout together in its `unpacked_folder`."""
+    return any(unpacked.glob("[!.]*"))
 
 
 def configured_source(name: str) -> str | None:

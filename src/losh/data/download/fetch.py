@@ -9,16 +9,17 @@ import tarfile
 import time
 import zipfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
 
 from huggingface_hub import get_session, snapshot_download
 
-from losh.core.runtime.files import atomic_write, write_json
+from losh.core.runtime.files import write_json
 from losh.core.runtime.hub import explained
 from losh.core.runtime.limits import MAX_ARCHIVE_FILES, MAX_UNPACKED_BYTES
 from losh.core.runtime.progress import Progress
-from losh.data.datasets.sources import MARKS as MARKS
+from losh.data.datasets.archives import broken, form_of
+from losh.data.datasets.survey import MARKS as MARKS
 from losh.errors import UserError, first_line
 
 MAKE_ROOM = "Make room, or unpack it on another disk and name that folder as the source"
@@ -125,25 +126,14 @@ def fetch_repository(name: str, folder: Path) -> None:
             repository, repo_type="dataset", revision=revision or None, local_dir=folder
         )
     _remove_other_revisions(folder, start)
-    for archive in sorted(folder.glob("*/*.tar*")):
+    for archive in sorted(folder.glob("[!.]*/[!.]*.tar*")):
         _unpack_as(archive, _folder_of(archive), folder / MARKS / archive.relative_to(folder))
-
-
-def unpack_part(archive: Path, part: Path, root: Path) -> None:
-    """Make the folder `root`/`part` of an archive that holds that folder, or its contents."""
-    for place in [*reversed(part.parents[:-1]), part]:
-        if (root / place).is_symlink():  # a folder of the user's: we never write into it
-            (root / place).unlink()
-    mark = root / MARKS / part.with_name(archive.name)
-    if not mark.exists():
-        write_json(mark, None)  # what is there came out of another archive
-    _unpack_as(archive, root / part, mark)
 
 
 def _unpack_as(archive: Path, target: Path, mark: Path) -> None:
     """Replace the folder `target` by an archive's, unless `mark` says that it is of this one."""
     if not _is_current(target, archive, mark):
-        with _unpacked(archive, target.with_name(f".part-{target.name}")) as part:
+        with unpacked_in(archive, target.with_name(f".part-{target.name}")) as part:
             write_json(mark, None)  # a folder that is half removed fits no archive
             _remove(target)
             inner = (part / target.parent.name / target.name, part / target.name, part)
@@ -201,7 +191,7 @@ def _remove(folder: Path) -> None:
 
 
 @contextmanager
-def _unpacked(archive: Path, part: Path) -> Iterator[Path]:
+def unpacked_in(archive: Path, part: Path) -> Iterator[Path]:
     """Unpack into the folder `part`, which is gone after the block, however it ends."""
     shutil.rmtree(part, ignore_errors=True)
     try:
@@ -209,45 +199,6 @@ def _unpacked(archive: Path, part: Path) -> Iterator[Path]:
         yield part
     finally:
         shutil.rmtree(part, ignore_errors=True)
-
-
-def unpack_all(archives: list[Path], loose: list[Path], target: Path) -> None:
-    """Unpack archives into `target`, one after the other, and link `loose` files and folders in.
-
-    An archive that was unpacked before and has not changed (size, modification time) is skipped.
-    Of one that has changed, the files that it no longer holds are removed.
-
-    Raises:
-        UserError: an archive is broken or unsafe; nothing of it is then in `target`.
-    """
-    marks = target / MARKS
-    marks.mkdir(parents=True, exist_ok=True)
-    for archive in archives:
-        identity, mark = _identity(archive), marks / f"{archive.name}.json"
-        if mark.exists() and json.loads(mark.read_text()) == identity:
-            continue
-        # On the disk of `target`, which may be a link.
-        with _unpacked(archive, target / f".part-{archive.name}") as part:
-            _remove_earlier(part, target, marks / f"{archive.name}.files")
-            _move_in(part, target)
-        write_json(mark, identity)
-    for path in loose:
-        _link_in(path, target / path.name)
-
-
-def _remove_earlier(part: Path, target: Path, listing: Path) -> None:
-    """Remove what only an archive's earlier version held; `listing` then names the new files."""
-    names = [str(path.relative_to(part)) for path in part.rglob("*") if path.is_file()]
-    gone = set(json.loads(listing.read_text())) - set(names) if listing.exists() else set()
-    for other in set(listing.parent.glob("*.files")) - {listing} if gone else ():
-        gone -= set(json.loads(other.read_text()))
-    for path in (target / name for name in gone):
-        if path.parent.resolve().is_relative_to(target.resolve()):  # not in a user's folder
-            path.unlink(missing_ok=True)
-            with suppress(OSError):
-                os.removedirs(path.parent)
-    with atomic_write(listing) as written:
-        written.write_text(json.dumps(names))
 
 
 def unpack(archive: Path, target: Path) -> None:
@@ -260,11 +211,12 @@ def unpack(archive: Path, target: Path) -> None:
     try:
         target.mkdir(parents=True, exist_ok=True)
         free = shutil.disk_usage(target).free
-        if zipfile.is_zipfile(archive):
+        if form_of(archive) == "zip":  # is_zipfile is true of a tar that ends in a zip, too
             with zipfile.ZipFile(archive) as zipped:
                 members = zipped.infolist()  # zipfile writes no more than they declare
                 _check_room(archive, len(members), sum(m.file_size for m in members), free)
                 for member in Progress(members, desc=f"unpack {archive.name}", unit="file"):
+                    member.filename = member.filename.replace("\\", "/")
                     zipped.extract(member, target)  # which keeps names within target, and no links
         else:
             _unpack_tar(archive, target, free)
@@ -273,10 +225,7 @@ def unpack(archive: Path, target: Path) -> None:
     except Exception as error:  # damage makes zipfile and tarfile raise nearly anything
         if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
             raise UserError(f"{archive} cannot be unpacked ({error.strerror})", MAKE_ROOM) from None
-        raise UserError(
-            f"{archive} cannot be unpacked ({first_line(error).rstrip(':')})",
-            "Where it is damaged or cut short, fetch it again; else unpack it by hand",
-        ) from None
+        raise broken(archive, error) from None
 
 
 def _check_room(archive: Path, files: int, size: int, free: int) -> None:
@@ -317,28 +266,3 @@ def _unpack_tar(archive: Path, target: Path, free: int) -> None:
         # tarfile accepts a file that is cut short. A complete archive ends in a block of zeros.
         if file.fileobj is None or file.fileobj.tell() <= file.offset:
             raise tarfile.ReadError("its end-of-archive block is missing")
-
-
-def _move_in(source: Path, target: Path) -> None:
-    """Move a folder's files into `target`, next to and over what is there."""
-    for folder, _, names in os.walk(source):
-        to = target / Path(folder).relative_to(source)
-        if to.is_symlink():
-            to.unlink()  # a folder of the user's, linked in before: we never write into it
-        to.mkdir(parents=True, exist_ok=True)
-        for name in names:
-            os.replace(Path(folder) / name, to / name)
-
-
-def _link_in(path: Path, link: Path) -> None:
-    """Link a user's file or folder in.
-
-    A folder that an archive has filled too is linked child by child.
-    """
-    if link.is_symlink():
-        link.unlink()
-    if not link.exists():
-        link.symlink_to(path.absolute())
-    elif path.is_dir() and link.is_dir():
-        for child in sorted(path.iterdir()):
-            _link_in(child, link / child.name)

@@ -32,6 +32,7 @@ from losh.data.datasets.folder import (
     read_runs,
 )
 from losh.data.datasets.formats import checked_code
+from losh.data.datasets.survey import LITTER as LITTER
 from losh.errors import UserError
 
 IMAGES = (".jpg", ".jpeg", ".png")
@@ -41,7 +42,6 @@ SOFT = 64
 """Values above which 255 is one of many objects, or the white of a mask with soft edges (ours)."""
 NOISE = 32
 """Grey levels by which JPEG moves black and white (ours)."""
-LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
 
 
 @dataclass(frozen=True, order=True)

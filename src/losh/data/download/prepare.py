@@ -3,10 +3,12 @@
 import json
 import os
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
 
+from losh.core.media.tiffs import TIFFS
 from losh.core.params import (
     DatasetParams,
     FolderParams,
@@ -16,26 +18,31 @@ from losh.core.params import (
 )
 from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, write_csv, write_json
 from losh.core.runtime.locks import locked
+from losh.data.datasets.archives import form_of, unusable
+from losh.data.datasets.folder import CLASS, MASKS, VIDEOS
 from losh.data.datasets.folder import Reader as FolderReader
 from losh.data.datasets.reader import DatasetReader, Expression, Video, reader_class
 from losh.data.datasets.sources import (
     HUB,
+    MISSING,
     SOURCES,
-    archives_in,
     given_source,
+    is_assembled,
     list_files,
-    needs_unpacking,
-    packed_parts,
     unpacked_folder,
     variable_of,
     video_versions,
 )
+from losh.data.datasets.survey import Survey, dead_link, survey
+from losh.data.download.access import require_readable, require_writable
+from losh.data.download.assemble import assemble
 from losh.data.download.check_folder import Checked, check_folder
 from losh.data.download.copies import COPIES, fetch_copies, takes_copies_first
-from losh.data.download.fetch import fetch, fetch_repository, unpack_all, unpack_part
+from losh.data.download.fetch import fetch, fetch_repository
+from losh.data.download.folder_media import visible
 from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, validate
-from losh.data.download.versions import SEEN, Version, files_of, version_of
+from losh.data.download.versions import SEEN, Version, WithFiles, files_of, version_of
 from losh.errors import UserError, first_line
 
 COLUMNS = tuple(field.name for field in fields(Expression))
@@ -72,6 +79,7 @@ def download(
         dataset = _take_folder(name, params, out, sources, trial)
     else:
         dataset = _take_published(name, params, out, sources, for_training, trial)
+    if params.kind != "folder" or is_assembled(unpacked_folder(name, sources)):
         version = version_of(name, params, sources)
     write_json(out / SEEN, {"checked": checked, "read": version})
     return dataset
@@ -102,17 +110,24 @@ def _take_published(
 ) -> dict[str, Any]:
     """Fetch, unpack and check a published dataset."""
     owner, files = files_of(name, params, sources)
-    # Experiments that run at once share the repository's folder of sources.
-    with locked(unpacked_folder(owner, sources), wait=True):
+    with _locked(owner, sources):
         if (files.source or "").startswith(HUB) and not os.environ.get(variable_of(owner)):
-            fetch_repository(str(files.source).removeprefix(HUB), resolve_in_repo(sources / owner))
-        source = find_source(owner, files, sources)
+            ours = resolve_in_repo(sources / owner)
+            require_writable(ours, str(files.source))
+            fetch_repository(str(files.source).removeprefix(HUB), ours)
+        source, found = _find(owner, files, sources)
     reader = reader_class(params.kind)(name, params.kind, source)
     reader = replace(reader, record=reader.choose(params))
     report = validate(reader, files.verify)
+    for archive in found.spare if found and report.faults["missing"] else ():
+        print(
+            f"note: {archive.path} is not read, since its folders are there unpacked. If it has "
+            "the missing videos, unpack it over them"
+        )
     if for_training and not any(video.split == "train" for video, _ in report.videos):
         raise UserError(
-            f"{name} has no training video in {reader.root}, but train.datasets names it",
+            f"{name} has no training video in {found.source if found else source}, but train."
+            f"datasets names it{f'. {found.found()}' if found else ''}",
             f"Put its train split there, or take {name} out of train.datasets",
         )
     print(report.text(), end="")
@@ -120,6 +135,32 @@ def _take_published(
     list_files(out, reader.root, videos)
     media = {"media": "linked"} | ({} if owner == name else {"files_of": owner})
     return _write(out, reader, videos, media | report.as_json(), report.text(), trial)
+
+
+def _locked(name: str, sources: Path) -> AbstractContextManager[bool]:
+    """Lock a dataset's files: experiments that run at once share the repository's."""
+    folder = unpacked_folder(name, sources)
+    if fault := dead_link(folder):
+        raise fault
+    return locked(folder, wait=True)
+
+
+def _gather(name: str, params: WithFiles, sources: Path) -> tuple[Path, Survey | None]:
+    """Return the folder with what the user's source has; without a source, what was unpacked."""
+    source, folder = given_source(name, params.source, sources), unpacked_folder(name, sources)
+    if source is None:
+        if is_assembled(folder):
+            print(f"note: {name} has no source any more, so it is read from {folder}")
+        return folder, None
+    found = survey(source, params.kind)
+    if source.is_file() and not (found.archives or form_of(source) or unusable(source)):
+        raise UserError(
+            f"{source} is neither a folder nor a zip or tar archive",
+            "Name the folder or the archive of the dataset",
+        )
+    found.require_usable()
+    require_readable(found, every_file=False)
+    return assemble(found, params.kind, folder)
 
 
 def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> Path:
@@ -130,22 +171,28 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
     Raises:
         UserError: something is missing that only a person can fetch, or that could not be fetched.
     """
+    return _find(name, params, sources)[0]
+
+
+def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Survey | None]:
+    """Return the folder of `find_source`, and what the source has."""
     reader, ours = reader_class(params.kind), resolve_in_repo(sources / name)
-    source, folder = given_source(name, params.source, sources), unpacked_folder(name, sources)
-    if source is not None:
-        folder = _unpack(source, params.kind, folder)
-    missing = reader.layout.missing(folder)
+    folder, found = _gather(name, params, sources)
+    source = found.source if found else None
+    existing = found.parts() if found else set(reader.layout.locate(folder))
+    missing = reader.layout.lacking(existing)
     if not missing:
-        return folder
-    existing = reader.layout.locate(folder)
-    wanted = [file for file in reader.files if not set(file.parts) <= existing.keys()]
+        for remark in found.remarks() if found else ():
+            print(f"note: {remark}")
+        return folder, found
+    wanted = [file for file in reader.files if not set(file.parts) <= existing]
     listed = "".join(
         f"  {file.file}{' (optional)' if file.optional else ''}\n    from {file.url or file.page}\n"
         for file in wanted
     )
     manual = (
-        f"{name} lacks {', '.join(missing)}{f' in {folder}' if folder.is_dir() else ''}; "
-        f"put these files, packed or unpacked, into {source or ours}, or name the folder that has "
+        f"{name} lacks {', '.join(missing)}. {f'{found.found()}. ' if found else ''}"
+        f"Put these files, packed or unpacked, into {source or ours}, or name the folder that has "
         f"them in {variable_of(name)}:\n{listed}"
         f"docs/reference/datasets.md#{reader.page.replace('_', '-')} says more."
     )
@@ -155,6 +202,9 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
     direct = required and all(file.url and not (ours / file.file).exists() for file in required)
     if source not in (None, ours) or not direct:
         raise UserError(manual)
+    require_writable(ours, " and ".join(file.file for file in required))
+    if found:
+        print(f"note: {name} lacks {', '.join(missing)}, which is fetched. {found.found()}")
     if params.kind in COPIES:
         # First: once the required files are there, nothing is fetched any more.
         optional = [part for file in wanted if file.optional for part in file.parts]
@@ -179,7 +229,7 @@ def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> 
                 raise UserError(f"{error}\nOr by hand: {manual}") from None
             print(f"{name}: {error.what}")
             _take_copies(params.kind, file.parts, ours, manual)
-    return find_source(name, params, sources)
+    return _find(name, params, sources)
 
 
 def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> None:
@@ -192,30 +242,6 @@ def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> 
             raise UserError(f"{error}\nOr by hand: {manual}") from None
 
     fetch_copies(kind, parts, folder, get)
-
-
-def _unpack(source: Path, kind: str, unpacked: Path) -> Path:
-    """Return the folder with a source's files: itself, or where its archives are unpacked."""
-    if not needs_unpacking(source, kind):
-        return source
-    archives, parts = archives_in(source), packed_parts(source, kind)
-    if not (archives or parts):
-        raise UserError(
-            f"{source} is neither a folder nor a zip or tar archive",
-            "Name the folder or the archive of the dataset",
-        )
-    for archive, part in parts.items():
-        unpack_part(archive, part, unpacked)
-        for path in (unpacked / part.parent).iterdir():
-            if path.is_symlink():  # an earlier source's table may be of another release
-                path.unlink()
-    loose = [] if source.is_file() else sorted(set(source.iterdir()) - set(archives))
-    unpack_all(
-        archives,
-        [path for path in loose if not path.name.startswith(".") and ".part" not in path.suffixes],
-        unpacked,
-    )
-    return unpacked
 
 
 def _generate(
@@ -258,12 +284,18 @@ def _take_folder(
     Raises:
         UserError: the folder is missing, or has faults, which are printed first.
     """
-    source = given_source(name, params.source, sources)
-    if source is None:
+    with _locked(name, sources):
+        source, found = _gather(name, params, sources)
+    if not (found or is_assembled(source)):
         raise UserError(
             f"the folder of {name} is missing",
             f"Put it at {sources / name}, or name it in datasets.{name}.source or "
             f"{variable_of(name)}; docs/reference/own_data.md says what it holds",
+        )
+    if found and VIDEOS not in found.parts():
+        raise UserError(
+            f"{name} lacks {', '.join(found.missing())}. {found.found()}",
+            "docs/reference/own_data.md says what the folder holds",
         )
     checked = require_faultless(source)
     reader = FolderReader(name, "folder", source, checked.record())
@@ -276,7 +308,23 @@ def _take_folder(
         "found": {"videos": len(checked.videos), "expressions": len(checked.expressions)},
         "faults": {},
     }
+    if lost := _videos_without_footage(source):
+        counts = {"annotated": {"missing": lost, "listed": lost + len(checked.videos)}}
+        dataset |= {"complete": False, MISSING: counts}
     return _write(out, reader, reader.videos(), dataset, text, trial)
+
+
+def _videos_without_footage(folder: Path) -> int:
+    """Count the masks that have no video, where no table says which videos there should be."""
+    if not (folder / CLASS).is_file():
+        return 0
+    ends = (".png", ".json", *TIFFS)
+    masks = [one for one in visible(folder / MASKS) if one.is_dir() or one.suffix.lower() in ends]
+    annotated, there = (
+        {path.name if path.is_dir() else path.stem for path in paths}
+        for paths in (masks, visible(folder / VIDEOS))
+    )
+    return len(annotated - there)
 
 
 def _write(

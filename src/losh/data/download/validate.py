@@ -10,7 +10,9 @@ from typing import Any
 from losh.core.media.decoding import NOTHING, decode_image
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
+from losh.data.datasets.formats import names_in
 from losh.data.datasets.reader import DatasetReader, Video
+from losh.data.datasets.sources import MISSING
 from losh.errors import UserError
 
 SHOWN = 20
@@ -41,6 +43,9 @@ class Report:
     faults: dict[str, list[str]] = field(default_factory=lambda: {what: [] for what in FAULTS})
     notes: list[str] = field(default_factory=list)
     """Oddities that are no faults, and how they are read."""
+
+    missing: dict[str, dict[str, int]] = field(default_factory=dict)
+    """Split -> how many of its videos are `missing`, and how many are `listed`."""
 
     @property
     def complete(self) -> bool:
@@ -82,6 +87,7 @@ class Report:
             "found": self.found,
             "faults": {what: len(names) for what, names in self.faults.items()},
             **({"release": self.release} if self.release else {}),
+            **({MISSING: self.missing} if self.missing else {}),
         }
 
 
@@ -97,10 +103,12 @@ def validate(reader: DatasetReader, verify: str) -> Report:
     listed, expressions = reader.videos(), reader.expressions()
     videos = [video for video in listed if video.media.exists()]
     if not videos:
-        raise UserError(
-            f"{reader.root} has none of the {len(listed)} videos of {reader.kind}",
-            f"Look for {listed[0].media}" if listed else "Its tables list none",
-        )
+        what = f"{reader.root} has none of the {len(listed)} videos of {reader.kind}"
+        if not listed:
+            raise UserError(what, "Its tables list none")
+        folder = listed[0].media.parent
+        there = ", ".join(names_in(folder)[:5]) or "nothing"
+        raise UserError(f"{what}: {folder} has {there}", f"It should have {listed[0].media.name}")
     report = Report(reader.name, verify, dict(reader.counts), getattr(reader, "release", ""))
     names, listed_names = {v.video for v in videos}, {v.video for v in listed}
     described = [expression for expression in expressions if expression.video in names]
@@ -116,6 +124,7 @@ def validate(reader: DatasetReader, verify: str) -> Report:
     counts.update("expressions without an object" for e in described if e.instance == NOTHING)
     report.found = dict(sorted(counts.items()))
     report.faults["missing"] = sorted(listed_names - names)
+    report.missing = _missing(reader, listed, names, {e.video for e in expressions})
     report.faults["unknown"] = sorted({e.video for e in expressions} - listed_names)
     decode = partial(_decode, reader, secrets.token_hex(8))
     with map_items(decode, [v.video for v in videos] if verify == "decode" else []) as decoded:
@@ -127,6 +136,25 @@ def validate(reader: DatasetReader, verify: str) -> Report:
         report.faults["partial"] = []  # all that was published is there
     report.notes = [_relative(reader, note) for note in reader.notes(videos)]
     return report
+
+
+def _missing(
+    reader: DatasetReader, listed: list[Video], there: set[str], described: set[str]
+) -> dict[str, dict[str, int]]:
+    """Return `Report.missing`. Where a split has masks, a video without them is missing too."""
+    masked = {video.split for video in listed if video.annotated}
+    presence = reader.presence() or [
+        (video.split, video.video in there and (bool(video.annotated) or video.split not in masked))
+        for video in listed
+        if video.video in described
+    ]
+    found, missing = Counter(split for split, is_there in presence if is_there), {}
+    for split, count in sorted(Counter(split for split, _ in presence).items()):
+        # Refer-YouTube-VOS's table of valid lists test's videos too.
+        count = min(count, reader.counts.get(f"{split} videos", count))
+        if found[split] < count:
+            missing[split] = {"missing": count - found[split], "listed": count}
+    return missing
 
 
 def _check_files(reader: DatasetReader, video: Video, faults: dict[str, list[str]]) -> int:

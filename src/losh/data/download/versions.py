@@ -10,7 +10,6 @@ from pathlib import Path
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.progress import Progress
-from losh.data.datasets.folder import CLASS, MASKS, TABLE, VIDEOS
 from losh.data.datasets.reader import reader_class
 from losh.data.datasets.sources import (
     HUB,
@@ -18,10 +17,9 @@ from losh.data.datasets.sources import (
     archives_in,
     configured_source,
     given_source,
-    needs_unpacking,
-    packed_parts,
     unpacked_folder,
 )
+from losh.data.datasets.survey import Survey, survey
 from losh.errors import UserError
 
 SEEN = "source.json"
@@ -53,16 +51,12 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
         source = given_source(name, params.source, sources)
     except UserError:  # download names the place
         return {}
-    parts, places = reader_class(params.kind).watched(), {}
-    if source is not None:
-        packed = archives_in(source) if needs_unpacking(source, params.kind) else []
-        archives = [(path.name, str(path)) for path in packed]
-        for path in packed_parts(source, params.kind):
-            archives.append((path.relative_to(source).as_posix(), str(path)))
-        places["given"] = source, [*archives, *files_below(source, parts)]
-    if params.kind != "folder" and (source is None or archives):
+    found, places = source and survey(source, params.kind), {}
+    if found:
+        places["given"] = found.source, _given_files(found)
+    if not (found and found.root):
         unpacked = unpacked_folder(name, sources)
-        places["unpacked"] = unpacked, files_below(unpacked, parts)
+        places["unpacked"] = unpacked, files_below(unpacked, reader_class(params.kind).watched())
     version = {}
     for place, (root, files) in places.items():
         if files:
@@ -70,6 +64,22 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
                 bar = Progress(files, f"read {name}", unit="file", leave=False, delay=2)
                 version[place] = digests.of(bar)
     return version
+
+
+def _given_files(found: Survey) -> list[tuple[str, str]]:
+    """Return the names and paths of the archives, then of loose files by their documented paths."""
+    folder = found.source.parent if found.source.is_file() else found.source
+    # As in earlier releases, whose versions stay valid: all archives at the top count, or none.
+    packed = (
+        [*archives_in(found.source), *(a.path for a in found.archives)] if found.archives else []
+    )
+    archives = [(path.relative_to(folder).as_posix(), str(path)) for path in dict.fromkeys(packed)]
+    loose = (
+        (path + name.removeprefix(place.name), file)
+        for path, place in found.loose
+        for name, file in files_below(place.parent, [place.name])
+    )
+    return [*archives, *sorted(loose)]
 
 
 def place_of(name: str, params: WithFiles) -> Path | None:
@@ -82,20 +92,22 @@ def place_of(name: str, params: WithFiles) -> Path | None:
         return None
 
 
+def survey_of(name: str, params: WithFiles) -> Survey | None:
+    """Look through the source that the user gave for a dataset; None if there is none.
+
+    Raises:
+        UserError: as `given_source`.
+    """
+    if not isinstance(params, FolderParams):
+        name, params = files_of(name, params)
+    source = given_source(name, params.source)
+    return source and survey(source, params.kind)
+
+
 def lacking_parts(name: str, params: WithFiles) -> list[str]:
     """Return the missing or empty parts without which download refuses a source that exists."""
-    source, reader = place_of(name, params), reader_class(params.kind)
-    if source is None or needs_unpacking(source, params.kind):
-        return []
-    if params.kind == "folder":
-        needed = ([TABLE, CLASS], [VIDEOS], [MASKS])
-        return [paths[0] for paths in needed if not files_below(source, paths)]
-    parts = reader.layout.parts
-    filled = {part for part, paths in parts.items() if files_below(source, paths)}
-    groups = (
-        [parts[part][0] for part in one if part not in filled] for one in reader.layout.groups
-    )
-    return min(groups, key=len)
+    found = place_of(name, params) and survey_of(name, params)
+    return found.missing() if found and found.is_known else []
 
 
 def can_be_fetched(name: str, params: WithFiles) -> bool:

@@ -5,6 +5,7 @@ README; see docs/reference/datasets.md.
 """
 
 import csv
+import io
 from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property
@@ -13,7 +14,7 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from losh.core.media.decoding import as_rows_first, damaged, decode_video, video_size
+from losh.core.media.decoding import as_rows_first, damaged, decode_video, read_bytes, video_size
 from losh.data.datasets.formats import names_in, read_csv, read_text
 from losh.data.datasets.reader import (
     UNNAMED,
@@ -41,7 +42,7 @@ class Reader(DatasetReader):
     layout = Layout(
         parts={
             "videoset": ("Release/videoset.csv",),
-            "clips": ("Release/clips320H",),
+            "clips": ("Release/clips320H", "Release/CLIPS320"),
             "text": ("text_annotations/a2d_annotation.txt", "a2d_annotation.txt"),
             "masks": (
                 "text_annotations/a2d_annotation_with_instances",
@@ -189,8 +190,9 @@ class Reader(DatasetReader):
 
 def _read_h5(path: Path) -> tuple[list[str], np.ndarray]:
     """Return the instance ids, and `reMask` as stored."""
+    data = io.BytesIO(read_bytes(path))  # HDF5 locks a file that it opens, which some NFS refuse
     try:
-        with h5py.File(path, "r") as file:
+        with h5py.File(data, "r") as file:
             ids = np.asarray(file["instance"]).reshape(-1)
             return [str(int(number)) for number in ids], np.asarray(file["reMask"])
     except KeyError as error:
@@ -199,6 +201,4 @@ def _read_h5(path: Path) -> tuple[list[str], np.ndarray]:
             "Use the annotation with instances, not A2D's own",
         ) from None
     except (OSError, RuntimeError, ValueError, TypeError) as error:
-        raise damaged(
-            f"{path} is missing, truncated or not an HDF5 file ({reason(error)})"
-        ) from None
+        raise damaged(f"{path} is truncated or not an HDF5 file ({reason(error)})") from None
