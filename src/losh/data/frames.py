@@ -38,7 +38,7 @@ from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.reader import UNNAMED, DatasetReader, Video
-from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
+from losh.data.datasets.sources import MISSING, downloaded_videos, open_reader, video_versions
 from losh.errors import UserError
 
 SHOWN = 10
@@ -118,6 +118,8 @@ def _extract(
         "skipped": _notes(reader, "skipped", skipped),
         "clamped": _notes(reader, "clamped", clamped),
     }
+    if missing := read_json(raw / "dataset.json", f"dvc repro download@{reader.name}").get(MISSING):
+        index[MISSING] = missing  # for the mark on the scores
     for table in ("objects", "scenes"):
         # Generated datasets have them: for the trivial predictors and for scores by kind.
         path = raw / "text_annotations" / f"{table}.json"

@@ -11,7 +11,6 @@ import pandas as pd
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import write_csv, write_json
 from losh.core.runtime.spreadsheets import write_table
-from losh.data.clips.samples import read_expressions
 from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
@@ -20,12 +19,12 @@ from losh.evaluate.main_scores import (
     GAPS,
     LOWERED,
     PUBLISHED,
-    SUBSET,
     VARIANT,
     main_scores,
     marks_of,
 )
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
+from losh.evaluate.subset import subset_mark
 from losh.inference.cached import UncachedSize
 
 
@@ -35,7 +34,7 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
         print(f"skipped: {why}")
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
-    scores |= _marks(setup, result.rows) | _subset_mark(setup, result, name)
+    scores |= _marks(setup, result.rows) | subset_mark(setup, result, name, metrics)
     published, ours = (setup.params.published_map or {}).get(name), scores.get("map_all_queries")
     if published is not None and ours is not None:
         scores[PUBLISHED] = f"mAP {100 * ours:.1f} here, {100 * published:.1f} published"
@@ -85,16 +84,6 @@ def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     if missing := sum(row.missing_masks or 0 for row in rows):
         marks[GAPS] = f"{missing} of {sum(row.frames for row in rows)} masks count as empty"
     return marks
-
-
-def _subset_mark(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
-    """Say what `on_error: skip`, here or in an earlier stage, has kept from being scored."""
-    table = read_expressions(setup.root / "short_text" / f"{name}.csv")
-    videos = set(table.loc[table["split"] != "train", "video"])
-    damaged = videos & {one["file"] for one in setup.store.index.get("skipped", ())}
-    parts = [f"{len(result.skipped)} sample(s) skipped"] if result.skipped else []
-    parts += [f"{len(damaged)} video(s) not extracted whole"] if damaged else []
-    return {SUBSET: ", ".join(parts)} if parts else {}
 
 
 def _name_scored(store: FrameStore, rows: Iterable[ExpressionRow]) -> dict[str, str]:

@@ -127,7 +127,7 @@ class DatasetSection:
     confounders: list[str] = field(default_factory=list)
     """Changed keys that no stage reads, and the start that `earlier` dropped."""
     subset: str = ""
-    """Of a trial: what was scored."""
+    """What was left out, as by a trial or for missing videos."""
     marks: list[str] = field(default_factory=list)
     """`marks_of` its scores."""
     given: str = ""

@@ -1,0 +1,34 @@
+"""The scores of an incomplete dataset, or of a training on one, say so."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+from fixtures.dataset_fixtures import make_refer_youtube_vos
+from fixtures.scored_datasets import score
+from fixtures.tiny_training import store_dataset
+
+from losh.core.params import PublishedParams
+
+
+def store(monkeypatch, name, *gone):
+    source = Path(name).absolute()
+    make_refer_youtube_vos(source, 2, 3, 0, 4, valid_masks="palette", valid_ids=True)
+    for folder in gone:
+        shutil.rmtree(source / folder)
+    monkeypatch.setenv(f"LOSH_{name.upper()}", str(source))
+    store_dataset(Path(), Path("data"), name, PublishedParams(kind="refer_youtube_vos"))
+
+
+@pytest.mark.integration
+def test_missing_videos_count_where_they_are_scored_or_trained_on(untrained, monkeypatch):
+    lost = "train/JPEGImages/train000001"
+    store(monkeypatch, "d", lost, "valid/JPEGImages/valid000000", "valid/Annotations/valid000001")
+    store(monkeypatch, "other", lost, "valid/JPEGImages/valid000000")
+    scored, trained = "2 of 3 valid videos missing", "1 of 2 training videos missing"
+    assert score(untrained)["subset"] == scored
+    Path("metrics/train.json").write_text(json.dumps({"training_data": {"d": "", "other": ""}}))
+    score(untrained)
+    main = json.loads(Path("metrics/main/d.json").read_text())["main"]["d"]
+    assert main["subset"] == f"{scored}, {trained}, in other, {trained}"
