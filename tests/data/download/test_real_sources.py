@@ -13,8 +13,10 @@ import pytest
 from fixtures.dataset_fixtures import MAKERS, one_line_error, reader_of
 from fixtures.own_folder_fixture import make_own_folder
 from fixtures.tiny_training import shipped
+from typer.testing import CliRunner
 
 from losh.checks.check import watch_sources
+from losh.cli import app
 from losh.core.params import check_params
 from losh.data.datasets import archives
 from losh.data.datasets.reader import Layout, reader_class
@@ -318,6 +320,31 @@ def test_a_folder_that_resembles_a_missing_split_is_named_and_not_read(name, mad
     os.renames(made(YOUTUBE) / "valid", SOURCE / name)
     assert "valid" not in run(YOUTUBE)["videos.csv"]
     assert f"note: {SOURCE / name} (with JPEGImages" in capsys.readouterr().out
+
+
+def test_an_archive_that_does_not_tell_its_split_is_named(made, capsys):
+    pack(made(YOUTUBE) / "valid/JPEGImages", SOURCE / "frames.zip")
+    run(YOUTUBE)
+    assert "frames.zip (with JPEGImages/valid000000" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("kind", ["a2d_sentences", "refer_davis17"])
+def test_the_archives_top_folders_may_be_left_out(kind, made):
+    tidy = run(kind, made(kind))
+    for path in [*SOURCE.glob("*/*")]:
+        path.rename(SOURCE / path.name)
+    assert run(kind) == tidy
+
+
+def test_frames_without_their_table_are_named(made, capsys):
+    (made(YOUTUBE) / TABLE).unlink()
+    run(YOUTUBE)
+    assert f"valid/JPEGImages is of no use without {TABLE}" in capsys.readouterr().out
+
+
+def test_check_data_looks_into_a_wrapping_folder(made):
+    made("folder", "outer/inner")
+    assert CliRunner().invoke(app, ["check-data", "outer"]).exit_code == 0
 
 
 def test_two_datasets_in_one_source_are_refused_but_a_foreign_one_is_not(made):

@@ -16,7 +16,7 @@ from losh.errors import UserError, first_line
 
 ARCHIVES = (".zip", ".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.bz", ".tbz2", ".tar.xz")
 LARGE = 1 << 25
-"""Bytes from which a tar is slow to list: it has no table of contents."""
+"""Bytes from which an archive is slow to list; a tar must even be read through."""
 _SIGNATURES = {
     b"PK\x03\x04": "zip",
     b"\x1f\x8b": "tar",
@@ -97,7 +97,7 @@ def broken(archive: Path, error: Exception) -> UserError:
 
 
 def members(archive: Path) -> dict[str, int]:
-    """Return name -> bytes of the files in a zip or tar. A large tar's are kept in scratch/.
+    """Return name -> bytes of the files in a zip or tar. A large one's are kept in scratch/.
 
     Raises:
         UserError: it is damaged, or no archive.
@@ -113,17 +113,18 @@ def members(archive: Path) -> dict[str, int]:
 
 @lru_cache(maxsize=4)
 def _members(archive: Path, size: int, stamp: int) -> dict[str, int]:
+    kept = resolve_in_repo(SCRATCH / "archives") / f"{fingerprint(archive, size, stamp)}.json"
+    with suppress(OSError, ValueError):
+        return json.loads(kept.read_bytes())
     if form_of(archive) == "zip":
         with zipfile.ZipFile(archive) as zipped:
             # Some of Windows' tools write backslashes.
             sizes = {m.filename.replace("\\", "/"): m.file_size for m in zipped.infolist()}
-        return {name: size for name, size in sizes.items() if not name.endswith("/")}
-    kept = resolve_in_repo(SCRATCH / "archives") / f"{fingerprint(archive, size, stamp)}.json"
-    with suppress(OSError, ValueError):
-        return json.loads(kept.read_bytes())
-    with tarfile.open(archive) as file:
-        bar = Progress(file, f"list {archive.name}", unit="file", leave=False, delay=2)
-        sizes = {member.name: member.size for member in bar if not member.isdir()}
+        sizes = {name: length for name, length in sizes.items() if not name.endswith("/")}
+    else:
+        with tarfile.open(archive) as file:
+            bar = Progress(file, f"list {archive.name}", unit="file", leave=False, delay=2)
+            sizes = {member.name: member.size for member in bar if not member.isdir()}
     if size > LARGE:
         with suppress(OSError, ValueError):  # a full disk, or a name that is not UTF-8
             write_json(kept, sizes)

@@ -1,14 +1,14 @@
 """Find the parts of any dataset's layout in a source, whether they are loose or in archives.
 
 A part is known by the end of its path, so folders around it do no harm. An archive counts as a
-folder, with or without its own name. Nothing is written here but the listings of large tars.
+folder, with or without its own name. Nothing is written here but the listings of large archives.
 """
 
 import os
 import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from difflib import SequenceMatcher
 from functools import cached_property
 from itertools import groupby
@@ -53,6 +53,8 @@ class _Other:
     fault: UserError | None = None
     is_damaged: bool = False
     """Whether it is a damaged archive, and so may hold more of a part that another one has too."""
+    inside: frozenset[str] = frozenset()
+    """Of an archive, the plain names in its first three levels."""
 
 
 @dataclass
@@ -139,24 +141,34 @@ class Survey:
             if other.fault and self.source in (other.path, other.path.parent) and not self.parts():
                 raise other.fault
 
-    def remarks(self) -> list[str]:
+    def remarks(self) -> list[UserError]:
         """Name what is not read although it may hold something that is missing."""
         absent, named, lines = self.absent(), list[Path](), []
         for other in sorted(self.others, key=lambda other: len(other.names)):
             if not set(named).isdisjoint(other.path.parents):
                 continue
-            parts = self._resembled(other)
+            parts = self._resembled(other).union(*(self._words.get(w, ()) for w in other.inside))
             if other.fault and (absent or parts - self.parts(packed=False)):
-                lines.append(other.fault.what)
+                lines.append(other.fault)
             elif wanted := sorted(self.reader.layout.parts[part][0] for part in parts & absent):
                 what = f"{other.path}{_contents(other.path)}"
-                lines.append(f"{what} is not read as {' or '.join(wanted[:3])}")
+                if other.path.is_dir() and not _is_filled(other.path):
+                    lines.append(UserError(f"{other.path} is empty"))
+                else:
+                    what += f" is not read as {' or '.join(wanted[:3])}"
+                    lines.append(UserError(what, "If it is that, move or unpack it there"))
                 named.append(other.path)
+        for path, place in () if self.missing() else self.loose:
+            own = [group for group in self.reader.layout.groups if self.paths[path] in group]
+            if own and all(absent.intersection(group) for group in own) and place.is_dir():
+                wanted = [self.reader.layout.parts[part][0] for part in own[0] if part in absent]
+                lines.append(UserError(f"{place} is of no use without {', '.join(wanted)}"))
         return lines[:_SHOWN]
 
     def found(self) -> str:
         """Say what the source has, for an error about what it lacks."""
-        return "; ".join([f"Found {self.source}{_contents(self.source)}", *self.remarks()])
+        remarks = (remark.what for remark in self.remarks())
+        return "; ".join([f"Found {self.source}{_contents(self.source)}", *remarks])
 
     def _resembled(self, other: _Other) -> set[str]:
         """Return the parts that something may be or hold, by its name and its folder's."""
@@ -337,6 +349,8 @@ def _offer(
                 if archive.holds or (archive.has_archives and not is_whole):
                     offer.archives.append(archive)
                     continue
+                names_inside = {part for name in members(place) for part in name.split("/")[:3]}
+                other = replace(other, inside=frozenset(map(plain_name, names_inside)))
             except UserError as error:
                 if form == "zip" or place.name.lower().endswith(ARCHIVES):
                     other = _Other(place, other.names, error, is_damaged=True)

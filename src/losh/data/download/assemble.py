@@ -114,7 +114,7 @@ def _unpack(archive: Archive, store: Path, version: str, kind: str, depth: int) 
                 shutil.rmtree(store)
             os.replace(part, store)
     inner = survey(store, kind, archive.above)
-    if not (inner.loose or inner.archives):  # as JPEGImages.tar without a folder JPEGImages
+    if archive.holds and not (inner.loose or inner.archives):  # videos without a folder around
         inner.loose = [(path, store) for path in archive.holds]
         inner.others = []
     yield inner

@@ -292,11 +292,11 @@ def _take_folder(
             f"Put it at {sources / name}, or name it in datasets.{name}.source or "
             f"{variable_of(name)}; docs/reference/own_data.md says what it holds",
         )
-    if found and VIDEOS not in found.parts():
-        raise UserError(
-            f"{name} lacks {', '.join(found.missing())}. {found.found()}",
-            "docs/reference/own_data.md says what the folder holds",
-        )
+    if found and found.missing():
+        what = f"{name} lacks {', '.join(found.missing())}. {found.found()}"
+        if VIDEOS not in found.parts():
+            raise UserError(what, "docs/reference/own_data.md says what the folder holds")
+        print(f"note: {what}")  # the check of the folder has the advice
     checked = require_faultless(source)
     reader = FolderReader(name, "folder", source, checked.record())
     text = "\n".join(checked.lines()) + "\n"

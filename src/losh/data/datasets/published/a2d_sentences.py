@@ -41,8 +41,8 @@ class Reader(DatasetReader):
     page = "a2d_sentences"
     layout = Layout(
         parts={
-            "videoset": ("Release/videoset.csv",),
-            "clips": ("Release/clips320H", "Release/CLIPS320"),
+            "videoset": ("Release/videoset.csv", "videoset.csv"),
+            "clips": ("Release/clips320H", "Release/CLIPS320", "clips320H", "CLIPS320"),
             "text": ("text_annotations/a2d_annotation.txt", "a2d_annotation.txt"),
             "masks": (
                 "text_annotations/a2d_annotation_with_instances",

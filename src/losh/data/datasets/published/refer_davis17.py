@@ -46,12 +46,15 @@ class Reader(DatasetReader):
     counts: ClassVar = {"train videos": 60, "valid videos": 30}
     layout = Layout(
         parts={
-            "frames": ("DAVIS/JPEGImages/480p",),
-            "masks": ("DAVIS/Annotations_unsupervised/480p",),
-            "objects": ("DAVIS/Annotations/480p",),
-            "train": ("DAVIS/ImageSets/2017/train.txt",),
-            "valid": ("DAVIS/ImageSets/2017/val.txt",),
-            **{name: (f"davis_text_annotations/Davis17_{name}.txt",) for name in ENCODINGS},
+            name: (f"{folder}/{path}", path)
+            for name, (folder, path) in {
+                "frames": ("DAVIS", "JPEGImages/480p"),
+                "masks": ("DAVIS", "Annotations_unsupervised/480p"),
+                "objects": ("DAVIS", "Annotations/480p"),
+                "train": ("DAVIS", "ImageSets/2017/train.txt"),
+                "valid": ("DAVIS", "ImageSets/2017/val.txt"),
+                **{name: ("davis_text_annotations", f"Davis17_{name}.txt") for name in ENCODINGS},
+            }.items()
         },
         groups=(("frames", "masks", "valid", *ENCODINGS), ("frames", "masks", "train", *ENCODINGS)),
     )
