@@ -116,6 +116,7 @@ def test_a_picture_is_trained_on_as_a_pseudo_clip_and_scored_alone(project: Path
 
 def test_each_split_of_pictures_has_its_scores(project: Path):
     found = scores(project, "refcoco")
+    assert found.pop("subset") == "1 of 4 training images missing"
     assert set(found) == {"val", "testA", "testB", "samples", "scored_samples", "skipped"}
     assert found["samples"] == 12
     table = pd.read_csv(project / "data/evaluate/refcoco/expressions.csv", dtype={"frame": int})
