@@ -296,7 +296,7 @@ def _walk(
     def visible(at: Names) -> dict[str, bool]:
         return {name: kind for name, kind in entries(at).items() if not name.startswith(_IGNORED)}
 
-    waiting, entered = deque([((), visible(()))]), 0
+    waiting, entered = deque[tuple[Names, dict[str, bool]]]([((), visible(()))]), 0
     while waiting:
         at, listed = waiting.popleft()
         is_crowded = len(listed) > _CROWD and bool(found.wrapper(at) or len(listed) > 10 * _CROWD)

@@ -69,8 +69,8 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
     if (folder / MARKS).is_dir():
         from losh.legacy.unpacking import sort_into_stores
 
-        for path in sort_into_stores(folder, found.source, stores):
-            (stores[path] / _VERSION).write_text(versions[path])
+        for archive in sort_into_stores(folder, found.source, stores):
+            (stores[archive] / _VERSION).write_text(versions[archive])
     unpacked = [
         inner
         for one in found.archives
@@ -91,9 +91,9 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
         if place != found.source / path:
             print(f"note: {place} is read as {path}")
     _link(folder, {} if found.root else _tree(whole))
-    for path in leftovers(folder, [inner.source for inner in unpacked]):
+    for store in leftovers(folder, [inner.source for inner in unpacked]):
         print(
-            f"note: {path} is not read: it was unpacked from an archive that the source no longer "
+            f"note: {store} is not read: it was unpacked from an archive that the source no longer "
             "has or needs. Delete it, or move what it holds into the source"
         )
     return found.root or folder, whole

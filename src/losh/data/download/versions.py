@@ -101,7 +101,7 @@ def survey_of(name: str, params: WithFiles) -> Survey | None:
     if not isinstance(params, FolderParams):
         name, params = files_of(name, params)
     source = given_source(name, params.source)
-    return source and survey(source, params.kind)
+    return survey(source, params.kind) if source else None
 
 
 def lacking_parts(name: str, params: WithFiles) -> list[str]:
