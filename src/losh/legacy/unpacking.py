@@ -16,15 +16,16 @@ from losh.data.datasets.archives import ARCHIVES
 from losh.data.datasets.reader import reader_class
 from losh.data.datasets.sources import archives_in
 from losh.data.datasets.survey import MARKS
-from losh.data.download.assemble import STORES
 from losh.data.download.fetch import _identity, _unpack_as, unpacked_in
 
 
-def sort_into_stores(folder: Path, source: Path, stores: dict[Path, Path]) -> list[Path]:
+def sort_into_stores(
+    folder: Path, source: Path, stores: dict[Path, Path], rest: Path
+) -> list[Path]:
     """Move what an earlier release unpacked into `folder` to where today's keeps it.
 
     The files of an unchanged archive go to its folder in `stores`, so that it is not unpacked
-    again; these archives are returned. All other files go to one folder, a leftover.
+    again; these archives are returned. All other files go to the folder `rest`.
     """
     marks, moved = folder / MARKS, []
     listed = {path.stem: json.loads(path.read_text()) for path in marks.glob("*.files")}
@@ -50,7 +51,7 @@ def sort_into_stores(folder: Path, source: Path, stores: dict[Path, Path]) -> li
     for at, folders, files in os.walk(folder):
         folders[:] = [name for name in folders if not name.startswith(".")]
         for path in (Path(at, name) for name in files if not os.path.islink(f"{at}/{name}")):
-            os.renames(path, folder / STORES / "earlier" / path.relative_to(folder))
+            os.renames(path, rest / path.relative_to(folder))
     shutil.rmtree(marks)
     return moved
 

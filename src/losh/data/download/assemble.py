@@ -69,7 +69,7 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
     if (folder / MARKS).is_dir():
         from losh.legacy.unpacking import sort_into_stores
 
-        for archive in sort_into_stores(folder, found.source, stores):
+        for archive in sort_into_stores(folder, found.source, stores, folder / STORES / "earlier"):
             (stores[archive] / _VERSION).write_text(versions[archive])
     unpacked = [
         inner
