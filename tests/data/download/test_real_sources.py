@@ -1,7 +1,7 @@
 """Datasets as people have them, through the stages check and download."""
 
 import ctypes
-import fcntl
+import errno
 import json
 import os
 import shutil
@@ -9,6 +9,7 @@ import zipfile
 from contextlib import contextmanager
 from pathlib import Path
 
+import h5py
 import pytest
 from fixtures.dataset_fixtures import MAKERS, one_line_error, reader_of
 from fixtures.own_folder_fixture import make_own_folder
@@ -425,13 +426,17 @@ def test_nothing_is_fetched_into_a_read_only_or_dead_link(made):
                 download("mine", params, RAW)
 
 
-def test_masks_are_read_without_a_lock(made, monkeypatch):
-    monkeypatch.delenv("HDF5_USE_FILE_LOCKING", raising=False)
-    reader = reader_of("a2d_sentences", made("a2d_sentences"))
+def test_masks_are_read_where_no_file_can_be_locked(made, monkeypatch):
+    reader, real = reader_of("a2d_sentences", made("a2d_sentences")), h5py.File
+
+    def opened(file, *arguments, **options):
+        if isinstance(file, str | Path) and options.get("locking") is not False:
+            raise OSError(errno.ENOLCK, "unable to lock file")
+        return real(file, *arguments, **options)
+
+    monkeypatch.setattr(h5py, "File", opened)
     video = reader.videos()[0]
-    with video.mask_files[0].open() as file:
-        fcntl.flock(file, fcntl.LOCK_EX)  # HDF5's own call then fails, as it does on some NFS
-        assert reader.masks(video, video.annotated[0])
+    assert reader.masks(video, video.annotated[0])
 
 
 @pytest.mark.parametrize(
