@@ -157,10 +157,13 @@ def test_ones_own_folder_borrows_nothing_from_a_subfolder_or_a_backup(made):
 
 
 def test_a_users_reader_may_have_a_part_within_another(made, monkeypatch):
-    tidy, reader = run("mevis", made("mevis")), reader_class("mevis")
+    for split in made("mevis").glob("valid*"):
+        shutil.rmtree(split)
+    tidy, reader = run("mevis"), reader_class("mevis")
     parts = {**reader.layout.parts, "all": ("train",)}
     monkeypatch.setattr(reader, "layout", Layout(parts, reader.layout.groups))
-    pack(SOURCE / "valid")
+    assert run("mevis") == tidy
+    pack(SOURCE / "train")
     assert run("mevis") == tidy
 
 
