@@ -214,7 +214,7 @@ def survey(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Survey:
         else:
             found.others += [_Other(root.joinpath(*n), n) for one in wrapped for n, _ in one]
     for path in sorted(found.paths.keys() - dict(found.loose).keys()):
-        # A user's reader may have parts where the search does not go, such as within another.
+        # A user's reader may have parts where the search does not go, such as in a hidden folder.
         for base in filter(None, {root, *(base_of(*one) for one in found.loose)}):
             if source.is_dir() and _is_filled(base / path) and path not in dict(found.loose):
                 found.loose.append((path, base / path))
@@ -290,7 +290,7 @@ def _walk(
 ) -> Iterator[tuple[Names, str | None]]:
     """Yield files and folders, the nearest first, each with the documented path that it stands for.
 
-    Parts are not entered, and an empty folder is no part.
+    A part is entered only if another lies in it. An empty folder is no part.
     """
 
     def visible(at: Names) -> dict[str, bool]:
@@ -313,7 +313,7 @@ def _walk(
                 names = (*names, name)
                 inner = visible(names)
             yield names, path if inner or not is_folder else None
-            if inner and not path:
+            if inner and (not path or any(one.startswith(f"{path}/") for one in found.paths)):
                 waiting.append((names, inner))
 
 
