@@ -76,7 +76,7 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     rows[ALIKE] = rows.get(ALIKE, "")  # tables of earlier formats lack these two columns
     if params.mode == "subject":
         rows[ALIKE] += " " + rows.get("alike_subject", "")
-    elif params.mode != "subject_with_position":  # a mode of the user's
+    if params.mode not in _GENERATED_COLUMNS:  # a mode of the user's, which no annotation knows
         rows[ALIKE] = ""
     own = rows["text"].map(folded).map(matched).dropna()
     # The annotation's look-alikes fit the usual short text, and need not fit another one.

@@ -74,7 +74,8 @@ class _Outlined(NamedTuple):
 
 def _outlined(mask: np.ndarray, radius: int) -> _Outlined:
     if not mask.any():
-        return _Outlined((0, 0), *[mask[:0, :0]] * 3, 0, 0)
+        nothing = mask[:0, :0]
+        return _Outlined((0, 0), nothing, nothing, nothing, 0, 0)
     x, y, w, h = cv2.boundingRect(np.ascontiguousarray(mask, np.uint8))
     margin = radius + 1  # no boundary lies more than a pixel outside the mask
     top, left = max(y - margin, 0), max(x - margin, 0)
@@ -82,8 +83,8 @@ def _outlined(mask: np.ndarray, radius: int) -> _Outlined:
     boundary, offsets = boundary_map(mask), np.arange(-radius, radius + 1) ** 2
     disk = (offsets[:, None] + offsets <= radius**2).astype(np.uint8)
     near = cv2.dilate(boundary.view(np.uint8), disk).view(bool)
-    sizes = np.count_nonzero(mask), np.count_nonzero(boundary)
-    return _Outlined((top, left), mask, boundary, near, *sizes)
+    area, length = int(np.count_nonzero(mask)), int(np.count_nonzero(boundary))
+    return _Outlined((top, left), mask, boundary, near, area, length)
 
 
 def _j_and_f(predicted: _Outlined, true: _Outlined) -> JF:
