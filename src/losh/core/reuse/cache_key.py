@@ -45,7 +45,10 @@ LIBRARIES = (
     *("pillow", "opencv-python", "opencv-python-headless"),
 )
 """Distributions whose versions can change what a network computes."""
-ONLY_REPORTING = {"train": ("train/curves.py", "train/monitor.py")}
+ONLY_REPORTING = {
+    "train": ("train/curves.py", "train/monitor.py"),
+    "compute_flow": ("data/flow/truth.py",),
+}
 """They log or draw. After an edit DVC runs the stage again, and its work in scratch/ is kept."""
 _PER_ITEM = {
     "extract_frames": ("frames", "data/raw"),
