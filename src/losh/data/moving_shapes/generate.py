@@ -15,9 +15,9 @@ from losh.core.params import MovingShapesParams
 from losh.core.runtime.files import atomic_write, write_csv, write_json
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
-from losh.data.moving_shapes.language import Described, Mix
+from losh.data.moving_shapes.language import Described, Mix, describe_scene
 from losh.data.moving_shapes.render import render_clip
-from losh.data.moving_shapes.scene import COLOURS
+from losh.data.moving_shapes.scene import COLOURS, Scene
 from losh.data.moving_shapes.truth import truth_as_json
 
 SPLITS = ("train", "test")  # in the order of A2D's subset numbers
@@ -56,6 +56,13 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
         return replace(mix, misleading=(1 - params.ambiguous) / 2)
     draw = np.random.default_rng((clip_seed(params.seed, split, index), 4)).random()
     return replace(mix, distinct_motions=bool(draw < params.training_actions))
+
+
+def scene_of(params: MovingShapesParams, video: str) -> Scene:
+    """Return the scene that a clip shows, by the clip's name, such as ms_train_0007."""
+    _, split, number = video.split("_")
+    seed, mix = clip_seed(params.seed, split, int(number)), mix_of(params, split, int(number))
+    return describe_scene(seed, params.num_frames, params.height, params.width, mix)[0]
 
 
 def generate(params: MovingShapesParams, out: Path) -> None:

@@ -4,7 +4,7 @@ Textures are drawn at twice the clip's resolution and band-limited, so that sub-
 exact.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import cv2
 import numpy as np
@@ -57,14 +57,28 @@ def render_clip(
     frames, owners = draw(scene)
     count = len(scene.shapes)
     masks = owners[:, None] == np.arange(count)[None, :, None, None]
-    # Row `count` is the background's path: owners index it where no object is seen.
-    # [n + 1, T, 2]
-    paths = np.stack([*(shape.centres for shape in scene.shapes), scene.sway]).astype(np.float32)
+    paths = _paths(scene)
     steps = paths[:, 1:] - paths[:, :-1]
     times = np.arange(scene.num_frames - 1)[:, None, None]
     forward, backward = steps[owners[:-1], times], -steps[owners[1:], times]  # [T - 1, H, W, 2]
     forward, backward = np.moveaxis(forward, -1, 1), np.moveaxis(backward, -1, 1)
     return RenderedClip(frames, masks, forward, backward, scene, expressions)
+
+
+def flow_between(scene: Scene, source: int, target: int) -> tuple[np.ndarray, np.ndarray]:
+    """Return the exact flow between any two frames, and where `source` shows an object.
+
+    The flow is float32 [H, W, 2] in px, u right and v down; the objects are bool [H, W].
+    """
+    shapes = tuple(replace(shape, centres=shape.centres[[source]]) for shape in scene.shapes)
+    (owners,) = draw(replace(scene, shapes=shapes, sway=scene.sway[[source]]))[1]
+    paths = _paths(scene)
+    return (paths[:, target] - paths[:, source])[owners], owners < len(shapes)
+
+
+def _paths(scene: Scene) -> np.ndarray:
+    """float32 [n + 1, T, 2]: the path of each index that `draw` gives, the background's last."""
+    return np.stack([*(shape.centres for shape in scene.shapes), scene.sway]).astype(np.float32)
 
 
 def draw(scene: Scene) -> tuple[np.ndarray, np.ndarray]:
