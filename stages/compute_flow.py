@@ -1,4 +1,4 @@
-"""Stage compute_flow: RAFT flow around annotated frames of a dataset.
+"""Stage compute_flow: optical flow around annotated frames of a dataset.
 
 Usage: python stages/compute_flow.py NAME
 """
@@ -22,4 +22,4 @@ if __name__ == "__main__":
         frames, out = Path("data/frames") / name, Path("data/flow") / name
         is_wanted = name in params.flow_datasets
         compute_flow(frames, out, params.flow, scratch_of(params), is_wanted)
-        write_flow_metrics(name)
+        write_flow_metrics(name, dataset=params.datasets[name])

@@ -40,6 +40,7 @@ NAMES = {
     "model.text_encoder": [
         *("distilbert/distilbert-base-uncased", "distilbert/distilgpt2", "google-t5/t5-small"),
     ],
+    "flow.model": ["raft", "dis", "farneback", "fastflownet"],
     "flow.checkpoint": ["things", "sintel", "raft-small.pth", "torchvision.pth"],
     "short_text.overrides": ["overrides.csv"],
     "train.start_from": ["embedded", "embedded_three_colours"],

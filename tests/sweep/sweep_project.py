@@ -35,6 +35,7 @@ from losh.core.runtime.files import content_digest, fingerprint, link
 from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.data.download import validate
 from losh.data.flow import raft
+from losh.data.flow.checkpoints import import_ptlflow
 
 
 class Refused(Exception):
@@ -67,7 +68,8 @@ def _torchvision_weights(name):
 
 @cache
 def _ptlflow_weights(url, **_):
-    return raft.new_network("raft_small" if "small" in url else "raft", 1).state_dict()
+    model = url.rpartition("/")[2].partition("-")[0]
+    return import_ptlflow().get_model_reference(model)().state_dict()
 
 
 def _no_download(url, *_, **__):

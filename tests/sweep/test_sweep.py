@@ -72,6 +72,9 @@ ONCE_FAILED = [
     ("default", {"train.augmentation.clips": "sparse"}),
     ("default", {"flow.checkpoint": "raft-small.pth"}),
     ("default", {"flow.checkpoint": "torchvision.pth"}),
+    ("default", {"flow.model": "dis"}),
+    ("default", {"flow.model": "farneback"}),
+    ("default", {"flow.model": "fastflownet"}),
     ("default", {"model.short_stream": False, "evaluate.rule": "product"}),
     (
         "default",

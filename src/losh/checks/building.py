@@ -10,6 +10,7 @@ from typing import Any
 
 from losh.checks.models import is_flow_file
 from losh.core.params import Params
+from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
@@ -17,7 +18,7 @@ from losh.errors import UserError
 
 
 def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) -> list[str]:
-    """Build the model with its start, and RAFT from a file; return the notes on the start.
+    """Build the model with its start, and the network of the flow; return the notes on the start.
 
     Args:
         weights: JSON values that change with the files and hub models that parameters name.
@@ -25,8 +26,12 @@ def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) ->
     Raises:
         UserError: what compute_flow or train would raise in building them.
     """
-    if params.flow_datasets and is_flow_file(params.flow.checkpoint):
-        _once(partial(_load_flow, params), codes["compute_flow"], params.flow.model, weights)
+    if params.flow_datasets and params.flow.has_weights:
+        flow, code = params.flow, codes["compute_flow"]
+        if flow.model not in FLOW_CHECKPOINTS:
+            _once(partial(_try_flow, params), code, flow.model_dump(), weights)
+        elif is_flow_file(flow.checkpoint):
+            _once(partial(_load_flow, params), code, flow.model, weights)
     if not (params.train.epochs and params.pipeline.reads_frames):
         return []
     start = params.train.model_dump(
@@ -49,6 +54,18 @@ def _load_flow(params: Params) -> list[str]:
     from losh.data.flow.raft import load_network
 
     load_network(params.flow.model, params.flow.checkpoint, params.flow.iterations)
+    return []
+
+
+def _try_flow(params: Params) -> list[str]:
+    """Run a network of ptlflow once. `fetch_from_libraries` loads published weights."""
+    from losh.core.runtime.machine import pick_device
+    from losh.data.flow.method import method_named
+    from losh.data.flow.networks import PtlflowNetwork
+
+    if method_named(params.flow.model) is PtlflowNetwork:
+        is_file = is_flow_file(params.flow.checkpoint)
+        PtlflowNetwork(params.flow, pick_device(), trained=is_file).require_running()
     return []
 
 

@@ -10,7 +10,8 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
-from losh.core.params import Params
+from losh.core.params import FlowParams, Params
+from losh.core.params.flow import FLOW_CHECKPOINTS, is_checkpoint_name
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.reuse.cache_key import StageCode
 from losh.core.reuse.code import TOOL
@@ -161,16 +162,28 @@ def fetch_from_libraries(params: Params, must: bool = False) -> None:
 
         with nullcontext() if must else warned("train"):
             build_backbone(backbone)
-    if params.flow_datasets and flow.checkpoint != "embedded" and not is_flow_file(flow.checkpoint):
-        from losh.data.flow.raft import load_network
+    is_published = flow.checkpoint != "embedded" and not is_flow_file(flow.checkpoint)
+    if params.flow_datasets and flow.has_weights and is_published:
+        _fetch_flow(flow, must)
 
+
+def _fetch_flow(flow: FlowParams, must: bool) -> None:
+    from losh.data.flow.method import method_named
+    from losh.data.flow.networks import PtlflowNetwork, require_names
+    from losh.data.flow.raft import load_network
+
+    if flow.model in FLOW_CHECKPOINTS:
         with nullcontext() if must else warned("compute_flow"):
             load_network(flow.model, flow.checkpoint, flow.iterations)
+    elif method_named(flow.model) is PtlflowNetwork:
+        require_names(flow)
+        with nullcontext() if must else warned("compute_flow"):
+            PtlflowNetwork(flow)
 
 
 def is_flow_file(checkpoint: str) -> bool:
     """Whether `flow.checkpoint` is a path, and no bare word."""
-    return bool(Path(checkpoint).suffix) or len(Path(checkpoint).parts) > 1
+    return not is_checkpoint_name(checkpoint)
 
 
 @contextmanager

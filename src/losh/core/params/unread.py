@@ -10,6 +10,7 @@ from losh import bases
 from losh.core.configuration import check_params
 from losh.core.dotted import flat
 from losh.core.params import Params
+from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.errors import UserError
 from losh.legacy.parameters import translate
 
@@ -101,6 +102,7 @@ def _rules(params: Params, given: dict[str, Any]) -> Iterator[_Rule]:
         yield (f"{model.base}.epochs",), "train.epochs is set, and is read instead"
     yield from _of_datasets(params)
     yield from _of_losh(params)
+    yield from _of_flow(params)
     yield from _of_training(params)
     yield from _of_augmentation(params)
     if train.epochs > 0 and params.pipeline.reads_frames:
@@ -145,6 +147,14 @@ def _of_losh(params: Params) -> Iterator[_Rule]:
         yield ("train.losses.intersection_form",), "train.losses.intersection is 0"
     if getattr(getattr(params.pipeline, "losses", None), "encoder_reference", None) == 0:
         yield (streams,), f"{model.base}.losses.encoder_reference is 0"
+
+
+def _of_flow(params: Params) -> Iterator[_Rule]:
+    why = f"flow.model is {params.flow.model}"
+    if params.flow.model not in FLOW_CHECKPOINTS:
+        yield ("flow.iterations",), f"{why}, and only RAFT reads it"
+    if not params.flow.has_weights:
+        yield ("flow.checkpoint",), f"{why}, which has no weights"
 
 
 def _of_training(params: Params) -> Iterator[_Rule]:

@@ -1,1 +1,1 @@
-"""Stage compute_flow: optical flow by RAFT, for training with LoSh's consistency loss."""
+"""Stage compute_flow: optical flow, for training with LoSh's consistency loss."""

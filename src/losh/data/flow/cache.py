@@ -29,13 +29,13 @@ class Task:
     target: Path
     """The .h5 in scratch. A .json beside it is written last, and marks the video as finished."""
     marks: dict[Pair, str] = field(default_factory=dict)
-    """Each pair's fingerprint: of its two frames, RAFT's settings and weights, and the code."""
+    """Each pair's fingerprint: of its two frames, the settings and weights, and the code."""
     kept: dict[Pair, Path] = field(default_factory=dict)
     """The pairs that another .h5 of this video in scratch has already, each with that file."""
 
     @property
     def lacking(self) -> list[Pair]:
-        """The pairs that RAFT must compute."""
+        """The pairs that must be computed."""
         return [pair for pair in self.pairs if pair not in self.kept]
 
     def kept_fields(self) -> dict[Pair, np.ndarray]:
@@ -55,7 +55,7 @@ class FlowCache:
     Args:
         folder: scratch/compute_flow/<name>.
         pairs_of: video -> the frame pairs that need flow.
-        recipe: RAFT's settings and the digest of its weights.
+        recipe: the method, its settings and the digest of its weights.
 
     Attributes:
         tasks: one for each video.

@@ -1,19 +1,18 @@
-"""Stage compute_flow: RAFT between the annotated frames of training videos and their neighbours.
+"""Stage compute_flow: flow between the annotated frames of training videos and their neighbours.
 
 Flow is stored in one HDF5 file per video, int16 fixed point, one compressed chunk per field. A
 360 x 640 field takes 145 KB (1,688 KB as float32 .flo). The step of 1/64 px is our choice: the
-rounding error of at most 1/128 px is far below RAFT's own, and 512 px can be stored.
+rounding error of at most 1/128 px is far below any method's own, and 512 px can be stored.
 """
 
 from __future__ import annotations
 
-import importlib.metadata
 import io
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import h5py
 import numpy as np
@@ -27,6 +26,7 @@ from losh.core.reuse.items import (
 )
 from losh.core.runtime.files import (
     atomic_write,
+    fingerprint,
     read_ahead,
     sha256_of,
     write_json,
@@ -35,15 +35,14 @@ from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress
 from losh.data.flow.cache import FlowCache, Pair, Task
+from losh.data.flow.method import FlowMethod, method_named, new_method
 from losh.errors import UserError
-
-if TYPE_CHECKING:
-    from losh.data.flow.raft import FlowEstimator
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=4.0)
 """ptlflow starts in the time of 16 MovingShapes videos; a process takes 1.4 GB there, elsewhere
 more.
 """
+_WITHOUT_TORCH = WorkerRequirements(min_items=32)
 QUANTUM = 1 / 64
 """px of the stored grid."""
 
@@ -60,7 +59,7 @@ def compute_flow(
     `frames_root` is data/frames/<name>. Each video has one .h5; index.json comes last.
 
     Finished videos are kept in scratch/compute_flow/<name>/, where a killed run continues. A pair
-    is computed again only if one of its two frames, RAFT's settings or the stage's code changes.
+    is computed again only if one of its two frames, the settings or the stage's code changes.
     Unless flow is `wanted` and the dataset has training videos, the index is empty, and neither
     torch nor ptlflow is imported.
 
@@ -76,12 +75,14 @@ def compute_flow(
         recipe = _recipe(params) if pairs_of else {}
         cache = FlowCache(items, frames, pairs_of, params, recipe)
 
-        # RAFT runs on the pairs that no earlier run has computed, in one process or several.
-        work = partial(_compute_videos, frames_root.absolute(), params, recipe.get("weights", ""))
+        # The method runs on the pairs that no earlier run has computed, in one process or several.
+        work = partial(_compute_videos, frames_root.absolute(), params, fingerprint(recipe))
+        uses_torch = cache.missing and method_named(params.model).uses_torch
+        needs = REQUIREMENTS if uses_torch else _WITHOUT_TORCH
         count = sum(len(task.lacking) for task in cache.missing)
         with (
             Progress(desc=f"flow {name}", total=count, unit="pair", disable=not count) as bar,
-            map_parts(work, cache.missing, REQUIREMENTS) as computed,
+            map_parts(work, cache.missing, needs) as computed,
         ):
             for task, row in zip(cache.missing, computed, strict=True):
                 cache.rows[task.video] = row
@@ -98,14 +99,14 @@ def compute_flow(
 
 
 def _compute_videos(
-    frames_root: Path, params: FlowParams, weights: str, tasks: Sequence[Task]
+    frames_root: Path, params: FlowParams, version: str, tasks: Sequence[Task]
 ) -> list[dict[str, Any]]:
     """Write each video's flow; return its row of the index, as in `FlowCache.rows`."""
     rows = []
-    # The next batch is decoded while RAFT runs.
+    # The next batch is decoded while the method runs.
     with closing(read_ahead(_batches(FrameStore(frames_root), params, tasks), 1)) as batches:
         for task in tasks:
-            fields, skipped = _estimate(task, params, weights, batches)
+            fields, skipped = _estimate(task, params, version, batches)
             write_fields(task.target, fields)
             height, width = next(iter(fields.values())).shape[1:] if fields else (0, 0)
             row = {
@@ -122,13 +123,13 @@ def _compute_videos(
 
 
 def _estimate(
-    task: Task, params: FlowParams, weights: str, batches: Iterator[tuple[np.ndarray, list[Pair]]]
+    task: Task, params: FlowParams, version: str, batches: Iterator[tuple[np.ndarray, list[Pair]]]
 ) -> tuple[dict[Pair, np.ndarray], list[tuple[Pair, str]]]:
-    """Run RAFT on a video's pairs; return their quantised flow, both ways, and the skipped ones."""
+    """Return the quantised flow of a video's pairs, both ways, and the skipped pairs."""
     fields = task.kept_fields()
     skipped: list[tuple[Pair, str]] = []
     for pairs in _cut(task.lacking, params):
-        both = _new_estimator(params, weights).estimate_both(*next(batches))
+        both = _new_estimator(params, version).estimate_both(*next(batches))
         forward, backward = (to_stored_grid(way, params.stored_stride) for way in both)
         for (a, b), onward, back in zip(pairs, forward, backward, strict=True):
             try:
@@ -144,15 +145,12 @@ def _estimate(
 
 
 @lru_cache(maxsize=1)
-def _new_estimator(params: FlowParams, weights: str) -> FlowEstimator:
-    """Load RAFT, once per process: loading takes seconds.
+def _new_estimator(params: FlowParams, version: str) -> FlowMethod:
+    """Build the method, once per process: loading a network takes seconds.
 
-    `weights`, the checkpoint's digest, is only a key of the cache: a changed file is loaded again.
+    `version`, the recipe's digest, is only a key of the cache: changed weights are loaded again.
     """
-    from losh.core.runtime.machine import pick_device
-    from losh.data.flow.raft import FlowEstimator
-
-    return FlowEstimator(params, pick_device())
+    return new_method(params)
 
 
 def _cut(pairs: Sequence[Pair], params: FlowParams) -> list[Sequence[Pair]]:
@@ -166,7 +164,7 @@ def _batches(
 ) -> Iterator[tuple[np.ndarray, list[Pair]]]:
     """Decode the batches of all videos, in order.
 
-    A batch is its frames, uint8 [N, H, W, 3] RGB at RAFT's size, and each pair's indices in them.
+    A batch is its frames, uint8 [N, H, W, 3] RGB at `running_size`, and each pair's indices.
     """
     for task in tasks:
         for pairs in _cut(task.lacking, params):
@@ -202,14 +200,9 @@ def neighbour_pairs(annotated: list[int], stored: list[int], neighbours: int = 1
 
 
 def _recipe(params: FlowParams) -> dict[str, Any]:
-    """Return RAFT's settings, the digest of its weights, and ptlflow's version."""
-    from losh.data.flow.raft import weights_digest
-
-    return {
-        **params.model_dump(exclude={"batch_size", "on_error", "checkpoint", "neighbours"}),
-        "weights": weights_digest(params.model, params.checkpoint),
-        "ptlflow": importlib.metadata.version("ptlflow"),
-    }
+    """Return the method's name, its sizes and its `identity`."""
+    sizes = {"short_side": params.short_side, "stored_stride": params.stored_stride}
+    return {"model": params.model, **sizes, **method_named(params.model).identity(params)}
 
 
 def _index(
@@ -235,7 +228,7 @@ def _index(
 
 
 def running_size(height: int, width: int, params: FlowParams) -> tuple[int, int]:
-    """Return (rows, columns) at which RAFT runs: the short side is params.short_side.
+    """Return (rows, columns) at which the method runs: the short side is params.short_side.
 
     Smaller frames are enlarged, since RAFT's cells are 8 px. Both sides are multiples of the stored
     stride, so that the stored grid covers the frame exactly.
@@ -275,7 +268,7 @@ def quantise(field: np.ndarray, video: str, pair: Pair) -> np.ndarray:
     if broken:
         raise NotStorable(
             f"{where} has {broken} values that are not finite",
-            "Try another flow.checkpoint, or flow.on_error: skip",
+            "Try another flow.model or flow.checkpoint, or flow.on_error: skip",
         )
     steps = np.rint(np.asarray(field, np.float64) / QUANTUM)
     limit = np.iinfo(np.int16).max

@@ -1,4 +1,4 @@
-"""How well the stored flow explains the frames: warp error and the forward-backward check."""
+"""How good the stored flow is: warp error, the forward-backward check, and end-point error."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,16 +11,24 @@ from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import DATA_METRICS
+from losh.data.flow.truth import TrueFlow, true_flow_of
 
 _MOST_PAIRS, _SIDE = 64, 240
-"""The sample, and the largest short side in px at which it is measured, whatever RAFT's size."""
+"""The sample, and the largest short side in px at which it is measured, whatever the flow's."""
 _MOVED, _MOVING_SHARE = 8, 0.005
 """A pair is at rest unless this share of its smoothed pixels changes by so many grey levels."""
 
 
-def write_flow_metrics(name: str, root: Path = Path("data"), out: Path = DATA_METRICS) -> None:
-    """Write `out`/<name>/flow.json, and warn if the flow is no better than none."""
-    found = _measure_flow(FrameStore(root / "frames" / name), FlowStore(root / "flow" / name))
+def write_flow_metrics(
+    name: str, root: Path = Path("data"), out: Path = DATA_METRICS, dataset: object = None
+) -> None:
+    """Write `out`/<name>/flow.json, and warn if the flow is no better than none.
+
+    Args:
+        dataset: its entry of `datasets`. That of MovingShapes adds the end-point error.
+    """
+    frames, flows = FrameStore(root / "frames" / name), FlowStore(root / "flow" / name)
+    found = _measure_flow(frames, flows, true_flow_of(dataset, frames))
     write_json(out / name / "flow.json", {"flow": {name: found}})
     if warning := flow_warning(name, found):
         print(f"warning: {warning}")
@@ -32,14 +40,20 @@ def flow_warning(name: str, found: dict[str, Any]) -> str:
         return ""
     return (
         f"the flow of {name} warps frames better than zero flow in only {share:.0%} of the sampled "
-        "pairs with motion. Raise flow.short_side or flow.iterations, or take another "
-        "flow.checkpoint"
+        "pairs with motion. Raise flow.short_side or RAFT's flow.iterations, or take another "
+        "flow.model or flow.checkpoint"
     )
 
 
-def _measure_flow(frames: FrameStore, flows: FlowStore) -> dict[str, Any]:
+def _measure_flow(
+    frames: FrameStore, flows: FlowStore, truth: TrueFlow | None = None
+) -> dict[str, Any]:
     """Return the mean of each measure over the sampled pairs that have it."""
-    rows = [_measure_pair(frames, flows, *pair) for pair in _sample(frames, flows)]
+    rows = []
+    for pair in _sample(frames, flows):
+        rows.append(_measure_pair(frames, flows, *pair))
+        if truth and (known := truth(*pair)):
+            rows[-1] |= _endpoint_errors(flows.flow(*pair), *known)
     keys = {key for row in rows for key in row}
     found = {key: float(np.mean([row[key] for row in rows if key in row])) for key in keys}
     for part in ("", "_on_objects"):
@@ -83,6 +97,18 @@ def _measure_pair(
         union = np.asarray(np.any(masks, axis=0), np.uint8)
         if (inside := cv2.resize(union, size, interpolation=cv2.INTER_NEAREST) > 0).any():
             row |= {f"{key}_on_objects": error[inside].mean() for key, error in errors.items()}
+    return row
+
+
+def _endpoint_errors(stored: np.ndarray, true: np.ndarray, objects: np.ndarray) -> dict[str, float]:
+    """Return mean distances from the true flow [H, W, 2] in its px, of `stored` and of no flow."""
+    flow = _resized_flow(stored, objects.shape[::-1])
+    row = {}
+    for key, gap in {"endpoint_error": flow - true, "zero_flow_endpoint_error": true}.items():
+        error = np.linalg.norm(gap, axis=-1)
+        row[key] = error.mean()
+        if objects.any():
+            row[f"{key}_on_objects"] = error[objects].mean()
     return row
 
 

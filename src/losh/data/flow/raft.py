@@ -5,12 +5,10 @@ ptlflow takes 8 s to import, so that is left to `new_network`.
 
 from __future__ import annotations
 
-import contextlib
-import io
-import warnings
+import importlib.metadata
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 import torch
@@ -18,8 +16,8 @@ from torch import Tensor
 from torch.nn import functional
 
 from losh.core.params import FlowParams
-from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo, sha256_of
-from losh.errors import UserError
+from losh.data.flow.checkpoints import checkpoint_digest, import_ptlflow, load_weights
+from losh.data.flow.method import FlowMethod
 
 if TYPE_CHECKING:
     from ptlflow.models.base_model.base_model import BaseModel
@@ -33,17 +31,7 @@ _MOST_CELLS = 2**16 - 1
 
 def new_network(model: str, iterations: int) -> BaseModel:
     """Build ptlflow's `model` (raft_small or raft), untrained, with `iterations` refinements."""
-    import loguru  # noqa: F401  (it keeps the stderr of its import, which must be the real one)
-
-    # ptlflow prints notes on optional CUDA extensions and old timm names, no use to our users.
-    with (
-        warnings.catch_warnings(),
-        contextlib.redirect_stdout(io.StringIO()),
-        contextlib.redirect_stderr(io.StringIO()),
-    ):
-        warnings.simplefilter("ignore")
-        import ptlflow
-    return ptlflow.get_model_reference(model)(iters=iterations)
+    return import_ptlflow().get_model_reference(model)(iters=iterations)
 
 
 def load_network(model: str, checkpoint: str, iterations: int) -> BaseModel:
@@ -51,58 +39,20 @@ def load_network(model: str, checkpoint: str, iterations: int) -> BaseModel:
 
     Args:
         model: raft_small or raft.
-        checkpoint: `embedded`, a name that ptlflow publishes for the model, or a path
-            (.safetensors, or a torch file that holds a state dict, alone or under `state_dict`); a
-            path has a slash or a suffix.
+        checkpoint: `embedded`, or what `load_weights` takes.
         iterations: refinement steps.
 
     Raises:
         UserError: the checkpoint is unknown, cannot be read, or is for another network.
     """
     network = new_network(model, iterations)
-    published = network.pretrained_checkpoints  # name -> link
-    path = _local_path(model, checkpoint)
-    try:
-        if path is None:
-            state = torch.hub.load_state_dict_from_url(
-                published[checkpoint], map_location="cpu", check_hash=True, weights_only=True
-            )
-        else:
-            state = load_tensors(path)
-    except UNREADABLE as error:
-        raise UserError(
-            f"flow.checkpoint: {path or published[checkpoint]} cannot be read as weights "
-            f"({reason_of(error)})",
-            "Give the path of a .safetensors file or of a torch state dict",
-        ) from None
-    try:
-        state = state.get("state_dict", state)
-        # RAFT's authors saved a DataParallel.
-        network.load_state_dict({k.removeprefix("module."): x.float() for k, x in state.items()})
-    except (RuntimeError, AttributeError):
-        raise UserError(
-            f"flow.checkpoint: {path or checkpoint} does not hold the weights of ptlflow's {model}",
-            "Give a file of RAFT's authors or of ptlflow, with the flow.model that it was made "
-            "for. torchvision's layout is not read",
-            {"flow.model": "raft" if model == "raft_small" else "raft_small"},
-        ) from None
+    other = {"flow.model": "raft" if model == "raft_small" else "raft_small"}
+    load_weights(network, model, _resolved(model, checkpoint), other)
     return network.eval()
 
 
-def _local_path(model: str, checkpoint: str) -> Path | None:
-    """Return the file that `checkpoint` names, or None if it is a name in ptlflow."""
-    if checkpoint == "embedded" and model in EMBEDDED:
-        return EMBEDDED[model]
-    path = Path(checkpoint)
-    if not path.suffix and len(path.parts) == 1:
-        return None  # a bare word is a name, even if a file has it too
-    path = resolve_in_repo(path)
-    if not path.is_file():
-        raise UserError(
-            f"flow.checkpoint: the file {checkpoint} does not exist",
-            "Give embedded, a ptlflow checkpoint's name or a path",
-        )
-    return path
+def _resolved(model: str, checkpoint: str) -> str:
+    return str(EMBEDDED[model]) if checkpoint == "embedded" and model in EMBEDDED else checkpoint
 
 
 def weights_digest(model: str, checkpoint: str) -> str:
@@ -111,8 +61,7 @@ def weights_digest(model: str, checkpoint: str) -> str:
     Raises:
         UserError: a path without a file.
     """
-    path = _local_path(model, checkpoint)
-    return f"ptlflow:{checkpoint}" if path is None else sha256_of(path)
+    return checkpoint_digest(_resolved(model, checkpoint))
 
 
 def pad_images(images: Tensor) -> tuple[Tensor, tuple[int, int, int, int]]:
@@ -157,7 +106,7 @@ class _Encoded(NamedTuple):
     context: Tensor
 
 
-class FlowEstimator:
+class FlowEstimator(FlowMethod):
     """RAFT (Teed and Deng, ECCV 2020) with the weights that params.yaml names.
 
     It gives the flow of ptlflow's `forward` from the same modules, but encodes each frame once and
@@ -167,32 +116,30 @@ class FlowEstimator:
         UserError: see `load_network`.
     """
 
+    uses_torch = True
+    device: torch.device
+
     def __init__(self, params: FlowParams, device: torch.device | str = "cpu") -> None:
-        self.device = torch.device(device)
+        super().__init__(params, torch.device(device))
         network = load_network(params.model, params.checkpoint, params.iterations)
         self.network = network.to(self.device)
         self._last: tuple[np.ndarray, _Encoded] | None = None
 
+    @staticmethod
+    def identity(params: FlowParams) -> dict[str, Any]:
+        return {
+            "iterations": params.iterations,
+            "weights": weights_digest(params.model, params.checkpoint),
+            "ptlflow": importlib.metadata.version("ptlflow"),
+        }
+
     def estimate(self, first: np.ndarray, second: np.ndarray) -> np.ndarray:
-        """Flow from each frame of `first` to the frame at the same index of `second`.
-
-        Args:
-            first, second: uint8 [B, H, W, 3] RGB.
-
-        Returns:
-            float32 [B, 2, H, W]: u (right), v (down) in pixels. A network that diverges gives NaN
-            or inf.
-        """
         pairs = [(i, len(first) + i) for i in range(len(first))]
         return self._flow(np.concatenate([first, second]), pairs)
 
     def estimate_both(
         self, frames: np.ndarray, pairs: Sequence[tuple[int, int]]
     ) -> tuple[np.ndarray, np.ndarray]:
-        """Return the flow of P pairs of indices in `frames`, and the flow back.
-
-        Both are float32 [P, 2, H, W], as in `estimate`.
-        """
         both = self._flow(frames, [way for a, b in pairs for way in ((a, b), (b, a))])
         return both[::2], both[1::2]
 

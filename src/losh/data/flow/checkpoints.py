@@ -1,0 +1,106 @@
+"""Import ptlflow, and give one of its networks the weights that `flow.checkpoint` names."""
+
+from __future__ import annotations
+
+import io
+import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING
+
+import torch
+
+from losh.core.params.flow import is_checkpoint_name
+from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo, sha256_of
+from losh.errors import Settings, UserError
+
+if TYPE_CHECKING:
+    from ptlflow.models.base_model.base_model import BaseModel
+
+
+@contextmanager
+def quietly() -> Iterator[None]:
+    """Hide ptlflow's notes on optional CUDA extensions and old names in timm and torch."""
+    with warnings.catch_warnings(), redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
+        warnings.simplefilter("ignore")
+        yield
+
+
+def import_ptlflow() -> ModuleType:
+    """Return the module ptlflow, whose import takes 8 s."""
+    import loguru  # noqa: F401  (it keeps the stderr of its import, which must be the real one)
+
+    with quietly():
+        import ptlflow
+    return ptlflow
+
+
+def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settings) -> None:
+    """Load weights into ptlflow's network `model`, with the settings that ptlflow stores with them.
+
+    ptlflow's own loader reads no safetensors, and takes a folder such as kitti/ for the checkpoint.
+
+    Args:
+        checkpoint: a name that ptlflow publishes for the model, or a path (.safetensors, or a torch
+            file that holds a state dict, alone or under `state_dict`); a path has a slash or a
+            suffix.
+        fixes: of the error for another network's weights.
+
+    Raises:
+        UserError: the checkpoint cannot be read, or is for another network.
+    """
+    source = _local_path(checkpoint) or network.pretrained_checkpoints[checkpoint]
+    try:
+        if isinstance(source, Path):
+            stored = load_tensors(source)
+        else:
+            stored = torch.hub.load_state_dict_from_url(
+                source, map_location="cpu", check_hash=True, weights_only=True
+            )
+    except UNREADABLE as error:
+        raise UserError(
+            f"flow.checkpoint: {source} cannot be read as weights ({reason_of(error)})",
+            "Give the path of a .safetensors file or of a torch state dict",
+        ) from None
+    try:
+        # Before the weights: MatchFlow builds its encoder anew for a training size.
+        settings = stored.get("hyper_parameters") or {}
+        if size := settings.get("train_size"):
+            network.train_size = size
+        for name, value in (settings.get("extra_params") or {}).items():
+            network.add_extra_param(name, value)
+        state = stored.get("state_dict", stored)
+        # RAFT's authors saved a DataParallel.
+        network.load_state_dict({key.removeprefix("module."): x for key, x in state.items()})
+    except (RuntimeError, AttributeError):
+        raise UserError(
+            f"flow.checkpoint: {source} does not hold the weights of ptlflow's {model}",
+            "Give a file of ptlflow or of RAFT's authors, with the flow.model that it was made "
+            "for. torchvision's layout is not read",
+            *fixes,
+        ) from None
+
+
+def checkpoint_digest(checkpoint: str) -> str:
+    """Return what identifies the weights: a file's SHA-256, or their name in ptlflow.
+
+    Raises:
+        UserError: a path without a file.
+    """
+    path = _local_path(checkpoint)
+    return f"ptlflow:{checkpoint}" if path is None else sha256_of(path)
+
+
+def _local_path(checkpoint: str) -> Path | None:
+    """Return the file that `checkpoint` names, or None if it is a name in ptlflow."""
+    if is_checkpoint_name(checkpoint):
+        return None
+    path = resolve_in_repo(Path(checkpoint))
+    if not path.is_file():
+        raise UserError(
+            f"flow.checkpoint: the file {checkpoint} does not exist",
+            "Give embedded, a ptlflow checkpoint's name or a path",
+        )
+    return path

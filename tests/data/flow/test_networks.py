@@ -1,0 +1,83 @@
+"""ptlflow's networks by name: the flow of ptlflow's own calls, and the refusals of `check`."""
+
+import numpy as np
+import pytest
+import torch
+from fixtures.tiny_training import TINY_FLOW, tiny_params
+from frame_folder import textured
+from safetensors.torch import save_file
+
+from losh.checks.check import require_runnable
+from losh.data.flow.checkpoints import import_ptlflow
+from losh.data.flow.method import new_method
+from losh.errors import UserError
+
+pytestmark = [pytest.mark.integration, pytest.mark.filterwarnings("ignore:::ptlflow")]
+
+
+def method(model, checkpoint):
+    return new_method(TINY_FLOW.model_copy(update={"model": model, "checkpoint": str(checkpoint)}))
+
+
+def random_weights(model):
+    torch.manual_seed(1)
+    return import_ptlflow().get_model_reference(model)().state_dict()
+
+
+def ptlflows_flow(network, *frames):
+    """Call a network as ptlflow's script infer.py does, on RGB frames."""
+    from ptlflow.utils.io_adapter import IOAdapter
+
+    adapter = IOAdapter(network.output_stride, frames[0].shape[:2])
+    with torch.no_grad():
+        outputs = network.eval()(adapter.prepare_inputs([x[..., ::-1].copy() for x in frames]))
+    return adapter.unscale(outputs)["flows"][0, 0].numpy()
+
+
+# The first resizes its input, the second pads it, and the third's checkpoint holds a mean colour.
+@pytest.mark.parametrize("model", ["fastflownet", "rapidflow_it1", "vcn_small"])
+def test_the_flow_is_ptlflows_own_in_both_directions(model, tmp_path):
+    settings = {"extra_params": {"mean_bgr_L": [0.1, 0.5, 0.9]}}
+    path = tmp_path / "weights.ckpt"
+    torch.save({"state_dict": random_weights(model), "hyper_parameters": settings}, path)
+    own, frames = import_ptlflow().get_model(model, str(path)), textured(3, 132, 180)
+    a, b = frames[:, :172], frames[:, 3:175]
+    found = method(model, path).estimate_both(np.stack([a, b]), [(0, 1)])
+    for (ours,), pair in zip(found, [(a, b), (b, a)], strict=True):
+        expected = ptlflows_flow(own, *pair)
+        assert ours.shape == (2, 132, 172) and expected.std() > 0
+        np.testing.assert_allclose(ours, expected, atol=1e-5 * np.abs(expected).max())
+
+
+def test_a_published_name_loads_its_link_as_a_file_does(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "kitti").mkdir()  # ptlflow would try to open it
+    save_file(weights := random_weights("fastflownet"), "own.safetensors")
+    links = import_ptlflow().get_model_reference("fastflownet").pretrained_checkpoints
+    published = {links["kitti"]: {"state_dict": weights}}
+    monkeypatch.setattr("torch.hub.load_state_dict_from_url", lambda url, **_: published[url])
+    pair = textured(1, 64, 80)[None], textured(2, 64, 80)[None]
+    by_name, by_file = (method("fastflownet", x) for x in ("kitti", tmp_path / "own.safetensors"))
+    assert np.array_equal(by_name.estimate(*pair), by_file.estimate(*pair))
+
+
+@pytest.mark.parametrize(
+    ("model", "checkpoint", "words", "fixes"),
+    [
+        ("farnback", "embedded", "farneback", [{"flow.model": "farneback"}]),
+        ("pwcnet", "embedded", "things, sintel", [{"flow.checkpoint": "things"}]),
+        ("sea_raft", "things", "has none", []),
+        ("fastflownet", "other.safetensors", "does not hold the weights", []),
+        ("lcv_raft_small", "own.safetensors", "too small", [{"flow.short_side": 128}]),
+        ("separableflow", "things", "GANet", []),
+    ],
+)
+def test_check_refuses_with_the_cause(model, checkpoint, words, fixes, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
+    save_file({"a": torch.zeros(1)}, "other.safetensors")
+    if checkpoint == "own.safetensors":
+        save_file({key: x.clone() for key, x in random_weights(model).items()}, checkpoint)
+    with pytest.raises(UserError, match=words) as caught:
+        require_runnable(tiny_params(flow__model=model, flow__checkpoint=checkpoint))
+    assert list(caught.value.fixes) == fixes and "\n" not in str(caught.value)
