@@ -445,7 +445,7 @@ def flow(
     clip: Annotated[Path, typer.Argument(help="a video file, or a folder of images")],
     out: Annotated[Path, Out],
 ) -> None:
-    """Show a clip's optical flow (RAFT) as a video."""
+    """Show a clip's optical flow (by flow.model) as a video."""
     from losh.core.configuration import load_params
     from losh.video_tool.commands.flow import show_flow
 

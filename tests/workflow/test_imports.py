@@ -61,7 +61,8 @@ def test_training_and_evaluating_a_network_import_no_tool(copied_data, tmp_path)
 
 @pytest.mark.parametrize("name", ["train", "evaluate"])
 def test_their_stages_depend_on_no_tool(name):
-    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES)
+    metrics = cache_key.ONLY_REPORTING["compute_flow"]  # their edits cost no flow
+    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES, metrics)
     assert not [file for file in watched if file.startswith(TOOL)]
 
 
@@ -165,5 +166,6 @@ ALLOWED = {
 @pytest.mark.parametrize("name", ALLOWED)
 def test_flow_and_training_import_only_what_is_listed(name):
     """An edit of any file here can cost days of work: think twice before you extend a list."""
-    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES)
+    metrics = cache_key.ONLY_REPORTING["compute_flow"]  # their edits cost no flow
+    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES, metrics)
     assert not [file for file in watched if not file.startswith(WORKFLOW + ALLOWED[name])]

@@ -38,6 +38,7 @@ STAGES = {name: GRAPH[name].get("do", GRAPH[name]) for name in stage.STAGES[1:]}
 HARMLESS = {
     # By these, both only refuse early what train would refuse.
     "download": ["train.datasets", "train.epochs"],
+    "compute_flow": ["datasets.*"],  # for the true flow of the clips, which it watches
     "compute_features": [
         *("train.datasets", "train.epochs"),
         *("zero_shot.precision", "zero_shot.sam2_memory"),  # the search is given other values

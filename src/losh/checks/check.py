@@ -387,7 +387,7 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             ("parse_text",),
             "Give a CSV with the columns long,short, or null",
         )
-    if is_flow_file(params.flow.checkpoint):
+    if params.flow.has_weights and is_flow_file(params.flow.checkpoint):
         yield NamedFile(
             "flow.checkpoint",
             resolve_in_repo(Path(params.flow.checkpoint)),

@@ -50,7 +50,7 @@ class Params(Section):
     frames: FramesParams
     """Stage extract_frames: how videos are stored."""
     flow: FlowParams
-    """Stage compute_flow: optical flow by RAFT."""
+    """Stage compute_flow: optical flow."""
     short_text: ShortTextParams
     """Stage parse_text: the short expression of each long one."""
     model: ModelParams

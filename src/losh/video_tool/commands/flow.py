@@ -8,9 +8,8 @@ import numpy as np
 from losh.core.media.drawing import flow_to_rgb
 from losh.core.media.resizing import network_size, resize_frame
 from losh.core.params import FlowParams
-from losh.core.runtime.machine import pick_device
 from losh.core.runtime.progress import Progress
-from losh.data.flow.raft import FlowEstimator
+from losh.data.flow.method import new_method
 from losh.errors import UserError
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.outputs import OutputPaths
@@ -18,10 +17,10 @@ from losh.video_tool.predict.video import video_writer
 
 
 def show_flow(path: Path, out: Path, params: FlowParams) -> None:
-    """Draw the RAFT flow from each frame of a clip to the next as colours, next to the frames.
+    """Draw the flow from each frame of a clip to the next as colours, next to the frames.
 
     Hue is the direction, saturation the speed. The video has the clip's times and sound. Prints the
-    number of pairs, the size at which RAFT ran, and the mean length in its pixels.
+    number of pairs, the size at which the method ran, and the mean length in its pixels.
 
     Raises:
         UserError: the clip cannot be read, has one frame alone, or `out` cannot be written.
@@ -30,7 +29,7 @@ def show_flow(path: Path, out: Path, params: FlowParams) -> None:
     clip = open_clip(path)
     if clip.count < 2:
         raise UserError(f"{path} has one frame", "Flow needs two")
-    estimator = FlowEstimator(params, pick_device())
+    estimator = new_method(params)
     size = network_size(*clip.size, params.short_side, 10**6)
     lengths = []
     with video_writer(out, clip) as writer:
@@ -43,7 +42,7 @@ def show_flow(path: Path, out: Path, params: FlowParams) -> None:
     height, width = size
     print(f"{len(lengths)} pairs at {width} x {height}, mean length {np.mean(lengths):.2f} px")
     notes = [*clip.notes, *writer.notes]
-    if params.checkpoint == "embedded":
+    if params.has_weights and params.checkpoint == "embedded":
         notes.append(
             "flow.checkpoint embedded knows generated clips only; for real video use 'things'"
         )
