@@ -68,6 +68,20 @@ def test_rafts_recipe_is_that_of_earlier_releases_whose_trainings_depend_on_it()
 
 
 @pytest.mark.integration
+def test_a_dask_worker_gives_the_same_bytes(tmp_path, monkeypatch):
+    from distributed import LocalCluster
+
+    monkeypatch.chdir(tmp_path)
+    frames, params = write_frames(tmp_path / "toy", VIDEOS), flow_params("dis")
+    here = compute.compute_flow(frames, tmp_path / "flow", params, tmp_path / "here")
+    local = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0", "protocol": "tcp"}
+    with LocalCluster(n_workers=1, threads_per_worker=1, **local) as cluster:
+        monkeypatch.setenv("LOSH_CLUSTER", cluster.scheduler_address)
+        monkeypatch.setattr(compute, "_new_estimator", lambda *_: pytest.fail("computed here"))
+        assert compute.compute_flow(frames, tmp_path / "flow", params, tmp_path / "there") == here
+
+
+@pytest.mark.integration
 def test_opencvs_methods_import_neither_torch_nor_ptlflow(tmp_path):
     write_frames(tmp_path / "toy", VIDEOS)
     code = f"""

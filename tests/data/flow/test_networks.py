@@ -21,7 +21,7 @@ def method(model, checkpoint):
 
 def random_weights(model):
     torch.manual_seed(1)
-    return import_ptlflow().get_model_reference(model)().state_dict()
+    return import_ptlflow().get_model(model).state_dict()
 
 
 def ptlflows_flow(network, *frames):
@@ -35,18 +35,36 @@ def ptlflows_flow(network, *frames):
 
 
 # The first resizes its input, the second pads it, and the third's checkpoint holds a mean colour.
-@pytest.mark.parametrize("model", ["fastflownet", "rapidflow_it1", "vcn_small"])
-def test_the_flow_is_ptlflows_own_in_both_directions(model, tmp_path):
+@pytest.mark.parametrize(
+    ("model", "side"), [("fastflownet", 70), ("rapidflow_it1", 100), ("vcn_small", 250)]
+)
+def test_the_flow_is_ptlflows_own_in_both_directions(model, side, tmp_path):
     settings = {"extra_params": {"mean_bgr_L": [0.1, 0.5, 0.9]}}
     path = tmp_path / "weights.ckpt"
     torch.save({"state_dict": random_weights(model), "hyper_parameters": settings}, path)
-    own, frames = import_ptlflow().get_model(model, str(path)), textured(3, 132, 180)
-    a, b = frames[:, :172], frames[:, 3:175]
+    own, frames = import_ptlflow().get_model(model, str(path)), textured(3, side, side + 9)
+    a, b = frames[:, :-3], frames[:, 3:]
     found = method(model, path).estimate_both(np.stack([a, b]), [(0, 1)])
     for (ours,), pair in zip(found, [(a, b), (b, a)], strict=True):
         expected = ptlflows_flow(own, *pair)
-        assert ours.shape == (2, 132, 172) and expected.std() > 0
+        assert ours.shape == (2, side, side + 6) and expected.std() > 0
         np.testing.assert_allclose(ours, expected, atol=1e-5 * np.abs(expected).max())
+
+
+def test_a_pairs_flow_does_not_depend_on_earlier_pairs_or_random_numbers(tmp_path):
+    save_file(random_weights("fastflownet"), path := tmp_path / "own.safetensors")
+    own, memory = method("fastflownet", path), []
+
+    def as_dip_and_memflow(_, inputs, outputs):
+        if inputs[0].get("meta", {}).get("is_seq_start"):
+            memory.clear()
+        memory.append(torch.rand(1))
+        return {"flows": outputs["flows"] + sum(memory)}
+
+    own.network.register_forward_hook(as_dip_and_memflow)
+    frames, state = np.stack([textured(1, 96, 128)] * 2), torch.get_rng_state()
+    first, second = own.estimate(frames, frames)
+    assert np.array_equal(first, second) and torch.equal(state, torch.get_rng_state())
 
 
 def test_a_published_name_loads_its_link_as_a_file_does(tmp_path, monkeypatch):
@@ -56,7 +74,7 @@ def test_a_published_name_loads_its_link_as_a_file_does(tmp_path, monkeypatch):
     links = import_ptlflow().get_model_reference("fastflownet").pretrained_checkpoints
     published = {links["kitti"]: {"state_dict": weights}}
     monkeypatch.setattr("torch.hub.load_state_dict_from_url", lambda url, **_: published[url])
-    pair = textured(1, 64, 80)[None], textured(2, 64, 80)[None]
+    pair = textured(1, 96, 128)[None], textured(2, 96, 128)[None]
     by_name, by_file = (method("fastflownet", x) for x in ("kitti", tmp_path / "own.safetensors"))
     assert np.array_equal(by_name.estimate(*pair), by_file.estimate(*pair))
 
@@ -68,7 +86,8 @@ def test_a_published_name_loads_its_link_as_a_file_does(tmp_path, monkeypatch):
         ("pwcnet", "embedded", "things, sintel", [{"flow.checkpoint": "things"}]),
         ("sea_raft", "things", "has none", []),
         ("fastflownet", "other.safetensors", "does not hold the weights", []),
-        ("lcv_raft_small", "own.safetensors", "too small", [{"flow.short_side": 128}]),
+        ("memfof", "things", "needs 3 frames", []),
+        ("sea_raft", "own.safetensors", "too small", [{"flow.short_side": 128}]),
         ("separableflow", "things", "GANet", []),
     ],
 )

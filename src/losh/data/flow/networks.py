@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 _TRIED_SIDES = (128, 192, 256)
 """Short sides in px. Networks with a pyramid fail below one of them."""
+_FRAMES_NEEDED = {"memfof": 3, "streamflow": 4}
+"""Networks that take no pair. Their own errors speak only of the sizes of tensors."""
 
 
 class PtlflowNetwork(FlowMethod):
@@ -115,7 +117,7 @@ class PtlflowNetwork(FlowMethod):
 
 
 def require_names(params: FlowParams) -> None:
-    """Refuse a network that ptlflow lacks, or a checkpoint's name that the network lacks.
+    """Refuse a network that ptlflow lacks or that takes no pair, and an unknown checkpoint.
 
     Raises:
         UserError: it lists the nearest networks, or the network's checkpoints.
@@ -128,6 +130,11 @@ def require_names(params: FlowParams) -> None:
             f"flow.model is {model!r}, which is no method{hint}",
             f"Take {', '.join(WITHOUT_WEIGHTS)} or one of ptlflow.get_model_names()",
             *({"flow.model": name} for name in close[:1]),
+        )
+    if count := _FRAMES_NEEDED.get(model):
+        raise UserError(
+            f"flow.model: {model} needs {count} frames at once, and flow is computed for pairs",
+            "Take another flow.model",
         )
     published = [*getattr(ptlflow.get_model_reference(model), "pretrained_checkpoints", ())]
     if is_checkpoint_name(checkpoint) and checkpoint not in published:
