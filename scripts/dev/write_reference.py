@@ -302,6 +302,32 @@ def fit() -> str:
     return table("IoU; masks that follow their sentence | `aligned` | `zero`", rows)
 
 
+def flow_methods() -> str:
+    """Compare the methods of optical flow."""
+    runs = recorded("real_video/flow_methods.json")
+    titles = {
+        "raft_ours": "RAFT-small, our weights (**the default**)",
+        "raft_ours_12": "the same, 12 iterations",
+        "raft_original": "RAFT-small, original weights (**`losh_jhmdb_dinov2`**)",
+        "raft_original_12": "the same, 12 iterations",
+        "dis": "`dis`",
+        "farneback": "`farneback`",
+    }
+    rows = []
+    for name, title in titles.items():
+        shapes, real = runs["moving_shapes"][name], runs["jhmdb_sentences"][name]
+        errors = [shapes[key] for key in ("endpoint_error", "endpoint_error_on_objects")]
+        ratios = [real[key] for key in ("error_ratio", "error_ratio_on_objects")]
+        times = [round(1000 * one["cpu_seconds"]) for one in (shapes, real)]
+        rows.append([title, *errors, shapes["error_ratio"], times[0], *ratios, times[1]])
+    zero = [shapes[f"zero_flow_endpoint_error{part}"] for part in ("", "_on_objects")]
+    head = (
+        "method | MovingShapes: end-point error, px | on objects | warp error | CPU ms | "
+        "JHMDB: warp error | on people | CPU ms"
+    )
+    return table(head, [*rows, ["zero flow", *zero, 1.0, "", 1.0, 1.0, ""]], digits=2)
+
+
 def consistency() -> str:
     """Compare trainings with RAFT's flow, with zero flow and without the consistency loss."""
     runs = recorded("real_video/consistency.json")
