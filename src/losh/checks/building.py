@@ -60,7 +60,7 @@ def _load_flow(params: Params) -> list[str]:
 def _try_flow(params: Params) -> list[str]:
     """Run a network of ptlflow once. `fetch_from_libraries` loads published weights."""
     from losh.core.runtime.machine import pick_device
-    from losh.data.flow.method import method_named
+    from losh.data.flow.names import method_named
     from losh.data.flow.networks import PtlflowNetwork
 
     if method_named(params.flow.model) is PtlflowNetwork:

@@ -168,7 +168,7 @@ def fetch_from_libraries(params: Params, must: bool = False) -> None:
 
 
 def _fetch_flow(flow: FlowParams, must: bool) -> None:
-    from losh.data.flow.method import method_named
+    from losh.data.flow.names import method_named
     from losh.data.flow.networks import PtlflowNetwork, require_names
     from losh.data.flow.raft import load_network
 

@@ -11,7 +11,7 @@ from frame_folder import textured, write_frames
 from losh.checks.check import named_files
 from losh.core.params.unread import unread_keys
 from losh.data.flow import compute
-from losh.data.flow.method import new_method
+from losh.data.flow.names import new_method
 
 OF_OPENCV = ["dis", "farneback"]
 VIDEOS = {

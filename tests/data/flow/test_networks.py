@@ -9,7 +9,7 @@ from safetensors.torch import save_file
 
 from losh.checks.check import require_runnable
 from losh.data.flow.checkpoints import import_ptlflow
-from losh.data.flow.method import new_method
+from losh.data.flow.names import new_method
 from losh.errors import UserError
 
 pytestmark = [pytest.mark.integration, pytest.mark.filterwarnings("ignore:::ptlflow")]

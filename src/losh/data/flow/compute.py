@@ -35,7 +35,8 @@ from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress
 from losh.data.flow.cache import FlowCache, Pair, Task
-from losh.data.flow.method import FlowMethod, method_named, new_method
+from losh.data.flow.method import FlowMethod
+from losh.data.flow.names import method_named, new_method
 from losh.errors import UserError
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=4.0)

@@ -1,4 +1,4 @@
-"""What a method of optical flow implements, and the names that `flow.model` takes."""
+"""What a method of optical flow implements."""
 
 from __future__ import annotations
 
@@ -53,36 +53,3 @@ class FlowMethod(ABC):
         """
         first, second = frames[np.transpose(pairs)]
         return self.estimate(first, second), self.estimate(second, first)
-
-
-def method_named(model: str) -> type[FlowMethod]:
-    """Return the class of a `flow.model`, and import no other method's libraries."""
-    match model:
-        case "dis":
-            from losh.data.flow.opencv import Dis
-
-            return Dis
-        case "farneback":
-            from losh.data.flow.opencv import Farneback
-
-            return Farneback
-        case "raft" | "raft_small":
-            from losh.data.flow.raft import FlowEstimator
-
-            return FlowEstimator
-        case _:
-            from losh.data.flow.networks import PtlflowNetwork
-
-            return PtlflowNetwork
-
-
-def new_method(params: FlowParams) -> FlowMethod:
-    """Build the method that `params` name, on this process's device if it uses torch.
-
-    Raises:
-        UserError: there is no such method, or it cannot be built with its weights.
-    """
-    from losh.core.runtime.machine import pick_device
-
-    method = method_named(params.model)
-    return method(params, pick_device()) if method.uses_torch else method(params)

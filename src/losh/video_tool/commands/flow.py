@@ -9,7 +9,7 @@ from losh.core.media.drawing import flow_to_rgb
 from losh.core.media.resizing import network_size, resize_frame
 from losh.core.params import FlowParams
 from losh.core.runtime.progress import Progress
-from losh.data.flow.method import new_method
+from losh.data.flow.names import new_method
 from losh.errors import UserError
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.outputs import OutputPaths

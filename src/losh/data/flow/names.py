@@ -1,0 +1,36 @@
+"""The names that `flow.model` takes, and the method of each."""
+
+from losh.core.params import FlowParams
+from losh.core.runtime.machine import pick_device
+from losh.data.flow.method import FlowMethod
+
+
+def method_named(model: str) -> type[FlowMethod]:
+    """Return the class of a `flow.model`, and import no other method's libraries."""
+    match model:
+        case "dis":
+            from losh.data.flow.opencv import Dis
+
+            return Dis
+        case "farneback":
+            from losh.data.flow.opencv import Farneback
+
+            return Farneback
+        case "raft" | "raft_small":
+            from losh.data.flow.raft import FlowEstimator
+
+            return FlowEstimator
+        case _:
+            from losh.data.flow.networks import PtlflowNetwork
+
+            return PtlflowNetwork
+
+
+def new_method(params: FlowParams) -> FlowMethod:
+    """Build the method that `params` name, on this process's device if it uses torch.
+
+    Raises:
+        UserError: there is no such method, or it cannot be built with its weights.
+    """
+    method = method_named(params.model)
+    return method(params, pick_device()) if method.uses_torch else method(params)
