@@ -48,8 +48,8 @@ test-weekly: $(VENV)/.for-tests ## test the lowest and newest versions, the vide
 test-tool: $(VENV)/.for-tests ## of those, the video tool's: real weights and other tools' readers
 	$(PYTEST) -m weekly -k video_tool
 
-test-sweep: $(VENV)/.for-tests ## change every parameter in three tiny workflows; about 90 CPU minutes
-	LOSH_SWEEP=all python -m pytest tests/sweep -n auto
+test-sweep: $(VENV)/.for-tests ## change every parameter, and make long sequences of edits; about two CPU hours
+	LOSH_SWEEP=all python -m pytest tests/workflow/test_promise.py tests/sweep -n auto
 
 test-slow: $(VENV)/.for-tests ## run the tests marked slow
 	python -m pytest tests -m slow

@@ -49,6 +49,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_real_weights",
         "test_readme",
         "test_wheel",
+        "test_promise",
         "test_sweep",
         "test_research_page",
         "test_days_of_training",

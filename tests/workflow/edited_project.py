@@ -1,0 +1,171 @@
+"""A tiny clone whose files follow from a researcher's edits, with its runs and its clean runs."""
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import numpy as np
+import yaml
+from fixtures import fork_server
+from fixtures.tiny_training import TINY_SHAPES, tiny_raw
+from project import clone, environment
+from safetensors.numpy import save
+
+from losh.core.runtime.files import folder_files, sha256_of
+
+LISTED = "src/losh/networks/losh"
+"""A package that dvc.yaml lists for train."""
+TERMS = {
+    "changed loss": "{}",
+    "new key": "self.weights.mine",
+    "helper module": "_import('losh.train.helper').VALUE",
+    "module by a computed name": "_import('losh.networks.losh.' + 'plugin').VALUE",
+    "table beside the code": "float((_Path(__file__).parent / 'table.txt').read_text())",
+    "table in the project": "float(open('configs/table.txt').read())",
+    "Python file read as text": "eval(open('configs/weight.py').read())",
+    "weights read by a C library": f"_load('{LISTED}/prior.safetensors')['value'][0]",
+    "hidden weights": f"_load('{LISTED}/.prior.safetensors')['value'][0]",
+    "texts of another dataset": "_crc(open('data/short_text/second.csv', 'rb').read())",
+    "file of another stage's parameter": "_crc(open('configs/overrides.csv', 'rb').read())",
+}
+"""An edit -> what it adds to the weight of the dice loss. Its count is that term's value."""
+FILES = {
+    "helper module": ("src/losh/train/helper.py", "VALUE = {}\n"),
+    "module by a computed name": (f"{LISTED}/plugin.py", "VALUE = {}\n"),
+    "table beside the code": ("src/losh/train/table.txt", "{}"),
+    "table in the project": ("configs/table.txt", "{}"),
+    "Python file read as text": ("configs/weight.py", "{}"),
+    "weights read by a C library": (f"{LISTED}/prior.safetensors", None),
+    "hidden weights": (f"{LISTED}/.prior.safetensors", None),
+    "file of another stage's parameter": ("configs/overrides.csv", "long,short\nno text,a {}\n"),
+    "ignored file": (f"{LISTED}/.DS_Store", "{}"),
+    "unused module": (f"{LISTED}/draft.py", "VALUE = {}\n"),
+}
+IDLE = ("comment", "ignored file", "unused module")
+"""They repeat no step."""
+EDITS = (*TERMS, "seed", "short text key", *IDLE)
+LOSS = """
+
+import os as _os
+from importlib import import_module as _import
+from pathlib import Path as _Path
+from zlib import crc32 as _crc32
+
+from safetensors.torch import load_file as _load
+
+_call, _saved = Criterion.__call__, set(_Path("scratch/train").glob("*/state.pt"))
+
+
+def _crc(content):
+    return _crc32(content) / 2**32
+
+
+def _edited(self, *arguments, **options):
+    if "STOP" in _os.environ and set(_Path("scratch/train").glob("*/state.pt")) - _saved:
+        _os._exit(1)  # as a kill after the first saved step
+    losses = _call(self, *arguments, **options)
+    return losses | {{"total": losses["total"] + sum([{}]) * losses["dice"]}}
+
+
+Criterion.__call__ = _edited
+"""
+CRITERION = "src/losh/train/criterion.py"
+KEYS = {
+    "new key": ("src/losh/core/params/training.py", "    auxiliary: bool\n"),
+    "short text key": ("src/losh/core/params/short_text.py", "    prefer_published: bool\n"),
+}
+RESULTS = (
+    *("data/frames/first", "data/flow/first", "data/short_text", "data/model"),
+    "metrics/train/plots",
+)
+
+
+class EditedProject:
+    """A state maps each of `EDITS` to how often it was made: 0 is the shipped code."""
+
+    def __init__(self, folder):
+        self.root, self.clean_runs = clone(folder / "clone"), {}
+        (self.root / "dvc.lock").unlink()
+        names = [CRITERION, *(name for name, _ in KEYS.values())]
+        self.shipped = {name: (self.root / name).read_text() for name in names}
+
+    def write(self, state):
+        """Give all files the contents of a state, and touch only those that change."""
+        files = dict(self.shipped)
+        terms = (term.format(state[edit]) for edit, term in TERMS.items() if state[edit])
+        files[CRITERION] += LOSS.format(", ".join(terms)) + "# A remark.\n" * state["comment"]
+        for edit, (name, line) in KEYS.items():
+            assert line in files[name]
+            if state[edit]:
+                files[name] = files[name].replace(line, f"    mine: float = 0.0\n{line}")
+        for edit, (name, text) in FILES.items():
+            value = text.format(state[edit]) if text else save({"value": np.float32([state[edit]])})
+            files[name] = value if state[edit] else None
+        files["params.yaml"] = yaml.safe_dump(_parameters(state))
+        for name, content in files.items():
+            path, content = self.root / name, content.encode() if type(content) is str else content
+            if content is None:
+                path.unlink(missing_ok=True)
+            elif not path.exists() or path.read_bytes() != content:
+                path.parent.mkdir(exist_ok=True)
+                path.write_bytes(content)
+
+    def repro(self, stop=False):
+        """Run `dvc repro train`, to its end or until it is killed; return what it prints."""
+        return self.run("dvc", "repro", "train", fails=stop, **({"STOP": "1"} if stop else {}))
+
+    def run(self, *command, root=None, fails=False, **variables):
+        variables = environment(forked=True) | variables | {"LOSH_SAVE_EVERY": "0"}
+        done = subprocess.run(
+            command, cwd=root or self.root, env=variables, capture_output=True, text=True
+        )
+        assert (done.returncode != 0) == fails, done.stdout[-3000:] + done.stderr[-3000:]
+        return done.stdout + done.stderr
+
+    def kept_items(self):
+        """Return when each video's frames and flow in scratch/ were computed."""
+        return {row: row.stat().st_mtime_ns for row in self.root.glob("scratch/*/first/*.json")}
+
+    def results(self, root=None):
+        root = root or self.root
+        found = {
+            f"{folder}/{name}": sha256_of(file)
+            for folder in RESULTS
+            for name, file in folder_files(root / folder)
+        }
+        return found | {"metrics/train.json": (root / "metrics/train.json").read_text()}
+
+    def clean_results(self, state):
+        """Return the `results` of the present files in a copy that has never run."""
+        key = tuple(state[edit] for edit in EDITS if edit not in IDLE)
+        if key not in self.clean_runs:
+            copy = self.root.with_name("clean")
+            left_out = shutil.ignore_patterns(".git", ".dvc", "scratch", "metrics", "dvc.lock")
+            shutil.copytree(
+                self.root,
+                copy,
+                copy_function=os.link,
+                ignore=lambda at, names: (
+                    left_out(at, names) | {"data"} if at == str(self.root) else ()
+                ),
+            )
+            self.run(fork_server.python(), str(Path(__file__).with_name("clean_run.py")), root=copy)
+            self.clean_runs[key] = self.results(copy)
+            shutil.rmtree(copy)
+        return self.clean_runs[key]
+
+
+def _parameters(state):
+    clips = TINY_SHAPES | {"train_videos": 1, "test_videos": 1, "num_frames": 8}
+    datasets = {"first": clips, "second": clips | {"seed": 5 + state["texts of another dataset"]}}
+    values = tiny_raw(datasets, train__datasets=["first"], train__epochs=2)
+    values["train"] |= {"steps_per_epoch": 1, "batch_size": 1, "validation_fraction": 0}
+    values["train"] |= {"seed": state["seed"], "warmup_steps": 0}
+    if state["new key"]:
+        values["train"]["losses"]["mine"] = float(state["new key"])
+    if state["short text key"]:
+        values["short_text"]["mine"] = float(state["short text key"])
+    if state["file of another stage's parameter"]:
+        values["short_text"]["overrides"] = "configs/overrides.csv"
+    return values
