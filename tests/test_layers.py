@@ -139,9 +139,10 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
                         alias.name for alias in node.names
                     )
     assert {module: " ".join(sorted(names)) for module, names in used.items()} == {
-        "cache_key": "CacheKey cache_key library_versions may_reuse must_recompute say_reused",
-        "items": "gather_output link_item prune_items settings_mark shared_items",
-        "watching": "OUTPUTS RESUME changed_files resume_value watched",
+        "cache_key": "CacheKey cache_key changed_files library_versions may_reuse must_recompute "
+        "say_reused",
+        "items": "gather_output link_item note_settings prune_items settings_mark shared_items",
+        "watching": "OUTPUTS RESUME resume_value watched",
         "cache_users": "note_experiment",
         "code": "TOOL imported_code",
         "digests": "files_below remembered",

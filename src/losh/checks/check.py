@@ -39,6 +39,7 @@ from losh.core.recipes import recipe_files
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
 from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
 from losh.core.reuse.dvc_files import missing_params, project_params
+from losh.core.reuse.outdated import outdated_makers
 from losh.core.reuse.run_cache import enter_equal_runs
 from losh.core.reuse.watching import NAMED_FILES, OUTPUTS
 from losh.core.runtime.files import (
@@ -124,18 +125,30 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     watch_sources(params, out)
     for code in codes.values():
         code.write_digest(out.with_name("code"))
-    files = [*(file.path for file in named), *filter(None, [params.train.start.file])]
-    watched = {"files": files, "datasets": list(_dataset_folders(params))}
-    require_stored([*files, *watched["datasets"]])
+    watched = _files_by_stage(params, named) | {"datasets": list(_dataset_folders(params))}
+    require_stored([*dict.fromkeys(path for paths in watched.values() for path in paths)])
     write_json(
         NAMED_FILES,
         {k: [str(p) for path in v for p in (path, path.resolve())] for k, v in watched.items()},
     )
+    for code in codes.values():
+        # What it read of other stages' outputs may be about to change. Its cache key will tell.
+        if outdated_makers(code.unlisted(code.entry.deps)):
+            code.write_digest(out.with_name("code"), must_run=True)
     check_disk(params, out.parent)
     enter_equal_runs(codes.values())
     _note_other_torch()
     note_checkout()
     note_experiment()
+
+
+def _files_by_stage(params: Params, named: list["NamedFile"]) -> dict[str, list[Path]]:
+    """Return the named files that count for each stage. The later stages share their networks."""
+    files = {stage: [one.path for one in named if stage in one.stages] for stage in STAGES}
+    later = ("compute_features", "find_candidates", "train", "evaluate")
+    networks = [path for stage in later for path in files[stage]]
+    networks += filter(None, [params.train.start.file])
+    return files | dict.fromkeys(later, networks)
 
 
 def require_runnable(params: Params) -> None:

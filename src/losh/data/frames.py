@@ -21,6 +21,7 @@ from losh.core.reuse.cache_key import say_reused
 from losh.core.reuse.items import (
     gather_output,
     link_item,
+    note_settings,
     prune_items,
     settings_mark,
     shared_items,
@@ -74,6 +75,7 @@ def _extract(
     skipped: list[tuple[str, str]] = []
     clamped: list[tuple[str, str]] = []
     settings, kept = settings_mark("extract_frames", params, reader.name), set(items.iterdir())
+    note_settings(items, params, is_reused=any(settings in path.name for path in kept))
     work = partial(_pack_or_explain, raw, items, params, settings)
     versions = video_versions(reader.root, videos, scratch)
     with map_items(work, [(video, versions[video.video]) for video in videos]) as results:

@@ -33,7 +33,7 @@ KEEPING = [
 FILES = {
     "configs/shapes.txt": "{}",
     "data/mine/.deep/weights.txt": "{}",
-    "src/mylab/__init__.py": "from . import inner\nTABLE = 'tables/w.txt'\nX = {}",
+    "src/mylab/__init__.py": "from . import inner\nTABLE = 'tables/w.txt', 'src/for_c.h5'\nX = {}",
     "src/mylab/inner.py": "import_module('by_name')\nX = {}",
     "src/mylab/tables/w.txt": "{}",
     "src/by_name.py": "X = {}",
@@ -43,6 +43,10 @@ FILES = {
     "tables/a.txt": "{}",
     "tables/for_a_c_library.h5": "{}",
     "plugins/found_at_run_time.py": "X = {}",
+    "src/losh/bases/sgmg/prior.safetensors": "{}",
+    "src/losh/bases/sgmg/.deep/prior.bak": "{}",
+    "data/mine/weights.orig": "{}",
+    "src/for_c.h5": "{}",
 }
 STRAY = [
     *("data/mine/.DS_Store", "data/mine/.deep/weights.txt~", "data/mine/old/ignored.txt"),
@@ -67,7 +71,7 @@ def write_project(stage, state):
     texts["src/mylab/unread.py"] = f"X = {state['unread file']}"
     texts["dvc.yaml"] = json.dumps({"stages": {stage: graph, "x": {"cmd": state["other stage"]}}})
     texts["params.yaml"] = f"{WHOLE_PARAMS.read_text()}mine: {{weight: {state['parameter']}}}\n"
-    texts[".dvcignore"] = ".DS_Store\nThumbs.db\nold/\n"
+    texts[".dvcignore"] = ".DS_Store\nThumbs.db\nold/\n*~\n*.ipynb\n"
     texts["matplotlibrc"] = f"font.size: {state['plot style']}"
     texts["src/losh/bases/sgmg/__init__.py"] = ""
     for name, file in {"new table": "tables/b.txt", **{name: name for name in STRAY}}.items():
@@ -140,6 +144,53 @@ def test_other_parameter_files_and_variables_count_as_dvc_reads_them(tmp_path, m
 
     assert key() == key(unlisted=2)
     assert len({key(), key(rate=2), key(option=2), key(table=2)}) == 4
+
+
+@pytest.mark.parametrize(
+    ("stage", "dep", "file"),
+    [
+        ("train", "src/losh/train", "src/losh/train/monitor.py"),
+        ("train", "src/losh/core/runtime", "src/losh/core/runtime/locks.py"),
+        ("compute_flow", "data/frames", "data/frames/other/index.json"),
+    ],
+)
+def test_what_the_shipped_deps_leave_out_counts_once_it_is_listed(
+    stage, dep, file, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    Path("dvc.yaml").write_text(json.dumps({"stages": {stage: {"deps": [dep]}}}))
+    Path(file).parent.mkdir(parents=True)
+    Path(dep, "__init__.py").touch()
+    keys = set()
+    for text in ("X = 1", "X = 2"):
+        Path(file).write_text(text)
+        keys.add(cache_key(stage, "shapes").digest())
+    assert len(keys) == 2
+
+
+@pytest.mark.parametrize(
+    ("stage", "file", "counts"),
+    [
+        ("train", "data/frames/moving_shapes/a.zip", False),
+        ("train", "data/frames/other/a.zip", True),
+        ("train", "data/raw/moving_shapes/expressions.csv", True),
+        ("train", "metrics/eval/other.json", True),
+        ("evaluate", "data/short_text/moving_shapes.csv", False),
+        ("evaluate", "data/flow/moving_shapes/index.json", True),
+    ],
+)
+def test_an_output_that_is_read_counts_unless_the_deps_cover_it(
+    stage, file, counts, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "argv", [f"stages/{stage}.py", "moving_shapes"])
+    Path("params.yaml").write_text(WHOLE_PARAMS.read_text())
+    Path(file).parent.mkdir(parents=True)
+    Path(file).touch()
+    loaded_files.listen()
+    with running_stage():
+        Path(file).read_text()
+    assert (file in StageCode(stage, shipped()).for_dvc()) == counts
 
 
 def test_a_copy_of_a_module_in_the_package_changes_no_key(tmp_path, monkeypatch):

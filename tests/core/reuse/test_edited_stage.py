@@ -58,13 +58,11 @@ def test_a_comment_may_be_added_while_it_runs(run):
     assert "train" in stage.read_records()
 
 
-def test_the_failure_names_the_file_and_the_way_to_keep_the_training(run, capsys):
-    before = stage.stage_digest("train", **shipped())
+def test_the_failure_names_the_file_and_does_not_offer_the_finished_training(run, capsys):
     with pytest.raises(SystemExit, match="1"):
         run("train.py", "stages/train.py", "rate = 2")
-    value = stage.resume_value(before, stage.stage_digest("train", **shipped()))
     said = capsys.readouterr().err
-    assert "stages/train.py" in said and f"LOSH_RESUME={value} dvc repro" in said
+    assert "stages/train.py" in said and "Undo" in said and "LOSH_RESUME" not in said
 
 
 def test_an_edit_of_the_drawing_runs_the_stage_again_without_training(run, monkeypatch):

@@ -1,7 +1,14 @@
 """Change tracking: which finished work DVC and scratch/ may hand back.
 
-The rule: work is reused only if all that its stage was given or seen to read is unchanged. A saving
-that cannot check its own assumption has no place here; a needless rerun is the smaller harm.
+If a file under a stage's deps in dvc.yaml changes, the stage computes anew. These are all excuses:
+
+1. The file is a Python module whose program is the same (`program`).
+2. It is a Python module that the stage does not import (`code`).
+3. DVC ignores it.
+
+A stage that keeps videos applies this to its own dataset video by video. Watching a stage can miss
+a read, so it only adds reruns and excuses none. It adds what the stage imports or reads beyond its
+deps, also the outputs of other stages. A needless rerun is the smaller harm.
 
 A stage needs these three modules; tests/test_layers.py lists every name that stages import:
 
@@ -11,5 +18,6 @@ A stage needs these three modules; tests/test_layers.py lists every name that st
 
 Behind them, `code` follows imports, `program` digests a module without its comments,
 `loaded_files` sees what else is opened, and `exemptions` guards the few keys that may change.
-`digests` hashes data files. `dvc_files`, `run_cache` and `cache_users` read and write DVC's files.
+`digests` hashes data files. `dvc_files`, `run_cache` and `cache_users` read and write DVC's files,
+and `outdated` asks DVC which stages have yet to run.
 """

@@ -2,7 +2,7 @@
 
 Work is reused if these are unchanged:
 
-1. the command, params and deps that dvc.yaml lists for the stage;
+1. the command, params and deps that dvc.yaml lists for the stage, by the rule of this package;
 2. the code that it imports (`code.Imports`), without comments and messages;
 3. any other file or folder of the project that it was seen to read (`loaded_files`).
 
@@ -12,15 +12,25 @@ by video, so that one corrected mask does not redo the other videos.
 
 import os
 import re
+import time
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from importlib import metadata
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any
 
 from losh.core.dotted import ABSENT, value_at
-from losh.core.reuse.code import TOOL, Imports, has_code, version_of, watched_files
+from losh.core.reuse.code import (
+    HARMLESS,
+    TOOL,
+    Imports,
+    has_code,
+    listed_files,
+    version_of,
+    watched_files,
+)
 from losh.core.reuse.digests import remembered
 from losh.core.reuse.dvc_files import (
     STAGES,
@@ -31,7 +41,7 @@ from losh.core.reuse.dvc_files import (
     written_entry,
 )
 from losh.core.reuse.exemptions import new_readers
-from losh.core.reuse.loaded_files import MISSING, read_record
+from losh.core.reuse.loaded_files import MISSING, NO_INPUT, read_record
 from losh.core.reuse.program import code_digest
 from losh.core.runtime import layout
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
@@ -62,6 +72,8 @@ _PER_ITEM = {
     ),
 }
 """Each stage that keeps work -> the params and data that it adds to the key itself."""
+_OF_DATASETS = ("data/raw", "data/frames", "data/short_text", "data/features", "data/candidates")
+"""Of these it adds only its own dataset's part."""
 
 
 @dataclass(frozen=True)
@@ -113,9 +125,8 @@ def cache_key(
     deps = [dep for dep in entry.deps if not _is_per_item(dep, stage, dataset)]
     files = code.for_scratch(deps) | {"the command": fingerprint(entry.cmd)}
     if only is not None:
-        unused = code.imports.in_package() - set(only)
-        for name in code.digests(f"{SOURCE}/{one}" for one in unused).keys() - set(deps):
-            files.pop(name, None)
+        unused = code.digests(f"{SOURCE}/{one}" for one in code.imports.in_package() - set(only))
+        files = {name: one for name, one in files.items() if name not in unused or held(name, deps)}
     keys = (key for key in entry.params if key not in _PER_ITEM.get(stage, ()))
     params = {key: value for key in keys if (value := value_at(values, key)) is not ABSENT}
     libraries = () if stage in ("extract_frames", "compute_flow") else LIBRARIES
@@ -127,7 +138,13 @@ def _is_per_item(dep: str, stage: str, dataset: str) -> bool:
     if stage not in _PER_ITEM:  # its key only tells whether it was edited while it ran
         return dep.startswith(("data/", "metrics/"))
     of_check = dep in (f"data/inputs/{stage}.json", f"{CODE_DIGESTS}/{stage}.json")
-    return of_check or dep.removesuffix(".csv").removesuffix(f"/{dataset}") in _PER_ITEM[stage]
+    own = (f"{one}/{dataset}" if one in _OF_DATASETS else one for one in _PER_ITEM[stage])
+    return of_check or dep.removesuffix(".csv") in own
+
+
+def held(name: str, deps: Iterable[str]) -> bool:
+    """Whether a file or folder is one of these deps, or lies in one."""
+    return f"{name}/".startswith(tuple(f"{dep.rstrip('/')}/" for dep in deps))
 
 
 class StageCode:
@@ -172,11 +189,9 @@ class StageCode:
         first version adds nothing to the key, also once the user has listed it.
         """
         recorded = {name: (first, now) for name, first, now in self._recorded()}
-        skipped = {*recorded, *self.reporting()}
-        listed = {name: one for name, one in self._listed(deps).items() if name not in skipped}
+        given = self._listed(deps) | self._imported()
         changed = {name: now for name, (first, now) in recorded.items() if now != first}
-        imported = {name: one for name, one in self._imported().items() if name not in recorded}
-        return listed | imported | changed
+        return {name: one for name, one in given.items() if name not in recorded} | changed
 
     @unrecorded()
     def for_dvc(self) -> dict[str, str]:
@@ -185,24 +200,28 @@ class StageCode:
         read = {name: now for name, _, now in self._recorded() if name in unlisted}
         return read | self._listed(self.code_deps()) | self._imported() | self.reporting()
 
-    def write_digest(self, folder: Path = Path(CODE_DIGESTS)) -> None:
-        """Write the dep by which DVC sees a change of `for_dvc`."""
-        content = {"code": fingerprint(self.for_dvc())}
+    def write_digest(self, folder: Path = Path(CODE_DIGESTS), must_run: bool = False) -> None:
+        """Write the dep by which DVC sees a change of `for_dvc`.
+
+        Args:
+            must_run: write one that no run has had. The stage writes the true one at its end.
+        """
+        content = {"code": str(time.time_ns()) if must_run else fingerprint(self.for_dvc())}
         others = {"other_bases": self.other_bases} if self.other_bases else {}
         write_json(folder / f"{self.stage}.json", content | others, if_changed=True)
 
     def unlisted(self, deps: list[str]) -> list[str]:
         """Return what the stage was seen to read, and what these deps do not hold."""
-        held = tuple(f"{dep.rstrip('/')}/" for dep in deps if self.counts_whole(dep))
+        whole = list(filter(self.counts_whole, deps))
         read = (
             name
             for name, first in read_record(self.record).items()
             if first is not None and (first != MISSING or self.path_of(name).exists())
         )
-        return sorted(name for name in read if not f"{name}/".startswith(held))
+        return sorted(name for name in read if not held(name, whole))
 
     def counts_whole(self, dep: str) -> bool:
-        """Whether all of a dep counts; in our packages only what is imported or read does."""
+        """Whether all modules of a dep count; in our packages only the imported ones do."""
         is_package = dep.startswith(SOURCE) and (self.path_of(dep) / "__init__.py").is_file()
         return not is_package or self.stage == "report"  # whose reads are not recorded
 
@@ -218,6 +237,12 @@ class StageCode:
         plain = (dep for dep in self.entry.deps if not re.search(r"^(data|metrics)/|\$\{", dep))
         return [dep for dep in plain if dep.endswith(".py") or any(self.path_of(dep).glob("*.py"))]
 
+    def files_of(self, deps: Iterable[str]) -> dict[str, dict[str, Path]]:
+        """Return the `listed_files` of each dep."""
+        data = (Path(path) for path in self.imports.found if not path.endswith(".py"))
+        named = {name for path in data for name, _ in watched_files(self.name_of(str(path)), path)}
+        return {dep: listed_files(dep, self.path_of(dep), named) for dep in deps}
+
     def reporting(self) -> dict[str, str]:
         """Digest the stage's `ONLY_REPORTING` code."""
         return self.digests(f"{SOURCE}/{name}" for name in ONLY_REPORTING.get(self.stage, ()))
@@ -227,10 +252,21 @@ class StageCode:
 
     def _listed(self, deps: Iterable[str]) -> dict[str, str]:
         """Digest deps, and follow the imports of the project's own modules among them."""
-        files = self.digests(filter(self.counts_whole, deps))
+        groups = self.files_of(deps)
+        for dep in filterfalse(self.counts_whole, groups):  # `_imported` and the record add modules
+            groups[dep] = {name: path for name, path in groups[dep].items() if self._counts(name)}
+        files = self._digests(groups)
         own = (self.path_of(n) for n in files if n.endswith(".py") and not n.startswith(SOURCE))
         self.imports.follow([path for path in own if str(path) not in self.imports.found])
         return files
+
+    def _counts(self, name: str) -> bool:
+        """Whether a file of a listed package is no module, or one whose import is not tracked."""
+        untracked = name.removeprefix(f"{SOURCE}/") in (
+            *HARMLESS,
+            *ONLY_REPORTING.get(self.stage, ()),
+        )
+        return not name.endswith(".py") or untracked or bool(NO_INPUT.search(name))
 
     def _recorded(self) -> Iterator[tuple[str, str, str]]:
         """Yield each file and folder that the stage read, with its first and present digest."""
@@ -252,9 +288,13 @@ class StageCode:
 
     def digests(self, names: Iterable[str]) -> dict[str, str]:
         """Digest files and folders: each module by its `code_digest`, the rest by its bytes."""
+        return self._digests(
+            {name: dict(watched_files(name, self.path_of(name))) for name in names}
+        )
+
+    def _digests(self, groups: dict[str, dict[str, Path]]) -> dict[str, str]:
         found: dict[str, str] = {}
-        for name in names:
-            files = dict(watched_files(name, self.path_of(name)))
+        for name, files in groups.items():
             code = {n: f for n, f in files.items() if n.endswith(".py") or n.startswith(SOURCE)}
             found |= {n: code_digest(f) for n, f in code.items() if has_code(f)}
             if data := sorted(files.items() - code.items()):
@@ -275,6 +315,11 @@ class StageCode:
         if name.startswith((f"{SOURCE}/", "stages/")):
             return layout.code_path(layout.ROOT, name)
         return resolve_in_repo(Path(name))
+
+
+def changed_files(before: dict[str, str], now: dict[str, str]) -> list[str]:
+    """Return the names in which two `CacheKey.files` differ."""
+    return sorted({name for name, _ in before.items() ^ now.items()})
 
 
 def library_versions(*names: str) -> dict[str, str]:

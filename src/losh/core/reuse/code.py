@@ -39,7 +39,8 @@ READER = "data/datasets/reader.py"
 _STRAY = re.compile(
     r"__pycache__|\.git|\.ipynb_checkpoints|#.*#|\.#.*|.*(~|\.(bak|orig|rej|sw[op]))"
 )
-"""Names of bytecode and of editors' copies. An earlier project's .dvcignore lacks some."""
+"""Names of bytecode and of editors' copies, which count only among a stage's deps."""
+_Walk = Iterator[tuple[str, list[str], list[str]]]
 
 
 class Imports:
@@ -104,7 +105,7 @@ class Imports:
         return {f.removeprefix(self._package) for f in self.found if f.startswith(self._package)}
 
     def _data_of(self, file: str) -> Iterator[str]:
-        """Yield the files and folders that a module names in quotes, from its own folder."""
+        """Yield what a module names in quotes: from its own folder, or as a data file of src/."""
         if (folder := dirname(file)) == os.getcwd():  # "data" or "metrics" would count whole
             return
         beside = {name for name in os.listdir(folder) if not _STRAY.fullmatch(name)}
@@ -113,6 +114,8 @@ class Imports:
             is_there = text.partition("/")[0] in beside and os.path.exists(path)
             if is_there and not isfile(f"{path}/__init__.py"):
                 yield path
+            elif text.startswith("src/") and not text.endswith(".py") and isfile(text):
+                yield os.path.abspath(text)
 
     def _imported_by(self, file: str, module: str, member: str) -> list[str]:
         """Return the files that `from module import member` runs in `file`."""
@@ -163,10 +166,28 @@ def has_code(file: Path) -> bool:
 
 
 def watched_files(name: str, path: Path) -> Iterator[tuple[str, Path]]:
-    """Yield the name and path of a file, or of those in a folder that are not ignored."""
+    """Yield the name and path of a file that code names, or of those in such a folder."""
+    return _files_in(name, path, _walk(name, path))
+
+
+def listed_files(dep: str, path: Path, named: Collection[str] = ()) -> dict[str, Path]:
+    """Return the files of a dep that DVC does not ignore, by their names; no bytecode.
+
+    Args:
+        named: files that count in any case. If all others are modules, DVC need not be asked.
+    """
+    if dep.startswith(SOURCE):
+        files = dict(_files_in(dep, path, os.walk(path)))
+        if all(name in named or re.fullmatch(r"[\w/]+\.py", name) for name in files):
+            return files
+    return dict(_files_in(dep, path, _walk_as_dvc(path)))
+
+
+def _files_in(name: str, path: Path, walk: _Walk) -> Iterator[tuple[str, Path]]:
     if path.is_file():
         yield name, path
-    for folder, _, files in _walk(name, path):
+    for folder, below, files in walk:
+        below[:] = [one for one in below if one != "__pycache__"]
         for file in files:
             yield f"{name.rstrip('/')}{folder.removeprefix(str(path))}/{file}", Path(folder, file)
 
@@ -182,17 +203,22 @@ def version_of(name: str, path: Path) -> Any:
     return dict.fromkeys(folders, "") | {file: code_digest(path / file) for file in files}
 
 
-def _walk(name: str, path: Path) -> Iterator[tuple[str, list[str], list[str]]]:
+def _walk(name: str, path: Path) -> _Walk:
     """As `os.walk`, without `_STRAY` and what DVC ignores; in our package, without hidden files."""
-    walk, hidden = os.walk(path), (".",) * name.startswith(SOURCE)
-    if path.is_dir() and not hidden:
-        from dvc.fs import localfs  # slow, and the shipped stages list no such folder
-        from dvc.ignore import DvcIgnoreFilter
-
-        root = Path.cwd() if path.absolute().is_relative_to(Path.cwd()) else project_folder()
-        if not (ignore := DvcIgnoreFilter(localfs, str(root))).is_ignored_dir(str(path.absolute())):
-            walk = ignore.walk(localfs, str(path))
-    for folder, below, files in walk:
+    hidden = (".",) if name.startswith(SOURCE) else ()
+    for folder, below, files in os.walk(path) if hidden else _walk_as_dvc(path):
         for names in (below, files):
             names[:] = [n for n in names if not (n.startswith(hidden) or _STRAY.fullmatch(n))]
         yield folder, below, files
+
+
+def _walk_as_dvc(path: Path) -> _Walk:
+    if not path.is_dir():
+        return iter(())
+    from dvc.fs import localfs  # slow, and the shipped stages do not need it
+    from dvc.ignore import DvcIgnoreFilter
+
+    root = Path.cwd() if path.absolute().is_relative_to(Path.cwd()) else project_folder()
+    if (ignore := DvcIgnoreFilter(localfs, str(root))).is_ignored_dir(str(path.absolute())):
+        return os.walk(path)
+    return ignore.walk(localfs, str(path))

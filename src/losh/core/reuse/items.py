@@ -6,9 +6,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from os.path import isdir
 from pathlib import Path
+from typing import Any
 
+from losh.core.dotted import as_edit, edits
 from losh.core.params import Section
-from losh.core.reuse.cache_key import cache_key, must_recompute
+from losh.core.reuse.cache_key import cache_key, changed_files, must_recompute
 from losh.core.runtime.files import (
     copy_file,
     link,
@@ -18,6 +20,9 @@ from losh.core.runtime.files import (
     write_json,
 )
 from losh.core.runtime.locks import locked, prune
+
+_NAMED = 5
+"""Edits that a line names."""
 
 
 @contextmanager
@@ -119,6 +124,38 @@ def gather_output(out: Path, items: Path) -> None:
             link_item(moved, path)
             if project_folder() != Path.cwd():
                 _note_items(items, {moved.name})
+
+
+def note_settings(
+    items: Path, section: Section, is_reused: bool, recipe: dict[str, Any] | None = None
+) -> None:
+    """Record what a stage makes its items with. If it can reuse none of them, name the edit.
+
+    Args:
+        items: scratch/STAGE/DATASET.
+        is_reused: whether any item there serves this run.
+        recipe: what else decides them, such as the digest of `weights`.
+    """
+    stage, dataset, file = items.parent.name, items.name, items.with_name(f".{items.name}.settings")
+    key, name = cache_key(stage, dataset), stage.rpartition("_")[2]
+    values = key.params | {name: section.model_dump(mode="json", exclude=key.exempt)}
+    others = {k: str(x) for k, x in (recipe or {}).items() if k not in type(section).model_fields}
+    now, then = {"params": values, "files": key.files | others}, {}
+    with suppress(OSError, ValueError):
+        then = json.loads(file.read_bytes())
+    if not is_reused and (count := len(list(items.glob("*.json")))):
+        edited = ["the release of LoSh"]
+        if then:
+            edited = [as_edit(k, old) for k, old, _ in edits("", then["params"], values)]
+            edited += changed_files(then["files"], key.files | others)
+        more = f" and {len(edited) - _NAMED} more" if len(edited) > _NAMED else ""
+        print(
+            f"{stage}@{dataset}: starts over, because {', '.join(edited[:_NAMED]) or 'the videos'}"
+            f"{more} changed. To keep the {count} finished video(s), stop now and undo that",
+            flush=True,
+        )
+    if not then or project_folder() == Path.cwd():  # an experiment leaves the project's items
+        write_json(file, now)
 
 
 def settings_mark(stage: str, section: Section, dataset: str = "") -> str:

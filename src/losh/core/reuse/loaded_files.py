@@ -23,7 +23,7 @@ MISSING = ""
 """The recorded version of a file or folder that was not there."""
 _VARIABLE = "_LOSH_LOADED_FILES"
 """Tells worker processes the file that holds the arguments of `recording`."""
-_NO_INPUT = re.compile(
+NO_INPUT = re.compile(
     r"(^|/)(\.(git|dvc|venv|cache|config|local)|__pycache__|site-packages|[^/]*\.egg-info)/"
     r"|(^|/)matplotlibrc$|\.mplstyle$|^(data|src)/$"
     # Every stage checks the whole of params.yaml; a section counts where its class is imported.
@@ -41,6 +41,17 @@ def listen() -> None:
     _add_hook()
 
 
+@contextmanager
+def forgetting() -> Iterator[None]:
+    """Forget what any thread loads in the block, which must lie outside of `recording`."""
+    before = dict(_seen)
+    try:
+        yield
+    finally:
+        _seen.clear()
+        _seen.update(before)
+
+
 @cache
 def _add_hook() -> None:
     sys.addaudithook(_on_event)
@@ -49,7 +60,7 @@ def _add_hook() -> None:
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
     if event == "exec":
         _note(getattr(arguments[0], "co_filename", None))
-    elif event == "open" and not str(arguments[0]).endswith((".py", ".pyc")):  # these when they run
+    elif event == "open" and not str(arguments[0]).endswith(".pyc"):
         _note(arguments[0], is_read=not arguments[2] & os.O_CREAT)
     elif event == "os.rename":
         _note(arguments[1], is_read=False)
@@ -113,7 +124,7 @@ def _settings(file: str) -> tuple[Path, list[str], tuple[str, ...]]:
 def _record(path: str, is_read: bool) -> None:
     record, folders, known = _settings(os.environ[_VARIABLE])
     name = _name_in(folders, path)
-    if not name or f"{name}/".startswith(known) or _NO_INPUT.search(name):
+    if not name or f"{name}/".startswith(known) or NO_INPUT.search(name):
         return
     from losh.core.reuse.code import has_code, version_of  # `listen` comes before any import
 

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from losh.core.reuse.digests import SETTLED
 from losh.core.runtime.files import atomic_write, content_digest, folder_files
+from losh.core.runtime.unrecorded import unrecorded
 
 _PRINTS = ("print", "tqdm.write", "bar.write", "warnings.warn")
 _STREAMS = ("sys.stdout", "sys.stderr")
@@ -69,7 +70,7 @@ def _weights_digest(path: Path, *version: int) -> str:
 
 def summary_of(path: str | Path) -> Summary:
     """Summarise a module. Parsing is slow, so the user's cache keeps summaries by their source."""
-    with open(path, "rb") as file:
+    with unrecorded(), open(path, "rb") as file:
         return _summary(file.read())
 
 

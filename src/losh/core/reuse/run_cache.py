@@ -16,7 +16,6 @@ from typing import Any
 
 from losh.core.dotted import ABSENT, edits, value_at
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode
-from losh.core.reuse.code import watched_files
 from losh.core.reuse.dvc_files import (
     cached_file,
     dvc_cache,
@@ -43,7 +42,8 @@ def enter_equal_runs(stages: Iterable[StageCode], unread: Collection[str] = ()) 
     cached, values = [one.read_text("utf-8", "replace") for one in cached_runs()], project_params()
     for code in stages:
         digest = f"{CODE_DIGESTS}/{code.stage}.json"
-        program, today = _md5_of(digest), {dep: _md5_of(dep) for dep in code.code_deps()}
+        program = _md5(Path(digest).read_bytes()) if Path(digest).is_file() else ""
+        today = {dep: _md5_of(dep, files) for dep, files in code.files_of(code.code_deps()).items()}
         runs = [run for lock in locks for run in lock.values()]
         for run in [*runs, *(quick_yaml(text) for text in cached if program in text)]:
             then = {dep["path"]: dep.get("md5") for dep in run.get("deps", ())}
@@ -76,14 +76,12 @@ def _with_params(run: Run, values: dict[str, Any]) -> Run:
     return run | {"params": run["params"] | {PARAMS.name: {k: value_at(values, k) for k in keys}}}
 
 
-def _md5_of(dep: str) -> str:
-    """Hash a file or folder as DVC does."""
-    if Path(dep).is_file():
-        return _md5(Path(dep).read_bytes())
-    files = sorted(
-        (os.path.relpath(name, dep), path) for name, path in watched_files(dep, Path(dep))
-    )
-    listing = [{"md5": _md5(path.read_bytes()), "relpath": name} for name, path in files]
+def _md5_of(dep: str, files: dict[str, Path]) -> str:
+    """Hash a file, or a folder with these files, as DVC does."""
+    if dep in files:
+        return _md5(files[dep].read_bytes())
+    inside = sorted((os.path.relpath(name, dep), path) for name, path in files.items())
+    listing = [{"md5": _md5(path.read_bytes()), "relpath": name} for name, path in inside]
     return f"{_md5(json.dumps(listing).encode())}.dir"
 
 

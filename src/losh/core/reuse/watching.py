@@ -14,7 +14,7 @@ from typing import Any
 from losh.core.configuration import read_yaml
 from losh.core.dotted import as_edit, edits, value_at
 from losh.core.reuse import loaded_files
-from losh.core.reuse.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key
+from losh.core.reuse.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key, changed_files
 from losh.core.reuse.cache_users import note_experiment
 from losh.core.reuse.code import HARMLESS
 from losh.core.reuse.dvc_files import (
@@ -25,7 +25,8 @@ from losh.core.reuse.dvc_files import (
     write_to_cache,
     written_entry,
 )
-from losh.core.runtime.files import fingerprint, project_folder, read_json
+from losh.core.reuse.outdated import outdated_before, outdated_makers
+from losh.core.runtime.files import project_folder, read_json
 from losh.core.runtime.git import require_tracked
 from losh.core.runtime.layout import PARAMS, SCRATCH, SOURCE
 from losh.core.runtime.unrecorded import unrecorded
@@ -34,7 +35,7 @@ from losh.errors import UserError
 RESUME = "LOSH_RESUME"
 """Environment variable by which a user lets a training go on after an edit: `resume_value`."""
 NAMED_FILES = SCRATCH / "watched_by_check.json"
-"""The `files` and `datasets` that the stage check watches, because parameters name them."""
+"""The `datasets`, and each stage's files, that the stage check watches: parameters name them."""
 OUTPUTS = (
     "inputs",
     "code",
@@ -48,6 +49,11 @@ OUTPUTS = (
     "evaluate",
 )
 """Folders of data/ that our stages write."""
+_IN_TRAIN_DATA = (
+    *("data/frames/{}", "data/flow/{}", "data/features/{}", "data/candidates/{}"),
+    "data/short_text/{}.csv",
+)
+"""What data/train_data.json stands for, of each dataset in `train.datasets`."""
 _TOOLS_FOLDERS = re.compile(r"LOSH_\w+|(HF|TORCH|TRITON|CUDA|XDG)\w*_(HOME|CACHE|DIR)|MPLCONFIGDIR")
 """Variables that may put a dataset or a library's cache into the project."""
 
@@ -67,6 +73,9 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
         yield
         return
     note_experiment()
+    is_main = os.environ.get("RANK", "0") == "0"
+    if is_main and "DVC_STAGE" not in os.environ:
+        _note_outdated(f"{stage}@{dataset}" if dataset else stage)
     code, environment = StageCode.as_checked(stage, values), dict(os.environ)
     before, reporting = _inputs_of(code, dataset, values), code.reporting()
     with unrecorded():
@@ -74,12 +83,13 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
     projects = [Path.cwd(), project_folder()] if stage in STAGES and stage != "report" else []
     known = [name for name in code.for_dvc() if not name.endswith("/")]
     known += [*code.imports.found, *filter(code.counts_whole, entry.deps), *entry.others]
-    with loaded_files.recording(code.record, projects, [*known, *entry.outs, *_no_inputs(stage)]):
+    known += [*entry.outs, *_no_inputs(stage, values)]
+    with loaded_files.recording(code.record, projects, known):
         yield
     _require_unedited(stage, before, _inputs_of(code, dataset, read_yaml(PARAMS)))
     if code.reporting() != reporting:
         _draw_again(stage, environment)
-    if os.environ.get("RANK", "0") != "0":
+    if not is_main:
         return
     if unlisted := code.unlisted(entry.deps):
         folders = {Path(name) for name in unlisted if name.endswith("/")}
@@ -89,9 +99,24 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
             "clones. Add to its deps in dvc.yaml: "
             + ", ".join(f"`- {name.rstrip('/')}`" for name in outer[:10])
         )
+        if late := outdated_makers(unlisted):
+            print(
+                f"warning: {stage} read old data, since DVC does not know to run {', '.join(late)} "
+                "before it. Add those deps, and run `dvc repro` again"
+            )
         require_tracked(unlisted)
     if (digest := f"{CODE_DIGESTS}/{stage}.json") in entry.deps:
         _update_digest(code, Path(digest))
+
+
+def _note_outdated(stage: str) -> None:
+    """Tell a user who runs a stage's script without DVC that its data may be old."""
+    if earlier := outdated_before(stage):
+        print(
+            f"warning: {stage} may read old data, since earlier stages are out of date: "
+            f"{', '.join(earlier)}. `dvc repro {stage}` runs them first",
+            flush=True,
+        )
 
 
 def _update_digest(code: StageCode, path: Path) -> None:
@@ -103,16 +128,18 @@ def _update_digest(code: StageCode, path: Path) -> None:
             write_to_cache(cached_file(hashlib.md5(content).hexdigest()), content)
 
 
-def _no_inputs(stage: str) -> list[str]:
+def _no_inputs(stage: str, values: dict[str, Any]) -> list[str]:
     """Return the files and folders that are watched in another way, or decide no result."""
     named = read_json(NAMED_FILES, "dvc repro check") if NAMED_FILES.is_file() else {}
-    sources = ["data/sources", *named.get("datasets", [])]
+    sources = ["data/sources", "data/sources-unpacked", *named.get("datasets", [])]
+    trained_on = values["train"]["datasets"] if stage == "train" else []
     return [
-        *named.get("files", []),
+        *named.get(stage, []),
         *(sources if stage in ("download", "extract_frames") else []),
-        *(f"data/{name}" for name in (*OUTPUTS, "train_data.json", "sources-unpacked")),
+        *(path.format(name) for name in trained_on for path in _IN_TRAIN_DATA),
+        *(CODE_DIGESTS, "metrics/live"),
         *(f"{SOURCE}/{name}" for name in HARMLESS),
-        *(str(SCRATCH), str(PARAMS), "dvc.yaml", "dvc.lock", ".dvcignore", ".gitignore", "metrics"),
+        *(str(SCRATCH), str(PARAMS), "dvc.yaml", "dvc.lock", ".dvcignore", ".gitignore"),
         *(sys.prefix, tempfile.gettempdir()),
         *(value for name, value in os.environ.items() if _TOOLS_FOLDERS.fullmatch(name)),
     ]
@@ -133,11 +160,7 @@ def _require_unedited(stage: str, before: CacheKey, now: CacheKey) -> None:
     )
     if files := changed_files(before.files, now.files):
         if stage == "train" and not edited:
-            value = resume_value(fingerprint(before.files), fingerprint(now.files))
-            advice = (
-                f"`{RESUME}={value} dvc repro` keeps the finished training and records the edit; "
-                "`dvc repro` trains again"
-            )
+            advice += ". If no code reads what changed: `dvc repro check && dvc commit -f train`"
         edited.append(f"{', '.join(files)} of the code")
     if edited:
         raise UserError(
@@ -154,11 +177,6 @@ def _draw_again(stage: str, environment: dict[str, str]) -> None:
         os.execve(sys.executable, [sys.executable, *sys.argv], environment | {"LOSH_REUSE": "1"})
     elif environment["RANK"] == "0":  # torchrun's processes cannot meet a second time
         print(f"{what}. `dvc repro -f -s {stage}` draws its curves again, without training")
-
-
-def changed_files(before: dict[str, str], now: dict[str, str]) -> list[str]:
-    """Return the names in which two `CacheKey.files` differ."""
-    return sorted({name for name, _ in before.items() ^ now.items()})
 
 
 def resume_value(before: str, now: str) -> str:

@@ -1,0 +1,66 @@
+"""Ask DVC which stages have yet to run, before a stage that it cannot put after them."""
+
+import os
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, held
+from losh.core.reuse.dvc_files import STAGES, locked_stages, project_params
+from losh.core.reuse.loaded_files import forgetting
+from losh.core.runtime.files import fingerprint, read_json
+from losh.core.runtime.git import text_at
+from losh.core.runtime.way_back import PERSISTENT
+
+
+def outdated_makers(files: Collection[str]) -> list[str]:
+    """Return the stages that are out of date, of those that make these files or come before."""
+    runs = locked_stages(text_at(None, "dvc.lock")).items() if files else ()
+    outs = ((name, out["path"]) for name, run in runs for out in run.get("outs", ()))
+    makers = {name for name, out in outs if held(out, files) or any(held(f, [out]) for f in files)}
+    return _outdated(makers) if makers else []
+
+
+def outdated_before(stage: str) -> list[str]:
+    """Return the stages before this one that are out of date; `stage` is its name in DVC."""
+    return _outdated([stage], but=stage) if Path("dvc.lock").is_file() else []
+
+
+@forgetting()  # DVC hashes files in threads
+def _outdated(names: Collection[str], but: str = "") -> list[str]:
+    from dvc.exceptions import DvcException
+    from dvc.repo import Repo
+    from networkx import dfs_postorder_nodes
+
+    with suppress(DvcException, OSError), Repo() as repo:  # `dvc repro` says what is wrong
+        graph = repo.index.graph  # its edges lead to the earlier stages
+        last = (stage for stage in graph if stage.addressing in names)
+        stages = {
+            one.addressing: one for stage in last for one in dfs_postorder_nodes(graph, stage)
+        }
+        return [
+            name
+            for name, one in stages.items()
+            if name not in (but, *PERSISTENT) and _has_changed(one)
+        ]
+    return []
+
+
+def _has_changed(stage: Any) -> bool:
+    """As `dvc status` after the stage check, so that a comment is no change and a helper is."""
+    if stage.frozen:
+        return False
+    watched, name = [*stage.deps, *stage.outs], stage.addressing.partition("@")[0]
+    if name in STAGES and (digest := Path(CODE_DIGESTS, f"{name}.json")).is_file():
+        code = StageCode.as_checked(name, project_params())
+        if read_json(digest, "dvc repro check").get("code") != fingerprint(code.for_dvc()):
+            return True
+        watched = [one for one in watched if str(one) not in code.code_deps()]
+    if "SLURM_JOB_ID" in os.environ:  # DVC would hash all frames again on each node
+        watched = [
+            one
+            for one in watched
+            if not str(one).startswith("data/") or held(str(one), [CODE_DIGESTS])
+        ]
+    return stage.always_changed or stage.changed_stage() or any(one.status() for one in watched)
