@@ -97,7 +97,7 @@ def test_old_work_is_removed_unless_another_process_holds_it(
 
 
 def test_an_edit_makes_frames_and_flow_again_and_nothing_else_does(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys
 ):
     source = make_a2d(tmp_path / "source", train=2, test=1, num_frames=8)
     monkeypatch.setenv("LOSH_TINY", str(source))
@@ -107,17 +107,24 @@ def test_an_edit_makes_frames_and_flow_again_and_nothing_else_does(
     monkeypatch.setattr(compute, "_new_estimator", lambda *_: estimator)
     frames, scratch = tmp_path / "frames" / "tiny", tmp_path / "scratch"
 
-    def both() -> tuple[set[tuple[str, int]], int]:
+    def both(flow=TINY_FLOW) -> tuple[set[tuple[str, int]], int]:
         """Names and times of the items of the frames, and how often flow was computed so far."""
         extract_frames(tmp_path / "raw" / "tiny", frames, TINY_FRAMES, scratch)
-        compute.compute_flow(frames, tmp_path / "flow" / "tiny", TINY_FLOW, scratch)
+        compute.compute_flow(frames, tmp_path / "flow" / "tiny", flow, scratch)
         items = (scratch / "extract_frames" / "tiny").glob("*.zip")
         return {(path.name, path.stat().st_mtime_ns) for path in items}, estimator.calls
 
     items, calls = both()
     assert calls > 0
     assert both() == (items, calls)
-    digest = cache_key.code_digest
-    monkeypatch.setattr(cache_key, "code_digest", lambda path: digest(path) + "edited")
+    assert "starts over" not in capsys.readouterr().out
+    digest, shared = cache_key.code_digest, "core/media/masks.py"
+    monkeypatch.setattr(cache_key, "code_digest", lambda p: digest(p) + "edited" * p.match(shared))
     again, more = both()
     assert len(again) == len(items) and not again & items and more == 2 * calls
+    said = capsys.readouterr().out
+    for stage in ("extract_frames", "compute_flow"):
+        assert f"{stage}@tiny: starts over, because src/losh/{shared} changed" in said
+    both(TINY_FLOW.model_copy(update={"iterations": 3, "batch_size": 1}))
+    (line,) = (line for line in capsys.readouterr().out.splitlines() if "starts over" in line)
+    assert "compute_flow@tiny: starts over, because flow.iterations (was 2) changed" in line

@@ -12,7 +12,7 @@ import numpy as np
 from losh.core.media.stores import UNREADABLE, FrameStore
 from losh.core.params import FlowParams
 from losh.core.reuse.cache_key import say_reused
-from losh.core.reuse.items import link_item, prune_items, settings_mark
+from losh.core.reuse.items import link_item, note_settings, prune_items, settings_mark
 from losh.core.runtime.files import fingerprint, quoted, read_json, sha256_of
 from losh.errors import UserError
 
@@ -84,6 +84,8 @@ class FlowCache:
         total = sum(len(task.pairs) for task in self.tasks)
         if reused := total - sum(len(task.lacking) for task in self.missing):
             say_reused(f"compute_flow@{name}", f"{reused} of {total} frame pairs")
+        if total:
+            note_settings(folder, params, bool(reused), recipe)
 
     def link_into(self, out: Path) -> None:
         """Make the videos' files the stage's output, and remove outdated flow from scratch."""
