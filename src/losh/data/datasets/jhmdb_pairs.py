@@ -4,21 +4,25 @@ A pair is an ordinary video with two instances; no later stage learns where the 
 docs/reference/datasets.md.
 """
 
+from __future__ import annotations
+
 import hashlib
 import random
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from losh.core.params import PairsParams
 from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs
 from losh.data.datasets.published import jhmdb_sentences as jhmdb
 from losh.data.datasets.reader import DatasetReader, Expression, Video
 from losh.errors import UserError
+
+if TYPE_CHECKING:  # else a new key of a dataset would discard all frames
+    from losh.core.params import PairsParams
 
 
 class Reader(DatasetReader):

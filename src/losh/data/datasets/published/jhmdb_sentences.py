@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property, lru_cache
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import scipy.io
@@ -24,12 +24,14 @@ from losh.core.media.decoding import (
     video_size,
 )
 from losh.core.media.pictures import read_image
-from losh.core.params import PublishedParams
 from losh.data.clips.pairing import source_of as source_of
 from losh.data.datasets.formats import complete_names, names_in, read_csv, read_text
 from losh.data.datasets.published.a2d_sentences import SENTENCES, SENTENCES_PAGE
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
 from losh.errors import UserError, reason
+
+if TYPE_CHECKING:  # else a new key of a dataset would discard all frames
+    from losh.core.params import PublishedParams
 
 SPLIT = "test"
 PERSON = "1"
@@ -156,7 +158,7 @@ class Reader(DatasetReader):
         )
         return {PERSON: as_rows_first(parts[:, :, frame] != 0, height, width, path)}
 
-    def choose(self, params: PublishedParams) -> dict[str, Any]:
+    def choose(self, params: "PublishedParams") -> dict[str, Any]:
         """Return the record: the scored frames, and for a training the split and its frames."""
         record = super().choose(params)
         if params.split == "published":
