@@ -201,15 +201,16 @@ def test_changed_source_files_are_named(params, compared):
 def test_parameters_and_edits_during_a_training_are_shown(params, compared, capsys):
     training = {
         "parameters": {"all": 2_500_000, "trained": 1_000},
-        "code_changes": [{"step": 7, "files": ["train/monitor.py"]}],
+        "code_changes": [{"step": 7, "files": ["train/monitor.py"], "keys": {"train.a": 3}}],
     }
     params = run(0.6, "b", training)
     row, notes = compared()
-    assert "2.500 M" in row and "train/monitor.py at step 7" in notes
+    assert "2.500 M" in row and "(resumed across an edit)" in row
+    assert "train/monitor.py, the new train.a at step 7" in notes
     print_summary()
     for said in (capsys.readouterr().out, page_of(Path(), params)):
         assert "2,500,000 parameters, 1,000 of them trained" in said
-        assert "train/monitor.py at step 7" in said
+        assert "train/monitor.py, the new train.a at step 7" in said
 
 
 def test_given_masks_are_never_shown_as_our_model(params, capsys):

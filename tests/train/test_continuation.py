@@ -2,6 +2,7 @@
 
 import re
 import shutil
+from contextlib import nullcontext
 from functools import partial
 
 import pytest
@@ -15,6 +16,7 @@ from losh.core.reuse.program import code_digest
 from losh.errors import UserError
 from losh.train import clip_training, optimizers, trainer, training
 from losh.train.clip_training import ClipTraining
+from losh.train.stopped import Run
 from losh.train.trainer import Trainer
 
 pytestmark = pytest.mark.integration
@@ -133,16 +135,38 @@ def test_an_edited_loss_starts_over_unless_the_user_goes_on(
     assert steps == [1, 2, 3] and "code_changes" not in summary
 
 
-def test_a_finished_training_can_be_kept_too(stopped, tiny_data, edit, monkeypatch, capsys):
-    run(stopped, tiny_data)
-    model = code_digest(stopped / "model")
+@pytest.mark.parametrize("ending", [nullcontext, partial(stopped_at, 3)])
+def test_a_training_with_all_its_steps_is_never_kept_across_an_edit(
+    ending, stopped, tiny_data, edit, monkeypatch, capsys
+):
+    with ending():
+        run(stopped, tiny_data)
     edit(LOSS)
     with stopped_at(1):
         run(stopped, tiny_data)
-    accept(capsys.readouterr().out, monkeypatch)
+    said = capsys.readouterr().out
+    assert f"{LOSS} changed" in said and "LOSH_RESUME" not in said
+    before, now = sorted(map(Run.read, stopped.glob("scratch/train/[!.]*")), key=lambda r: r.saved)
+    accept(now.resume_setting(before), monkeypatch)  # as an earlier release printed it
     summary, steps = run(stopped, tiny_data)
-    assert not steps and summary["code_changes"] == [{"step": 3, "files": [LOSS]}]
-    assert code_digest(stopped / "model") == model
+    assert steps == [2, 3] and "code_changes" not in summary
+
+
+def test_a_key_that_is_new_since_the_stop_is_recorded(
+    stopped, tiny_data, edit, monkeypatch, capsys
+):
+    (before,) = map(Run.read, stopped.glob("scratch/train/[!.]*"))
+    key = {
+        "train.losses.auxiliary": before.inputs["parameters"]["train"]["losses"].pop("auxiliary")
+    }
+    before.write()
+    edit(LOSS)
+    with stopped_at(1):
+        run(stopped, tiny_data)
+    accept(said := capsys.readouterr().out, monkeypatch)
+    summary, steps = run(stopped, tiny_data)
+    assert "(new: train.losses.auxiliary)" in said and steps == [3]
+    assert summary["code_changes"] == [{"step": 2, "files": [LOSS], "keys": key}]
 
 
 def test_a_job_never_starts_over_unattended(stopped, tiny_data, edit, monkeypatch):

@@ -98,6 +98,8 @@ class Experiment:
     """Whether given masks were scored, and no model."""
     remarks: list[str] = field(default_factory=list)
     """What else its metrics say that a reader of its scores must know."""
+    is_resumed: bool = False
+    """Whether the first steps of its training ran before an edit."""
 
 
 def compare(everything: bool = False) -> None:
@@ -265,6 +267,8 @@ def _changes(entry: Experiment, start: Experiment | None) -> str:
     ]
     if entry.code:
         words.append(some_of(entry.code))
+    if entry.is_resumed:
+        words.append("(resumed across an edit)")
     if entry.is_given:
         words.append("(given masks)")
     return " ".join([*words, *(["(no embedded start)"] if entry.dropped_start else [])])
@@ -397,6 +401,7 @@ def _experiment(
         parameters=(training.get("parameters") or {}).get("all"),
         is_given=any(GIVEN in metrics[f"{EVAL}{dataset}.json"] for dataset in of_runs),
         remarks=[*remarks, *filter(None, [partial_start(training), code_changes(training)])],
+        is_resumed=bool(code_changes(training)),
     )
 
 

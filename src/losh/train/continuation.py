@@ -1,4 +1,4 @@
-"""Go on from the state of another training: a shorter one, or one from before an edit.
+"""Go on from the state of another training: a shorter one, or one stopped before an edit.
 
 The new training links the files of the other, which stays as it is: each file is replaced whole.
 """
@@ -37,12 +37,10 @@ def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
     if other := next(filter(run.may_follow, usable), None):
         _take_state(run, other, done[other.folder])
         return
-    # A finished baseline has more steps than the stopped experiment that the user means.
-    recent = recently_stopped(similar) or [one for one in similar[:1] if not own]
+    recent = recently_stopped(similar)
     if other := next((one for one in usable if one in recent), None):
         what = (
-            f"{', '.join(run.edited_since(other))} changed since step {done[other.folder]} of the "
-            f"training in {other.folder}"
+            f"{_edit(run, other)} since step {done[other.folder]} of the training in {other.folder}"
         )
         way = f"To go on from that state, run `{run.resume_setting(other)} dvc repro`"
         if os.environ.get(RESUME) and not own:
@@ -58,10 +56,18 @@ def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
             f"because {why_not[other.folder]}",
             flush=True,
         )
+    elif not (own or recently_stopped(run.others())) and similar and run.edited_since(similar[0]):
+        what = f"{_edit(run, similar[0])} since the training in {similar[0].folder}"
+        print(f"train: starts over, because {what}", flush=True)
     else:
         note_start(run.folder, run.inputs)
         if not own:
             _note_missing_checkpoint(run)
+
+
+def _edit(run: Run, other: Run) -> str:
+    keys = ", ".join(run.new_keys(other))
+    return f"{', '.join(run.edited_since(other))} changed{f' (new: {keys})' if keys else ''}"
 
 
 def _note_missing_checkpoint(run: Run) -> None:
@@ -86,6 +92,9 @@ def _steps_done(run: Run, steps: int) -> int:
 
 def _obstacle(run: Run, other: Run, done: int, new: TrainParams, steps: int) -> str:
     """Say why a similar training's `done` steps are not the first of `new`; "" if they are."""
+    is_at_end = done >= new.epochs * steps
+    if run.edited_since(other) and (other.is_finished or is_at_end):
+        return "all its steps ran before the edit"
     for key in run.changed_schedule(other):
         if files := run.readers.get(key.rpartition(".")[2]):
             return f"new code in {', '.join(files)} may read {key}"
@@ -94,7 +103,7 @@ def _obstacle(run: Run, other: Run, done: int, new: TrainParams, steps: int) -> 
         update={k: v for k, v in values.items() if SCHEDULE.fullmatch(f"train.{k}")}
     )
     if old.epochs != new.epochs:
-        if done >= new.epochs * steps:
+        if is_at_end:
             return f"that training has already reached the end of epoch {new.epochs}"
         if new.schedule != "milestones":
             return f"under train.schedule {new.schedule} every rate depends on train.epochs"
@@ -122,7 +131,8 @@ def _take_state(run: Run, other: Run, done: int) -> None:
             link(file, run.folder / file.name)
     run.code_changes = list(other.code_changes)
     if edited := run.edited_since(other):
-        run.code_changes.append({"step": done, "files": edited})
+        keys = {"keys": new} if (new := run.new_keys(other)) else {}
+        run.code_changes.append({"step": done, "files": edited} | keys)
     run.write()
     link(other.folder / STATE, run.folder / STATE)
     print(f"train: continues the training in {other.folder}, which has done {done} step(s)")

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.dotted import ABSENT, edits
-from losh.core.reuse.cache_key import may_reuse
-from losh.core.reuse.watching import RESUME, changed_files, resume_value
+from losh.core.reuse.cache_key import changed_files, may_reuse
+from losh.core.reuse.watching import RESUME, resume_value
 from losh.core.runtime.files import write_json
 from losh.core.runtime.locks import locked
 from losh.core.runtime.machine import is_restarted
@@ -42,7 +42,7 @@ class Run:
     job: str | None = None
     """The Slurm job that ran it last."""
     code_changes: list[dict[str, Any]] = field(default_factory=list)
-    """Each `step` after which the user went on with other `files`."""
+    """Each `step` after which the user went on with other `files`, and new `keys` if any."""
     readers: dict[str, list[str]] = field(default_factory=dict)
     """Its `CacheKey.readers`; not stored."""
 
@@ -105,6 +105,11 @@ class Run:
         files = changed_files(other.files, self.files) if other.files and self.files else []
         return [*(files or ["the code"]), *names]
 
+    def new_keys(self, other: "Run") -> dict[str, Any]:
+        """Return the parameters that another training did not have, with their values."""
+        changes = self._changed_values(other, "parameters")
+        return {key: new for key, old, new in changes if old is ABSENT}
+
     def differences(self, other: "Run") -> list[str]:
         """Describe what differs. A key that one side lacks follows from another change."""
         if not other.inputs:
@@ -131,9 +136,9 @@ class Run:
         return f"{RESUME}={resume_value(other.inputs['code'], self.inputs['code'])}"
 
     def may_follow(self, other: "Run") -> bool:
-        """Whether a similar training has this code, or the user has accepted the edits."""
+        """Whether a similar training has this code, or is stopped and its edits are accepted."""
         is_accepted = f"{RESUME}={os.environ.get(RESUME, '').strip()}" == self.resume_setting(other)
-        return is_accepted or not self.edited_since(other)
+        return (is_accepted and not other.is_finished) or not self.edited_since(other)
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -175,7 +180,7 @@ def refuse_unattended_start(run: Run) -> None:
         return
     other = left[0]
     ways = "Undo that to resume it, or start the job again to train with the change"
-    if other in similar and run.edited_since(other):
+    if other in similar and run.edited_since(other) and not other.is_finished:
         ways = (
             f"Start the job again with {run.resume_setting(other)} to go on from the saved state, "
             "or with LOSH_REUSE=0 to start over"

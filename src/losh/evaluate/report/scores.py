@@ -240,7 +240,10 @@ def partial_start(training: dict[str, Any]) -> str:
 def code_changes(training: dict[str, Any]) -> str:
     """Say where a training went on with edited code, by its metrics/train.json; "" if nowhere."""
     changes = training.get("code_changes") or ()
-    listed = "; ".join(f"{', '.join(one['files'])} at step {one['step']}" for one in changes)
+    edits = ([*one["files"], *(f"the new {key}" for key in one.get("keys", ()))] for one in changes)
+    listed = "; ".join(
+        f"{', '.join(edit)} at step {one['step']}" for one, edit in zip(changes, edits, strict=True)
+    )
     return f"resumed with edited code ({listed})" if listed else ""
 
 
