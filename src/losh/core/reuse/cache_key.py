@@ -262,11 +262,9 @@ class StageCode:
 
     def _counts(self, name: str) -> bool:
         """Whether a file of a listed package is no module, or one whose import is not tracked."""
-        untracked = name.removeprefix(f"{SOURCE}/") in (
-            *HARMLESS,
-            *ONLY_REPORTING.get(self.stage, ()),
-        )
-        return not name.endswith(".py") or untracked or bool(NO_INPUT.search(name))
+        if not name.endswith(".py") or NO_INPUT.search(name):
+            return True
+        return name.removeprefix(f"{SOURCE}/") in (*HARMLESS, *ONLY_REPORTING.get(self.stage, ()))
 
     def _recorded(self) -> Iterator[tuple[str, str, str]]:
         """Yield each file and folder that the stage read, with its first and present digest."""
@@ -288,9 +286,7 @@ class StageCode:
 
     def digests(self, names: Iterable[str]) -> dict[str, str]:
         """Digest files and folders: each module by its `code_digest`, the rest by its bytes."""
-        return self._digests(
-            {name: dict(watched_files(name, self.path_of(name))) for name in names}
-        )
+        return self._digests({n: dict(watched_files(n, self.path_of(n))) for n in names})
 
     def _digests(self, groups: dict[str, dict[str, Path]]) -> dict[str, str]:
         found: dict[str, str] = {}

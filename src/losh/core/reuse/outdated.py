@@ -36,14 +36,9 @@ def _outdated(names: Collection[str], but: str = "") -> list[str]:
     with suppress(DvcException, OSError), Repo() as repo:  # `dvc repro` says what is wrong
         graph = repo.index.graph  # its edges lead to the earlier stages
         last = (stage for stage in graph if stage.addressing in names)
-        stages = {
-            one.addressing: one for stage in last for one in dfs_postorder_nodes(graph, stage)
-        }
-        return [
-            name
-            for name, one in stages.items()
-            if name not in (but, *PERSISTENT) and _has_changed(one)
-        ]
+        stages = dict.fromkeys(one for stage in last for one in dfs_postorder_nodes(graph, stage))
+        asked = (one for one in stages if one.addressing not in (but, *PERSISTENT))
+        return [one.addressing for one in asked if _has_changed(one)]
     return []
 
 
@@ -52,15 +47,12 @@ def _has_changed(stage: Any) -> bool:
     if stage.frozen:
         return False
     watched, name = [*stage.deps, *stage.outs], stage.addressing.partition("@")[0]
-    if name in STAGES and (digest := Path(CODE_DIGESTS, f"{name}.json")).is_file():
+    digest = f"{CODE_DIGESTS}/{name}.json"
+    if name in STAGES and Path(digest).is_file():
         code = StageCode.as_checked(name, project_params())
-        if read_json(digest, "dvc repro check").get("code") != fingerprint(code.for_dvc()):
+        if read_json(Path(digest), "dvc repro check").get("code") != fingerprint(code.for_dvc()):
             return True
         watched = [one for one in watched if str(one) not in code.code_deps()]
     if "SLURM_JOB_ID" in os.environ:  # DVC would hash all frames again on each node
-        watched = [
-            one
-            for one in watched
-            if not str(one).startswith("data/") or held(str(one), [CODE_DIGESTS])
-        ]
+        watched = [one for one in watched if str(one) == digest or not held(str(one), ["data"])]
     return stage.always_changed or stage.changed_stage() or any(one.status() for one in watched)
