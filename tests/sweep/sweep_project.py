@@ -87,6 +87,7 @@ STAND_INS = {
     "losh.core.runtime.stage.watched": nullcontext,
     "losh.core.reuse.code.Imports.follow": lambda self, *_: self,
     "losh.core.reuse.cache_key.StageCode.digests": lambda *_: {},
+    "losh.core.reuse.cache_key.StageCode.files_of": lambda *_: {},
     **{
         f"losh.evaluate.report.{name}_chart": lambda *_, **__: ""
         for name in ("page.line", "dataset.line", "dataset.bar", "dataset.interval")
