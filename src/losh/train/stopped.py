@@ -108,7 +108,8 @@ class Run:
     def new_keys(self, other: "Run") -> dict[str, Any]:
         """Return the parameters that another training did not have, with their values."""
         changes = self._changed_values(other, "parameters")
-        return {key: new for key, old, new in changes if old is ABSENT}
+        exempt = {f"train.{key}" for key in self.readers}  # left out while no new code reads them
+        return {key: new for key, old, new in changes if old is ABSENT and key not in exempt}
 
     def differences(self, other: "Run") -> list[str]:
         """Describe what differs. A key that one side lacks follows from another change."""

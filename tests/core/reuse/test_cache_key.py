@@ -19,7 +19,8 @@ from losh.commands.project import project_graph
 from losh.core.configuration import base_names
 from losh.core.reuse import code, loaded_files
 from losh.core.reuse.cache_key import StageCode, cache_key
-from losh.core.runtime.files import content_digest
+from losh.core.reuse.watching import NAMED_FILES
+from losh.core.runtime.files import content_digest, write_json
 from losh.core.runtime.stage import running_stage
 
 KEEPING = [
@@ -177,9 +178,12 @@ def test_what_the_shipped_deps_leave_out_counts_once_it_is_listed(
         ("train", "metrics/eval/other.json", True),
         ("evaluate", "data/short_text/moving_shapes.csv", False),
         ("evaluate", "data/flow/moving_shapes/index.json", True),
+        ("train", "configs/read_as_text.py", True),
+        ("parse_text", "configs/overrides.csv", False),
+        ("train", "configs/overrides.csv", True),
     ],
 )
-def test_an_output_that_is_read_counts_unless_the_deps_cover_it(
+def test_a_file_that_is_read_counts_unless_the_deps_cover_it(
     stage, file, counts, tmp_path, monkeypatch
 ):
     monkeypatch.chdir(tmp_path)
@@ -187,6 +191,7 @@ def test_an_output_that_is_read_counts_unless_the_deps_cover_it(
     Path("params.yaml").write_text(WHOLE_PARAMS.read_text())
     Path(file).parent.mkdir(parents=True)
     Path(file).touch()
+    write_json(NAMED_FILES, {"parse_text": ["configs/overrides.csv"]})
     loaded_files.listen()
     with running_stage():
         Path(file).read_text()
