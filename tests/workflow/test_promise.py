@@ -57,6 +57,7 @@ def test_a_run_after_each_edit_gives_the_bytes_of_a_clean_run(seed, tmp_path):
         results = project.results()
         assert results == project.clean_results(state), so_far
         assert project.kept_items() == kept, so_far
+        assert "`- metrics" not in said and "old data" not in said, so_far
         assert ("LOSH_RESUME" in said) == (edit == LEFT), so_far
         assert edit != STOP or "resuming at step 1 of 2" in said, so_far
         assert edit not in IDLE or "\nepoch " not in said, so_far

@@ -73,9 +73,9 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
         yield
         return
     note_experiment()
-    is_main = os.environ.get("RANK", "0") == "0"
+    is_main, own = os.environ.get("RANK", "0") == "0", f"{stage}@{dataset}" if dataset else stage
     if is_main and "DVC_STAGE" not in os.environ:
-        _note_outdated(f"{stage}@{dataset}" if dataset else stage)
+        _note_outdated(own)
     code, environment = StageCode.as_checked(stage, values), dict(os.environ)
     before, reporting = _inputs_of(code, dataset, values), code.reporting()
     with unrecorded():
@@ -99,7 +99,7 @@ def watched(values: dict[str, Any]) -> Iterator[None]:
             "clones. Add to its deps in dvc.yaml: "
             + ", ".join(f"`- {name.rstrip('/')}`" for name in outer[:10])
         )
-        if late := outdated_makers(unlisted):
+        if late := [name for name in outdated_makers(unlisted) if name != own]:
             print(
                 f"warning: {stage} read old data, since DVC does not know to run {', '.join(late)} "
                 "before it. Add those deps, and run `dvc repro` again"
@@ -137,7 +137,8 @@ def _no_inputs(stage: str, values: dict[str, Any]) -> list[str]:
         *named.get(stage, []),
         *(sources if stage in ("download", "extract_frames") else []),
         *(path.format(name) for name in trained_on for path in _IN_TRAIN_DATA),
-        *(CODE_DIGESTS, "metrics/live"),
+        *(["metrics/live", "metrics/train"] if stage == "train" else []),  # DVCLive lists its own
+        CODE_DIGESTS,
         *(f"{SOURCE}/{name}" for name in HARMLESS),
         *(str(SCRATCH), str(PARAMS), "dvc.yaml", "dvc.lock", ".dvcignore", ".gitignore"),
         *(sys.prefix, tempfile.gettempdir()),
