@@ -1,6 +1,6 @@
-"""Run the stages up to train in the working folder: all of them, without DVC or watching.
+"""Run the stages up to train in the working folder, or one, without DVC or watching.
 
-Usage: python clean_run.py, in a copy of a project that has no outputs and no scratch/.
+Usage: python clean_run.py [STAGE], in a copy of a project that has no scratch/.
 """
 
 import os
@@ -17,6 +17,7 @@ if __name__ == "__main__":
 
     stage.watched = nullcontext
     commands = [[name, dataset] for name in PER_DATASET for dataset in load_params().datasets]
-    for name, *arguments in [*commands, ["train_data"], ["train"]]:
+    commands = [sys.argv[1:]] if sys.argv[1:] else [*commands, ["train_data"], ["train"]]
+    for name, *arguments in commands:
         sys.argv = [f"stages/{name}.py", *arguments]
         runpy.run_path(sys.argv[0], run_name="__main__")

@@ -14,6 +14,7 @@ from safetensors.numpy import save
 
 from losh.core.runtime.files import folder_files, sha256_of
 
+CLEAN_RUN = Path(__file__).with_name("clean_run.py")
 LISTED = "src/losh/networks/losh"
 """A package that dvc.yaml lists for train."""
 TERMS = {
@@ -75,6 +76,13 @@ KEYS = {
     "new key": ("src/losh/core/params/training.py", "    auxiliary: bool\n"),
     "short text key": ("src/losh/core/params/short_text.py", "    prefer_published: bool\n"),
 }
+FASTER = {
+    "src/losh/train/curves.py": "\ndef draw_curves(history, out, by_step):\n    out.touch()\n",
+    "src/losh/checks/building.py": "\ndef build_networks(*_):\n    return []\n",
+    "src/losh/checks/check.py": "\ndef opencv_problem():\n    return ''\n",
+}
+"""These decide no result, and would take a third of the time. So would the stages left out."""
+OF_THE_DATA = ("texts of another dataset", "file of another stage's parameter", "short text key")
 RESULTS = (
     *("data/frames/first", "data/flow/first", "data/short_text", "data/model"),
     "metrics/train/plots",
@@ -87,6 +95,14 @@ class EditedProject:
     def __init__(self, folder):
         self.root, self.clean_runs = clone(folder / "clone"), {}
         (self.root / "dvc.lock").unlink()
+        graph = yaml.safe_load((self.root / "dvc.yaml").read_text())
+        for name in ("compute_features", "find_candidates", "evaluate", "report"):
+            del graph["stages"][name]
+        for dep in ("data/features", "data/candidates"):
+            graph["stages"]["train_data"]["deps"].remove(dep)
+        (self.root / "dvc.yaml").write_text(yaml.safe_dump(graph, sort_keys=False))
+        for name, lines in FASTER.items():
+            (self.root / name).write_text((self.root / name).read_text() + lines)
         names = [CRITERION, *(name for name, _ in KEYS.values())]
         self.shipped = {name: (self.root / name).read_text() for name in names}
 
@@ -137,22 +153,23 @@ class EditedProject:
         return found | {"metrics/train.json": (root / "metrics/train.json").read_text()}
 
     def clean_results(self, state):
-        """Return the `results` of the present files in a copy that has never run."""
+        """Return the `results` of the present files in a copy that has never trained.
+
+        It has the data of the last clean run, unless the edits `OF_THE_DATA` differ.
+        """
         key = tuple(state[edit] for edit in EDITS if edit not in IDLE)
         if key not in self.clean_runs:
-            copy = self.root.with_name("clean")
-            left_out = shutil.ignore_patterns(".git", ".dvc", "scratch", "metrics", "dvc.lock")
-            shutil.copytree(
-                self.root,
-                copy,
-                copy_function=os.link,
-                ignore=lambda at, names: (
-                    left_out(at, names) | {"data"} if at == str(self.root) else ()
-                ),
-            )
-            self.run(fork_server.python(), str(Path(__file__).with_name("clean_run.py")), root=copy)
+            copy = self.root.with_name("_".join(["clean", *(str(state[e]) for e in OF_THE_DATA)]))
+            stages = ["train"] if copy.exists() else []
+            for name in ("src", "stages", "configs"):
+                if (self.root / name).exists():
+                    shutil.copytree(self.root / name, copy / name, copy_function=os.link)
+            for name in ("params.yaml", "dvc.yaml"):
+                shutil.copy(self.root / name, copy)
+            self.run(fork_server.python(), str(CLEAN_RUN), *stages, root=copy)
             self.clean_runs[key] = self.results(copy)
-            shutil.rmtree(copy)
+            for name in ("src", "stages", "configs", "scratch", "metrics", "data/model"):
+                shutil.rmtree(copy / name, ignore_errors=True)
         return self.clean_runs[key]
 
 

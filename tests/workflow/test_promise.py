@@ -67,15 +67,10 @@ def test_a_run_after_each_edit_gives_the_bytes_of_a_clean_run(seed, tmp_path):
     assert project.repro().count("Running stage") == 1
 
     # By hand: a comment outdates no stage, but a parameter and a helper do.
-    for name, line in {"frames.py": "# A remark.", "candidates.py": "EDITED = 1"}.items():
-        with (project.root / "src/losh/data" / name).open("a") as file:
+    for name, line in {"data/frames.py": "# A remark.", "short_text/parse.py": "X = 1"}.items():
+        with (project.root / "src/losh" / name).open("a") as file:
             print(line, file=file)
     project.write(after(state, "texts of another dataset"))
     said = project.run(fork_server.python(), "stages/train.py")
     named = set(re.search(r"out of date: (.*?)\. ", said)[1].split(", "))
-    assert named == {
-        "download@second",
-        "find_candidates@first",
-        "find_candidates@second",
-        "train_data",
-    }
+    assert named == {"download@second", "parse_text@first", "parse_text@second", "train_data"}
