@@ -58,6 +58,11 @@ def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
         )
     elif not (own or recently_stopped(run.others())) and similar and run.edited_since(similar[0]):
         what = f"{_edit(run, similar[0])} since the training in {similar[0].folder}"
+        if os.environ.get(RESUME):
+            raise UserError(
+                f"{RESUME} does not name this edit of a stopped training: {what}",
+                "A finished one cannot go on with an edit. To start over, unset it",
+            )
         print(f"train: starts over, because {what}", flush=True)
     else:
         note_start(run.folder, run.inputs)

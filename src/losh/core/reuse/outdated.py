@@ -31,13 +31,13 @@ def outdated_before(stage: str) -> list[str]:
 def _outdated(names: Collection[str], but: str = "") -> list[str]:
     from dvc.exceptions import DvcException
     from dvc.repo import Repo
-    from networkx import dfs_postorder_nodes
 
     with suppress(DvcException, OSError), Repo() as repo:  # `dvc repro` says what is wrong
         graph = repo.index.graph  # its edges lead to the earlier stages
-        last = (stage for stage in graph if stage.addressing in names)
-        stages = dict.fromkeys(one for stage in last for one in dfs_postorder_nodes(graph, stage))
-        asked = (one for one in stages if one.addressing not in (but, *PERSISTENT))
+        stages = [stage for stage in graph if stage.addressing in names]
+        for stage in stages:
+            stages += [one for one in graph[stage] if one not in stages]
+        asked = (one for one in reversed(stages) if one.addressing not in (but, *PERSISTENT))
         return [one.addressing for one in asked if _has_changed(one)]
     return []
 
