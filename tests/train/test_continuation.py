@@ -14,7 +14,7 @@ from fixtures.tiny_training import tiny_params
 from losh.core.reuse import cache_key
 from losh.core.reuse.program import code_digest
 from losh.errors import UserError
-from losh.train import clip_training, optimizers, trainer, training
+from losh.train import building, optimizers, trainer, training
 from losh.train.clip_training import ClipTraining
 from losh.train.stopped import Run
 from losh.train.trainer import Trainer
@@ -109,7 +109,7 @@ def test_an_edit_of_logging_or_of_the_tool_keeps_a_training(stopped, tiny_data, 
     edit("train/monitor.py", "train/curves.py", "media/containers.py", "media/tiles.py")
     summary, steps = run(stopped, tiny_data)
     assert steps == [3] and "code_changes" not in summary
-    model = clip_training.build_model(tiny_params().model, tiny_params().pipeline)
+    model = building.build_model(tiny_params().model, tiny_params().pipeline)
     every, text = (sum(x.numel() for x in m.parameters()) for m in (model, model.text_encoder))
     assert summary["parameters"] == {"all": every, "trained": every - text}
 
@@ -192,14 +192,14 @@ def test_a_job_never_starts_over_unattended(stopped, tiny_data, edit, monkeypatc
 
 
 def test_a_state_of_another_network_is_refused(stopped, tiny_data, monkeypatch):
-    build = clip_training.build_model
+    build = building.build_model
 
     def with_gate(*params):
         model = build(*params)
         model.base.gate = torch.nn.Linear(2, 2)
         return model
 
-    monkeypatch.setattr(clip_training, "build_model", with_gate)
+    monkeypatch.setattr(building, "build_model", with_gate)
     with one_line_error("does not fit", "base.gate"):
         run(stopped, tiny_data)
 
