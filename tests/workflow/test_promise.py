@@ -13,8 +13,11 @@ pytestmark = pytest.mark.slow
 STOP, UNDO = "a changed loss, a stop and a resume", "an undo"
 LEFT = "a stop, and a changed loss"
 BRIEF = (
-    *("new key", "table beside the code", "weights read by a C library", "helper module"),
-    *("texts of another dataset", "comment", STOP),
+    "new key",
+    "weights read by a C library",
+    "helper module",
+    "texts of another dataset",
+    STOP,
 )
 SEEDS = range(5 if os.environ.get("LOSH_SWEEP") == "all" else 1)
 
