@@ -10,6 +10,7 @@ from fixtures.scored_datasets import score
 from fixtures.tiny_training import store_dataset
 
 from losh.core.params import PublishedParams
+from losh.data.identity import record_left_out
 
 
 def store(monkeypatch, name, *gone):
@@ -22,13 +23,14 @@ def store(monkeypatch, name, *gone):
 
 
 @pytest.mark.integration
-def test_missing_videos_count_where_they_are_scored_or_trained_on(untrained, monkeypatch):
+def test_missing_videos_count_where_they_are_scored_or_trained_on(untrained, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
     lost = "train/JPEGImages/train000001"
     store(monkeypatch, "d", lost, "valid/JPEGImages/valid000000", "valid/Annotations/valid000001")
     store(monkeypatch, "other", lost, "valid/JPEGImages/valid000000")
     scored, trained = "2 of 3 valid videos missing", "1 of 2 training videos missing"
     assert score(untrained)["subset"] == scored
-    Path("metrics/train.json").write_text(json.dumps({"training_data": {"d": "", "other": ""}}))
+    record_left_out(["d", "other"], Path("data"), Path("data/model"))
     score(untrained)
     main = json.loads(Path("metrics/main/d.json").read_text())["main"]["d"]
     assert main["subset"] == f"{scored}, {trained}, in other, {trained}"

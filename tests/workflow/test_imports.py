@@ -154,8 +154,9 @@ ALLOWED = {
         *(f"bases/{name}/" for name in (*BASES, "deformable")),
         "bases/__init__.py",
         *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
+        "core/media/overlap.py",  # the validation's scores
         "data/sampling.py",  # chooses the held-out videos
-        *(f"inference/{n}.py" for n in ("cached", "overlap", "predictor", "text_cache")),
+        *(f"inference/{n}.py" for n in ("cached", "predictor", "text_cache")),
         *("networks/backbones/", "networks/losh/"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
         *(f"short_text/{name}.py" for name in ("colours", "sides", "words")),

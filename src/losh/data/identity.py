@@ -4,12 +4,16 @@ A name covers videos, sentences and true masks, and the footage of a user's fold
 change with the order of the rows, nor with the frames' stored size or the rule for short texts.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
+from typing import Any
 
 from losh.core.media.stores import FrameStore
-from losh.core.runtime.files import fingerprint
+from losh.core.runtime.files import fingerprint, write_json
 from losh.data.clips.samples import read_expressions
+
+LEFT_OUT = "left_out.json"
+"""In data/model: dataset -> what its training lacked, for the mark on the scores."""
 
 
 def name_samples(store: FrameStore, samples: Iterable[tuple[str, ...]], unit: str) -> str:
@@ -36,6 +40,28 @@ def name_training_data(name: str, root: Path, validation: Collection[str] = ()) 
     used = table[(table["split"] == "train") | table["video"].isin(validation)]
     rows = used[["video", "split", "instance", "text"]].itertuples(index=False, name=None)
     return name_samples(FrameStore(root / "frames" / name), rows, "expression")
+
+
+def left_out(root: Path, name: str, index: dict[str, Any], of_training: bool) -> Iterator[str]:
+    """Count the videos that a dataset lacks, in its split train or in the others."""
+    noun = "images" if index.get("protocol") == "refcoco" else "videos"
+    for split, count in index.get("missing_videos", {}).items():
+        if (split == "train") == of_training:
+            label = "training" if of_training else split
+            yield f"{count['missing']:,} of {count['listed']:,} {label} {noun} missing"
+    if skipped := {one["file"] for one in index.get("skipped", ())}:
+        table = read_expressions(root / "short_text" / f"{name}.csv")
+        if damaged := skipped & set(table.loc[(table["split"] == "train") == of_training, "video"]):
+            yield f"{len(damaged)} {'training ' if of_training else ''}video(s) not extracted whole"
+
+
+def record_left_out(datasets: Iterable[str], root: Path, out: Path) -> None:
+    """Write `LEFT_OUT` into a model's folder if the training's datasets lack videos."""
+    indices = {name: FrameStore(root / "frames" / name).index for name in datasets}
+    found = {name: [*left_out(root, name, one, of_training=True)] for name, one in indices.items()}
+    (out / LEFT_OUT).unlink(missing_ok=True)  # a Slurm job runs without DVC's removal
+    if any(found.values()):
+        write_json(out / LEFT_OUT, found)
 
 
 def _count(items: Collection[object], unit: str) -> str:

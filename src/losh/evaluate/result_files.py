@@ -34,7 +34,7 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
         print(f"skipped: {why}")
     overlaps = [row.overlap for row in result.rows if row.overlap is not None]
     scores = result.metrics | {"samples": len(overlaps), "skipped": len(result.skipped)}
-    scores |= _marks(setup, result.rows) | subset_mark(setup, result, name, metrics)
+    scores |= _marks(setup, result.rows) | subset_mark(setup, result, name)
     published, ours = (setup.params.published_map or {}).get(name), scores.get("map_all_queries")
     if published is not None and ours is not None:
         scores[PUBLISHED] = f"mAP {100 * ours:.1f} here, {100 * published:.1f} published"

@@ -1,40 +1,22 @@
 """Mark the scores of a trial or of an incomplete dataset, which are not the published set's."""
 
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import read_json, write_json
-from losh.data.clips.samples import read_expressions
+from losh.data.identity import LEFT_OUT, left_out
 from losh.evaluate.main_scores import SUBSET, main_scores
 from losh.evaluate.setup import DatasetSetup, Result
 
 
-def subset_mark(setup: DatasetSetup, result: Result, name: str, metrics: Path) -> dict[str, str]:
+def subset_mark(setup: DatasetSetup, result: Result, name: str) -> dict[str, str]:
     """Say what was not scored or trained on: missing videos, and what `on_error: skip` left out."""
     parts = [f"{len(result.skipped)} sample(s) skipped"] if result.skipped else []
-    parts += _left_out(setup.root, name, setup.store.index, of_training=False)
-    summary = metrics / "train.json"
-    training = read_json(summary, "dvc repro train") if summary.is_file() else {}
-    for dataset in training.get("training_data", ()):
-        if (frames := setup.root / "frames" / dataset).is_dir():
-            left_out = _left_out(setup.root, dataset, FrameStore(frames).index, of_training=True)
-            parts += [f"in {dataset}, {part}" if dataset != name else part for part in left_out]
+    parts += left_out(setup.root, name, setup.store.index, of_training=False)
+    if (record := setup.root / "model" / LEFT_OUT).is_file():
+        for dataset, lines in read_json(record, "dvc repro train").items():
+            parts += [line if dataset == name else f"in {dataset}, {line}" for line in lines]
     return {SUBSET: ", ".join(parts)} if parts else {}
-
-
-def _left_out(root: Path, name: str, index: dict[str, Any], of_training: bool) -> Iterator[str]:
-    """Count the videos that a dataset lacks, in its split train or in the others."""
-    noun = "images" if index.get("protocol") == "refcoco" else "videos"
-    for split, count in index.get("missing_videos", {}).items():
-        if (split == "train") == of_training:
-            label = "training" if of_training else split
-            yield f"{count['missing']:,} of {count['listed']:,} {label} {noun} missing"
-    if skipped := {one["file"] for one in index.get("skipped", ())}:
-        table = read_expressions(root / "short_text" / f"{name}.csv")
-        if damaged := skipped & set(table.loc[(table["split"] == "train") == of_training, "video"]):
-            yield f"{len(damaged)} {'training ' if of_training else ''}video(s) not extracted whole"
 
 
 def mark_trial(

@@ -20,7 +20,7 @@ from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import GlobalBatches
-from losh.data.identity import name_training_data
+from losh.data.identity import name_training_data, record_left_out
 from losh.data.validation import VALID
 from losh.errors import memory_advice
 from losh.train.clip_training import ClipTraining
@@ -57,6 +57,7 @@ def train(
     """
     if params.train.epochs == 0:
         is_main = os.environ.get("RANK", "0") == "0"
+        record_left_out([], root, out)
         return take_model(params, out, metrics) if is_main else {}
     folder, processes = RunFolder(params, root, scratch), start()
     try:
@@ -119,6 +120,7 @@ def _run_training(
 
     # Outputs: the model files, the curves and the summary.
     folder.export(state, out)
+    record_left_out(options.datasets, root, out)
     write_curves(state.history, metrics / "train")
     by_step = write_step_curves(state.curve, metrics / "train")
     draw_curves(state.history, metrics / "train" / "curves.png", by_step)
