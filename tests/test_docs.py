@@ -138,19 +138,26 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         assert f"{name} {row(part)} {part['map_all_queries']:.3f}" in text
     assert f"named colour {row(scores['trivial']['random_object_of_named_colour'])}" in text
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
-    losh, base = (column("ablation.csv", "mean_iou", row=r, changes="") for r in ("all", "base"))
-    figures = re.findall(r"\b0\.\d+", text)
-    assert all(f"{x:.2f}" in figures for x in (mean(losh), mean(base), mean(losh) - mean(base)))
     rates = {run["changes"] for run in runs if run["row"] == "base"}
-    best = max(mean(column("ablation.csv", "mean_iou", row="base", changes=r)) for r in rates)
-    assert f"{best:.2f}" in figures
+    tuned = max(mean(column("ablation.csv", "mean_iou", row="base", changes=r)) for r in rates)
     changes = "sgmg.losses.encoder_reference_streams=long train.losses.ambiguous_short=released"
-    (paper,) = column("ablation.csv", "mean_iou", row="all", changes=changes)
-    assert f" {paper - base[0]:.2f}" in text
-    for row, name in {"all": "**LoSh**", "base": "the base alone"}.items():
-        keys = "mean_iou", "right_same_action", "right_other_action"
-        means = (mean(column("real_video/losh_jhmdb_dinov2.csv", key, row=row)) for key in keys)
-        assert " | ".join([name, *map("{:.3f}".format, means)]) in text
+    paper, losh = (column("ablation.csv", "mean_iou", row="all", changes=c) for c in (changes, ""))
+    assert len(paper) == len(losh) == 3
+    paper, losh = mean(paper), mean(losh)
+    assert "| the base alone | with the paper's parts | and with our additions |" in text
+    assert f"favour LoSh: mean IoU | {tuned:.3f} | {paper:.3f} | {losh:.3f} |" in text
+    gains = f"gains {losh - tuned:.2f} over .*?, and the paper's parts alone {paper - tuned:.2f}"
+    assert re.search(gains, text) and re.search(
+        gains, (ROOT / "docs/results.md").read_text("utf-8")
+    )
+    for key, label in {
+        "mean_iou": "JHMDB: mean IoU",
+        "right_same_action": "the right person",
+        "right_other_action": "other actions",
+    }.items():
+        file = "real_video/losh_jhmdb_dinov2.csv"
+        base, losh = (mean(column(file, key, row=row)) for row in ("base", "all"))
+        assert f"{label} | {base:.3f} | not run | {losh:.3f} |" in text
     text = " ".join((ROOT / "docs/video_tool/README.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
     absent, there = (

@@ -25,6 +25,7 @@ from losh.data.datasets import published
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
 BASES = {"sgmg": "SgMg", "mttr": "MTTR"}
+PAPERS_PARTS = "sgmg.losses.encoder_reference_streams=long train.losses.ambiguous_short=released"
 JHMDB = {
     "mean_iou": "clips: mean IoU",
     "overall_iou": "overall IoU",
@@ -221,11 +222,9 @@ def jhmdb_sgmg() -> str:
     runs = {
         "**LoSh** on DINOv2": (dinov2, {"row": "all"}),
         "its base alone": (dinov2, {"row": "base"}),
-        "LoSh on DINOv2, seed 0: the command above": (dinov2, {"row": "all", "seed": "0"}),
         "LoSh on ResNet-18 (`losh_jhmdb_sgmg`)": (resnet, {"row": "all"}),
         "that base alone": (resnet, {"row": "base"}),
-        "LoSh on ResNet-18, seed 0": (resnet, {"row": "all", "seed": "0"}),
-        'that model, with "a person" for every sentence': (resnet, {"row": "no_text"}),
+        'that LoSh\'s seed 0, given "a person" for every sentence': (resnet, {"row": "no_text"}),
     }
     rows = [
         [name, *(mean(column(file, key, **run)) for key in JHMDB)]
@@ -252,9 +251,10 @@ def default() -> str:
         "without the intersection loss": ("-intersection", ""),
         "without the consistency loss": ("-consistency", ""),
         "the base with the short stream": ("short", ""),
+        "**the paper's parts alone**": ("all", PAPERS_PARTS),
         "the base alone": ("base", ""),
         "the base at a rate of 1.5e-4": ("base", rates(1.5e-4, 1.5e-4)),
-        "the base at a rate of 5e-5": ("base", rates(5e-5, 5e-5)),
+        "**the tuned base,** at 5e-5": ("base", rates(5e-5, 5e-5)),
     }
     rows = []
     for name, (row, changes) in runs.items():
