@@ -143,16 +143,8 @@ def test_a_base_without_its_section_is_refused() -> None:
         check_params(raw)
 
 
-USERS_OF_THE_CHOOSER = {
-    "video_tool/evaluate/boxes.py",
-    "video_tool/candidates/scene.py",
-    "video_tool/candidates/trained.py",
-    "legacy/plain_words.py",
-    "legacy/choosing.py",
-    "video_tool/zero_shot/model.py",
-    "video_tool/features/scenes.py",
-}
-"""The base `objects` is also the chooser of losh_sam2, and has its own cache and scores."""
+USERS_OF_THE_CHOOSER = {"video_tool/chooser/objective.py", "video_tool/chooser/task.py"}
+"""The base `objects` holds the parameters of the chooser's training."""
 
 
 @pytest.mark.parametrize("name", ["mttr", "referformer", "sgmg", "deformable", "light", "objects"])

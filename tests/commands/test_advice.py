@@ -46,6 +46,7 @@ def check(tmp_path, monkeypatch, capsys):
             {
                 "frames.keep": "all",
                 "model.backbone.checkpoint": None,
+                "train.augmentation.reach": 1,
                 "train.backbone_frozen_stages": 0,
             },
         ),

@@ -18,7 +18,7 @@ from losh.errors import UserError
 from losh.networks.losh.checkpoint import build_model
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import TextEncoder
-from losh.train import clip_training
+from losh.train import building
 from losh.train.trainer import Trainer
 from losh.train.training import train
 
@@ -179,7 +179,7 @@ def test_buffers_augmentation_and_a_trained_text_encoder_resume_to_the_bit(
         return load_file(out / "model" / "last.safetensors")
 
     monkeypatch.setenv("LOSH_WORKERS", "0")
-    monkeypatch.setattr(clip_training, "build_model", counting_model)
+    monkeypatch.setattr(building, "build_model", counting_model)
     whole = learnt(tmp_path / "whole")
     assert not list(tmp_path.rglob("text_features*")), "features of a trained encoder were kept"
     with stopped_at(2):

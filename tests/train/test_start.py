@@ -162,7 +162,7 @@ def test_the_folders_of_old_finished_trainings_go(
         if age:  # the oldest was stopped
             (old / "last.safetensors").touch()
         os.utime(old, (age, age))
-    monkeypatch.setattr("losh.train.clip_training.build_model", Mock(side_effect=KeyboardInterrupt))
+    monkeypatch.setattr("losh.train.building.build_model", Mock(side_effect=KeyboardInterrupt))
     with pytest.raises(KeyboardInterrupt):
         train(tiny_params(), tmp_path, tmp_path, tiny_data, tmp_path / "scratch")
     left = {path.name for path in (tmp_path / "scratch" / "train").glob("old*")}

@@ -44,7 +44,7 @@ def test_a_stage_lists_the_digest_of_its_code_and_only_code_that_it_runs(name):
     watched = cache_key.StageCode(name, shipped())
     assert f"data/code/{name}.json" in stage(name)["deps"]
     assert all((ROOT / dep).exists() for dep in watched.entry.deps if dep.startswith("src/"))
-    imported = watched.digests(map(watched.name_of, watched.imports.found))
+    imported = watched.digests(map(watched.name_of, watched.imports.found)) | watched.reporting()
     exempt = {f"src/losh/{name}" for name in code.HARMLESS}  # imported, but in no digest
     assert not watched.digests(watched.code_deps()).keys() - imported.keys() - exempt
 

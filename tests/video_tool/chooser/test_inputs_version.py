@@ -20,7 +20,7 @@ READERS = {
     ),
     "video_tool/chooser": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "7ffd1e88eab1"}
+DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "8b5aa0efe8ef"}
 
 
 def literals(source):
