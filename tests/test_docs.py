@@ -152,8 +152,8 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     )
     for key, label in {
         "mean_iou": "JHMDB: mean IoU",
-        "right_same_action": "the right person",
-        "right_other_action": "other actions",
+        "right_same_action": "the same action: accuracy",
+        "right_other_action": "different actions: accuracy",
     }.items():
         file = "real_video/losh_jhmdb_dinov2.csv"
         base, losh = (mean(column(file, key, row=row)) for row in ("base", "all"))
