@@ -20,6 +20,7 @@ from losh.commands.summary import print_summary
 from losh.core.configuration import check_params, print_notes, read_yaml
 from losh.core.params import PublishedParams
 from losh.core.recipes import use_recipe
+from losh.core.reuse import loaded_files
 from losh.core.runtime import stage, timing
 from losh.core.runtime.files import write_json
 from losh.core.runtime.progress import Progress
@@ -48,7 +49,8 @@ def run(*names, dataset="a2d"):
             patch.object(sys, "argv", command),
             patch.object(sys, "path", [*sys.path]),
             patch.dict(os.environ),
-            patch("losh.core.runtime.startup.prepare_process"),
+            # As in a process of its own, a stage is not charged with what earlier ones read.
+            patch("losh.core.runtime.startup.prepare_process", loaded_files._seen.clear),
         ):
             runpy.run_path(command[0], run_name="__main__")
 
