@@ -181,6 +181,7 @@ def test_what_the_shipped_deps_leave_out_counts_once_it_is_listed(
         ("train", "configs/read_as_text.py", True),
         ("parse_text", "configs/overrides.csv", False),
         ("train", "configs/overrides.csv", True),
+        ("train", "docs/results.md", True),  # the package's clone has another file of this name
     ],
 )
 def test_a_file_that_is_read_counts_unless_the_deps_cover_it(

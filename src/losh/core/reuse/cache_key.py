@@ -306,7 +306,9 @@ class StageCode:
 
     def path_of(self, name: str) -> Path:
         """Undo `name_of`; the package may be installed elsewhere."""
-        if (path := self._folder / name).exists():
+        # A folder without a dvc.yaml runs the package's code, but on files of its own.
+        folder = self._folder if name.startswith(("src/", "stages/")) else Path.cwd()
+        if (path := folder / name).exists():
             return path
         if name.startswith((f"{SOURCE}/", "stages/")):
             return layout.code_path(layout.ROOT, name)
