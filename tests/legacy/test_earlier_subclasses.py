@@ -70,6 +70,24 @@ def test_overrides_of_the_shortcuts_of_0_9_are_called_and_give_the_same_masks():
     assert called == [3, "terms"]
 
 
+def test_overrides_are_called_by_a_direct_forward_too():
+    model, called = small_model(base="sgmg", backbone=RESNET_18), []
+
+    class Base(type(model.base)):
+        def encode_clips(self, clips, neighbour_levels):
+            called.append("clips")
+            return super().encode_clips(clips, neighbour_levels)
+
+        def encode_video(self, frames, pad):
+            called.append("video")
+            return super().encode_video(frames, pad)
+
+    assert not model.base.has_own_encode_clips
+    model.base.__class__ = Base
+    model.forward(small_clips(), words((5, 3)), words((2, 3)))
+    assert called == ["clips", "video"] and model.base.has_own_encode_clips
+
+
 def test_a_step_still_takes_a_batchs_parts_one_by_one(tiny_data, tmp_path):
     task = ClipTraining(tiny_params(), tiny_data)
     clips = task.prepare_items(tmp_path, Processes(0, 1, torch.device("cpu")))

@@ -7,7 +7,7 @@ from inspect import signature
 from typing import Any
 
 import torch.nn.functional as F
-from torch import Tensor, nn
+from torch import Tensor
 
 from losh.networks.losh.structures import Clips, VideoFeats
 
@@ -39,41 +39,13 @@ def _takes_features(base: Any) -> bool:
     return True
 
 
-def _encode_as_before(
-    model: Any, given: tuple[Any, ...], named: dict[str, Any]
-) -> tuple[tuple[Any, ...], dict[str, Any]] | None:
-    """Give `LoSh.forward` the features of an earlier subclass's methods; a forward pre-hook."""
-    base = model.base
-    if _takes_features(base) and not base.has_own_encode_clips:
-        return None
-    if (given[3] if len(given) > 3 else named.get("video")) is not None:
-        return None
-    clips = given[0] if given else named["clips"]
-    if base.has_own_encode_clips:
-        vars(base).pop("select_frames", None)  # of a pass that failed
-        video, selected = base.encode_clips(clips, None)
-
-        def select_once(*_: object) -> VideoFeats:
-            del base.select_frames
-            return selected
-
-        base.select_frames = select_once
-    else:
-        video = call_encode_video(base, clips)
-    return given[:3], named | {"video": video}
-
-
 class EarlierPipeline:
     """`RVOSPipeline`'s members of 0.9.0."""
 
-    def wrapped_by(self, model: nn.Module) -> None:
-        """Let the LoSh that is built on this pipeline call its overrides of earlier releases."""
-        model.register_forward_pre_hook(_encode_as_before, with_kwargs=True)
-
     @property
     def has_own_encode_clips(self) -> bool:
-        """Whether a subclass overrides `encode_clips`, which LoSh must then call."""
-        return not inherits(self, EarlierPipeline, "encode_clips")
+        """Whether a subclass overrides `encode_clips`."""
+        return sum("encode_clips" in vars(one) for one in type(self).__mro__) > 1
 
     @property
     def levels_read(self: Any) -> int:
@@ -81,13 +53,6 @@ class EarlierPipeline:
         if projections := getattr(self, "input_projections", None):
             return 1 + projections.num_backbone_levels
         return len(self.backbone.channels)
-
-    def encode_clips(
-        self: Any, clips: Clips, neighbour_levels: int | None = None
-    ) -> tuple[VideoFeats, VideoFeats]:
-        """Return the results of `encode_video` and of `select_frames`."""
-        video = call_encode_video(self, clips)
-        return video, self.select_frames(video, clips.annotated, clips.rows)
 
 
 class EarlierCriterion:

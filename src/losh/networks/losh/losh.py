@@ -46,7 +46,6 @@ class LoSh(TwoStreams):
 
     def __init__(self, base: RVOSPipeline, params: ModelParams) -> None:
         super().__init__(base, base.params, params)
-        base.wrapped_by(self)
 
     @property
     def text_encoder(self) -> TextEncoder:
@@ -88,8 +87,10 @@ class LoSh(TwoStreams):
         self._require_inputs(clips, short)
 
         # One visual encoder and one text encoder serve both streams.
-        video = video or self.base.encode_video(clips.frames, clips.pad, clips.features)
-        selected = self.base.select_frames(video, clips.annotated, clips.rows)
+        if video is None:
+            video, selected = self.base.encode_clips(clips, None)
+        else:
+            selected = self.base.select_frames(video, clips.annotated, clips.rows)
         texts = [self._text(long)]
         if short is not None and self.short_stream and (joint or self.one_batch):
             texts.append(self._text(short))
