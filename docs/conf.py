@@ -17,6 +17,7 @@ include_patterns = [
     "docs/*.md",
     "docs/reference/*.md",
     "docs/video_tool/*.md",
+    "examples/README.md",
     "tests/README.md",
 ]
 # Folders that Sphinx need not walk through.
