@@ -43,9 +43,14 @@ class EarlierPipeline:
     """`RVOSPipeline`'s members of 0.9.0."""
 
     @property
+    def needs_encode_clips(self) -> bool:
+        """Whether it overrides `encode_clips`, or has an `encode_video` without cached features."""
+        return self.has_own_encode_clips or not _takes_features(self)
+
+    @property
     def has_own_encode_clips(self) -> bool:
-        """Whether a subclass overrides `encode_clips`."""
-        return sum("encode_clips" in vars(one) for one in type(self).__mro__) > 1
+        """Whether a subclass overrides `encode_clips`, which LoSh must then call."""
+        return not inherits(self, EarlierPipeline, "encode_clips")
 
     @property
     def levels_read(self: Any) -> int:
@@ -53,6 +58,13 @@ class EarlierPipeline:
         if projections := getattr(self, "input_projections", None):
             return 1 + projections.num_backbone_levels
         return len(self.backbone.channels)
+
+    def encode_clips(
+        self: Any, clips: Clips, neighbour_levels: int | None = None
+    ) -> tuple[VideoFeats, VideoFeats]:
+        """Return the results of `encode_video` and of `select_frames`."""
+        video = call_encode_video(self, clips)
+        return video, self.select_frames(video, clips.annotated, clips.rows)
 
 
 class EarlierCriterion:

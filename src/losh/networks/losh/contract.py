@@ -16,7 +16,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from losh.core.params import ModelParams, PipelineParams
-from losh.legacy.networks import EarlierPipeline, call_encode_video
+from losh.legacy.networks import EarlierPipeline
 from losh.networks.backbones.backbone import Backbone
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.backbones.weights import build_backbone
@@ -25,7 +25,6 @@ from losh.networks.losh.layers import recompute
 from losh.networks.losh.losses import Loss, resized
 from losh.networks.losh.structures import (
     IMAGENET,
-    Clips,
     FrameSizes,
     Indices,
     InputFormat,
@@ -188,17 +187,6 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
             protocol: a2d, youtube_vos, davis, refcoco or mevis.
         """
         return True
-
-    def encode_clips(
-        self, clips: Clips, neighbour_levels: int | None = None
-    ) -> tuple[VideoFeats, VideoFeats]:
-        """Return the results of `encode_video` and of `select_frames`.
-
-        Args:
-            neighbour_levels: ignored.
-        """
-        video = call_encode_video(self, clips)
-        return video, self.select_frames(video, clips.annotated, clips.rows)
 
     def encode_video(
         self, frames: Tensor, pad: Tensor, features: tuple[Tensor, ...] = ()

@@ -87,10 +87,7 @@ class LoSh(TwoStreams):
         self._require_inputs(clips, short)
 
         # One visual encoder and one text encoder serve both streams.
-        if video is None:
-            video, selected = self.base.encode_clips(clips, None)
-        else:
-            selected = self.base.select_frames(video, clips.annotated, clips.rows)
+        video, selected = self._video(clips, video)
         texts = [self._text(long)]
         if short is not None and self.short_stream and (joint or self.one_batch):
             texts.append(self._text(short))
@@ -136,6 +133,13 @@ class LoSh(TwoStreams):
     def _alone(self, video: VideoFeats, text: TextFeats, last_only: bool) -> _Stream:
         """Run one stream. In a doubled batch it would not be bit-equal to the base alone."""
         return self._decode(*self._encode(video, text), video, text, last_only)
+
+    def _video(self, clips: Clips, video: VideoFeats | None) -> tuple[VideoFeats, VideoFeats]:
+        """Return the features of all frames, and those of each expression's annotated frames."""
+        if video is None and self.base.needs_encode_clips:  # a base of an earlier release
+            return self.base.encode_clips(clips, None)
+        video = video or self.base.encode_video(clips.frames, clips.pad, clips.features)
+        return video, self.base.select_frames(video, clips.annotated, clips.rows)
 
     def _text(self, text: Text) -> TextFeats:
         features = self.text_encoder(text.ids, text.mask) if isinstance(text, TextIds) else text
