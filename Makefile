@@ -46,7 +46,7 @@ test-weekly: $(VENV)/.for-tests ## test the lowest and newest versions, the vide
 	$(PYTEST) -m weekly
 
 test-tool: $(VENV)/.for-tests ## of those, the video tool's: real weights and other tools' readers
-	$(PYTEST) -m weekly -k video_tool
+	$(PYTEST) -m weekly -k "video_tool or readme_masks_a_video"
 
 test-sweep: $(VENV)/.for-tests ## change every parameter, and make long sequences of edits; about two CPU hours
 	LOSH_SWEEP=all python -m pytest tests/workflow/test_promise.py tests/sweep -n auto

@@ -165,6 +165,7 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.weekly
 def test_the_readme_masks_a_video_without_training(tmp_path):
     with needing(*DEFAULT):
         for name in DEFAULT:

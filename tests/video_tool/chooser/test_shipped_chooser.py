@@ -27,7 +27,7 @@ from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.predict import Session, warnings_about
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.weekly]
 
 DOGS = SHARED / "refer_davis17_mini/DAVIS/JPEGImages/480p/dogs-jump/00037.jpg"
 CARS = SHARED / "open_clips/car-detection.mp4"
