@@ -161,7 +161,7 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
             assert words not in command or expected in output, f"{command}\n{output[-4000:]}"
     for _, header, *rows in (b for b in blocks(README) if b[0].startswith("moving_shapes: ")):
         labels = [re.split(r" {2,}", row.strip())[0] for row in rows if row]
-        assert all(label in said["make run"] for label in [*header.split(), *labels[:3]])
+        assert all(label in said["make run"] for label in [*header.split(), *labels[:4]])
 
 
 @pytest.mark.slow
