@@ -144,9 +144,9 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     paper, losh = (column("ablation.csv", "mean_iou", row="all", changes=c) for c in (changes, ""))
     assert len(paper) == len(losh) == 3
     paper, losh = mean(paper), mean(losh)
-    assert "| the base alone | with the paper's parts | and with our additions |" in text
+    assert "Every column has our encoder loss" in text
     assert f"favour LoSh: mean IoU | {tuned:.3f} | {paper:.3f} | {losh:.3f} |" in text
-    gains = f"gains {losh - tuned:.2f} over .*?, and the paper's parts alone {paper - tuned:.2f}"
+    gains = f"gains {losh - tuned:.2f} over .*?, and LoSh .*? target {paper - tuned:.2f}"
     assert re.search(gains, text) and re.search(
         gains, (ROOT / "docs/results.md").read_text("utf-8")
     )

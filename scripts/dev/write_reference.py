@@ -251,7 +251,7 @@ def default() -> str:
         "without the intersection loss": ("-intersection", ""),
         "without the consistency loss": ("-consistency", ""),
         "the base with the short stream": ("short", ""),
-        "**the paper's parts alone**": ("all", PAPERS_PARTS),
+        "**LoSh with the authors' target**": ("all", PAPERS_PARTS),
         "the base alone": ("base", ""),
         "the base at a rate of 1.5e-4": ("base", rates(1.5e-4, 1.5e-4)),
         "**the tuned base,** at 5e-5": ("base", rates(5e-5, 5e-5)),
