@@ -173,6 +173,7 @@ class Trainer:
             )
         out, logs = live if processes.is_main else None, log_folder(state_path.parent)
         self.monitor = Monitor(total, self.progress.points, out, logs)
+        processes.wait()  # rewriting a long training's curves may outlast the stall limit
         self.stop = StopRequest()
         self._save_every = seconds("LOSH_SAVE_EVERY", SAVE_EVERY)
         self._saved = time.monotonic()
