@@ -24,7 +24,7 @@ from losh.bases.deformable.objective import (
 )
 from losh.core.params import OneObjectLosses
 from losh.networks.losh.losses import intersection_coefficient, resized
-from losh.networks.losh.structures import Targets
+from losh.networks.losh.structures import LayerPred, Targets
 from losh.train.criterion import Criterion
 
 SIZE = (16, 24)
@@ -90,6 +90,21 @@ def test_the_class_cost_counts_visible_frames_alone() -> None:
     torch.testing.assert_close(cost, class_cost(scores[:1], torch.tensor([True])))
     assert cost[0] < cost[1]
     assert class_cost(scores, torch.tensor([False, False])).tolist() == [0, 0]
+
+
+def test_an_expression_has_the_same_matching_cost_alone_and_in_a_batch():
+    here, none = targets()
+    other = Targets(here.masks, 0, torch.tensor([True, True]))
+    asked = objective().prepare_targets([here, none, other], SIZE)
+    torch.manual_seed(0)
+    pred = LayerPred(
+        torch.randn(3, 2, 5, 1), torch.randn(3, 2, 5, 4, 6), boxes=torch.rand(3, 2, 5, 4)
+    )
+    costs = objective().match_cost(pred, asked, SIZE)
+    assert [cost.shape for cost in costs] == [(5, 1), (5, 0), (5, 1)]
+    for e, cost in enumerate(costs):
+        [alone] = objective().match_cost(pred.each(lambda x, e=e: x[[e]]), [asked[e]], SIZE)
+        torch.testing.assert_close(cost, alone)
 
 
 @pytest.mark.parametrize("base", ["referformer", "sgmg"])

@@ -179,23 +179,26 @@ class Criterion:
         if output.short is None:
             return costs
         of_short = self.objective.match_cost(output.short[layer], asked.short, size)
+        joint = [long + short for long, short in zip(costs, of_short, strict=True)]
+        if weight and any(cost.numel() > 1 for cost in costs):  # else there is no choice
+            inside = self._inside(output.long[layer].masks, output.short[layer].masks, asked, size)
+            joint = [cost - x for cost, x in zip(joint, weight * inside[..., None], strict=True)]
+        return [joint[e] if counted else costs[e] for e, counted in enumerate(asked.counted)]
+
+    def _inside(
+        self, long: Tensor, short: Tensor, asked: StreamTargets, size: tuple[int, int]
+    ) -> Tensor:
+        """Average the intersection coefficient over frames: logits [E, K, N, h, w] -> [E, N]."""
         grid, form = self.objective.comparison_size(size), self.weights.intersection_form
-        for b, counted in enumerate(asked.counted):
-            if not counted:
-                continue
-            costs[b] = costs[b] + of_short[b]
-            if weight and costs[b].numel() > 1:  # one query and one instance leave no choice
-                long, short = output.long[layer].masks[b], output.short[layer].masks[b]
-                chunks = [
-                    intersection_coefficient(resized(long[k], grid), resized(short[k], grid), form)
-                    for k in frame_chunks(long, grid)
-                ]
-                inside = torch.cat(chunks)  # [K, N]
-                frames = self.objective.intersects(asked.long[b])[:, None]
-                frames = frames.to(inside.device, non_blocking=True)
-                inside = (inside * frames).sum(0) / frames.sum().clamp(min=1)
-                costs[b] -= weight * inside[:, None]
-        return costs
+        frames = torch.stack([self.objective.intersects(target) for target in asked.long])
+        frames = frames.to(long.device, non_blocking=True)[..., None]  # [E, K, 1]
+        long, short = long.flatten(0, 1), short.flatten(0, 1)
+        chunks = [
+            intersection_coefficient(resized(long[k], grid), resized(short[k], grid), form)
+            for k in frame_chunks(long, grid)
+        ]
+        inside = torch.cat(chunks).unflatten(0, frames.shape[:2])  # [E * K, N] -> [E, K, N]
+        return (inside * frames).sum(1) / frames.sum(1).clamp(min=1)
 
     def _layer(
         self, output: LoShOutput, layer: int, asked: StreamTargets, indices: list[Indices]

@@ -135,18 +135,16 @@ class OneObject(Objective):
         self, pred: LayerPred, targets: list[Targets], size: tuple[int, int]
     ) -> list[Tensor]:
         """See Objective: [N, 1], or [N, 0] without an object."""
-        parts = (pred.scores, cast(Tensor, pred.boxes), pred.masks, cast(list[OneTarget], targets))
-        return [self._cost(*of_clip) for of_clip in zip(*parts, strict=True)]
-
-    def _cost(self, scores: Tensor, boxes: Tensor, masks: Tensor, target: OneTarget) -> Tensor:
-        if not len(target.masks):
-            return scores.new_zeros(scores.shape[1], 0)
-        target_boxes = target.boxes[0][:, None]  # [K, 1, 4]
-        distance = (boxes - target_boxes).abs().sum(-1).mean(0)
-        giou = giou_distance(boxes, target_boxes).mean(0) - 1
-        focal, dice = mask_costs(masks, self.matched.of(target.masks[0]))
-        cost = CLASS * class_cost(scores, target.visible)
-        return (cost + BOX * distance + GIOU * giou + FOCAL * focal + DICE * dice)[:, None]
+        asked, boxes = cast(list[OneTarget], targets), cast(Tensor, pred.boxes)
+        # The sum over n is the object, or zeros without one, whose cost is dropped below.
+        target_boxes = torch.stack([t.boxes.sum(0) for t in asked])[:, :, None]  # [E, K, 1, 4]
+        truth = torch.stack([self.matched.of(t.masks).sum(0) for t in asked])  # [E, K, h, w]
+        distance = (boxes - target_boxes).abs().sum(-1).mean(1)
+        giou = giou_distance(boxes, target_boxes).mean(1) - 1
+        focal, dice = mask_costs(pred.masks, truth)
+        cost = CLASS * class_cost(pred.scores, torch.stack([t.visible for t in asked]))
+        cost = cost + BOX * distance + GIOU * giou + FOCAL * focal + DICE * dice  # [E, N]
+        return [one[:, : len(t.masks)] for one, t in zip(cost[..., None], asked, strict=True)]
 
     def losses(
         self,
@@ -197,27 +195,28 @@ class OneObject(Objective):
 
 
 def class_cost(scores: Tensor, visible: Tensor) -> Tensor:
-    """Return the focal cost of calling a query the object, minus that of not doing so, [N].
+    """Return the focal cost of calling a query the object, minus that of not doing so.
 
-    It is the mean over the frames in which the object is visible ([K] bool), 0 without any.
+    It is the mean over the frames in which the object is visible, 0 without any.
+    Logits [..., K, N, 1] and bool [..., K] -> [..., N].
     """
     probability = scores[..., 0].sigmoid()
     yes = ALPHA * (1 - probability) ** GAMMA * -(probability + LOG_EPSILON).log()
     no = (1 - ALPHA) * probability**GAMMA * -(1 - probability + LOG_EPSILON).log()
-    return ((yes - no) * visible[:, None]).sum(0) / visible.sum().clamp(min=1)
+    return ((yes - no) * visible[..., None]).sum(-2) / visible.sum(-1, keepdim=True).clamp(min=1)
 
 
 def mask_costs(logits: Tensor, mask: Tensor) -> tuple[Tensor, Tensor]:
     """Focal loss and minus the dice coefficient over the whole clip.
 
-    Logits [K, N, h, w] and mask [K, h, w] -> two of [N].
+    Logits [..., K, N, h, w] and mask [..., K, h, w] -> two of [..., N].
     """
-    logits = logits.transpose(0, 1).flatten(1)  # [K, N, h, w] -> [N, K * h * w]
-    wanted = mask.flatten().expand_as(logits)
-    focal = sigmoid_focal_loss(logits, wanted, ALPHA, GAMMA).mean(1)
+    logits = logits.transpose(-4, -3).flatten(-3)  # [..., K, N, h, w] -> [..., N, K * h * w]
+    wanted = mask.flatten(-3)[..., None, :]
+    focal = sigmoid_focal_loss(logits, wanted.expand_as(logits), ALPHA, GAMMA).mean(-1)
     probability = logits.sigmoid()
-    overlap = torch.einsum("np,p->n", probability, mask.flatten())
-    return focal, -(2 * overlap + 1) / (probability.sum(1) + mask.sum() + 1)
+    overlap = (probability * wanted).sum(-1)
+    return focal, -(2 * overlap + 1) / (probability.sum(-1) + wanted.sum(-1) + 1)
 
 
 def boxes_of_masks(masks: Tensor) -> Tensor:
