@@ -89,7 +89,7 @@ def resolved(name: str) -> Params:
         return load_params(path)
 
 
-@pytest.mark.parametrize("name", ["moving_shapes_colours", "losh_sgmg_refer_youtube_vos"])
+@pytest.mark.parametrize("name", ["moving_shapes_losh", "losh_sgmg_refer_youtube_vos"])
 def test_an_experiment_changes_only_the_line_of_its_parameter(name, tmp_path):
     use_recipe(name, RECIPES, path := tmp_path / "params.yaml")
     before = path.read_text().splitlines()
@@ -101,7 +101,7 @@ def test_an_experiment_changes_only_the_line_of_its_parameter(name, tmp_path):
 @pytest.mark.parametrize(
     ("name", "read"),
     [
-        ("moving_shapes_colours", "sgmg train"),
+        ("moving_shapes_losh", "sgmg train"),
         ("losh_a2d_sentences", "mttr train"),
         ("my_videos", "light train zero_shot"),
         ("losh_objects", "objects train zero_shot"),
@@ -117,7 +117,7 @@ def test_params_begin_with_what_the_recipe_reads(name, read):
 
 
 def test_sorting_keeps_a_users_section_with_its_comment_and_an_anchor_before_its_alias():
-    text = recipe_text("moving_shapes_colours")
+    text = recipe_text("moving_shapes_losh")
     params, mine = check_params(parse_yaml(text)), "# My notes\nmy_lab:\n  size: 3\n"
     assert sort_sections(text + mine, params) == text.replace(DIVIDER, f"{mine}\n{DIVIDER}")
     aliased = text.replace("\nmttr:", "\nmttr: &sizes") + "my_lab: *sizes\n"

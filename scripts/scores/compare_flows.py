@@ -30,7 +30,7 @@ from losh.data.flow.quality import write_flow_metrics
 from losh.data.frames import extract_frames
 from losh.errors import friendly
 
-RECIPES = {"moving_shapes": "moving_shapes_colours", "jhmdb_sentences": "losh_jhmdb_dinov2_dev"}
+RECIPES = {"moving_shapes": "moving_shapes_losh", "jhmdb_sentences": "losh_jhmdb_dinov2_dev"}
 
 
 def methods(original: str) -> dict[str, dict[str, Any]]:

@@ -525,7 +525,7 @@ def push_model(
 def init(
     folder: Annotated[Path, typer.Argument(help="is created if it does not exist")],
     recipe: Annotated[
-        str | None, typer.Option(help="what params.yaml holds (default: moving_shapes_colours)")
+        str | None, typer.Option(help="what params.yaml holds (default: moving_shapes_losh)")
     ] = None,
     update: Annotated[
         bool, typer.Option("--update", help="bring a project's files to the installed version")

@@ -23,7 +23,7 @@ TEMPLATE = "moving_shapes"
 """The recipe that is a whole params.yaml. The others only name what they change."""
 TEMPLATE_SUMMARY = "LoSh on MovingShapes without the embedded start: the long run."
 """The description of that recipe, whose file begins with the header of params.yaml."""
-SHIPPED_RECIPE = "moving_shapes_colours"
+SHIPPED_RECIPE = "moving_shapes_losh"
 """The recipe that gives the shipped params.yaml."""
 FIRST = (
     *(SHIPPED_RECIPE, TEMPLATE, "losh_jhmdb_dinov2", "my_videos"),

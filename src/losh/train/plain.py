@@ -66,7 +66,7 @@ def build_network(params: Params) -> LoSh:
     if not params.pipeline.reads_frames or params.zero_shot_model or params.fallback_model:
         raise UserError(
             "these parameters name a model of the video tool, which only the stages train",
-            "Run `dvc repro`, or take a recipe such as moving_shapes_colours",
+            "Run `dvc repro`, or take a recipe such as moving_shapes_losh",
         )
     network, notes = initial_network(params)
     for note in notes:

@@ -111,7 +111,7 @@ def explain(error: ValidationError, section: str = "") -> str:
         return _no_kind(name, fault["input"])
     if fault["type"] == "model_type":
         advice = (
-            "Write them below it" if keys else "`losh recipe moving_shapes_colours` writes ours"
+            "Write them below it" if keys else "`losh recipe moving_shapes_losh` writes ours"
         )
         return f"{name} has no parameters. {advice}"
     if fault["type"] == "string_pattern_mismatch" and name.endswith("backbone.name"):

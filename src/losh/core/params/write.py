@@ -21,7 +21,7 @@ from losh.core.runtime.layout import ROOT
 
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
-SHIPPED_RECIPE = Path("recipes/moving_shapes_colours.yaml")
+SHIPPED_RECIPE = Path("recipes/moving_shapes_losh.yaml")
 TABLE = Path("docs/reference/parameters.md")
 HEADER = """\
 # Ranges and details: docs/reference/parameters.md. `make params` writes the comments.
