@@ -11,11 +11,18 @@ from losh.core.runtime.startup import prepare_process
 
 prepare_process()  # before the imports that take seconds
 
+from losh.core.params import Params
 from losh.core.runtime.distributed import launch, processes_wanted
 from losh.core.runtime.stage import dataset_stage
-from losh.evaluate.evaluation import evaluate_dataset
+
+
+def run(params: Params, name: str) -> None:
+    """Evaluate in one of the processes. The one that only starts them imports no network."""
+    from losh.evaluate.evaluation import evaluate_dataset
+
+    evaluate_dataset(params, name)
+
 
 if __name__ == "__main__":
     with dataset_stage() as (params, name):
-        work = partial(evaluate_dataset, params, name)
-        launch(work, processes_wanted())
+        launch(partial(run, params, name), processes_wanted())

@@ -16,15 +16,21 @@ from losh.core.runtime.startup import prepare_process
 
 prepare_process()  # before the imports that take seconds
 
+from losh.core.params import Params
 from losh.core.runtime.distributed import launch, processes_wanted
 from losh.core.runtime.stage import running_stage, scratch_of
-from losh.train.training import train
+
+
+def run(params: Params) -> None:
+    """Train in one of the processes. The one that only starts them imports no network."""
+    from losh.train.training import train
+
+    train(params, Path("data/model"), Path("metrics"), scratch=scratch_of(params))
+
 
 if __name__ == "__main__":
     with running_stage() as params:
         # On two cores two processes of one thread train faster than one of two threads: small
         # operations do not divide well.
         processes = processes_wanted(on_cpu=2, batch_size=params.train.batch_size)
-        out, metrics = Path("data/model"), Path("metrics")
-        work = partial(train, params, out, metrics, scratch=scratch_of(params))
-        launch(work, processes)
+        launch(partial(run, params), processes)
