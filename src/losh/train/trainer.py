@@ -353,7 +353,7 @@ class Trainer:
             with atomic_write(self.state_path) as file:
                 torch.save(state, file)
         self._saved = time.monotonic()
-        self.processes.sum(torch.zeros(1))  # waits for the others, up to the stall limit
+        self.processes.wait()  # without the stall limit: the state grows with the training
 
     def _save_if_due(self) -> None:
         is_due = time.monotonic() - self._saved >= self._save_every
