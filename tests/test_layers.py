@@ -14,34 +14,16 @@ import pytest
 
 PACKAGE = Path(__file__).parents[1] / "src" / "losh"
 LAYERS = [
-    *("errors", "core", "short_text", "networks", "data", "bases", "inference"),
-    *("train", "evaluate", "video_tool", "checks", "experiments", "commands", "cli"),
+    *("errors", "core", "short_text", "networks", "model_kinds", "data", "bases", "inference"),
+    *("train", "evaluate", "checks", "plain", "experiments", "commands", "video_tool", "cli"),
 ]
 """From the ground up, as in docs/design.md. `legacy` adapts all of them, and is in none."""
 LEVELS = {name: level for level, name in enumerate(LAYERS)}
 NAMES_ONLY = {"bases/__init__.py", "data/datasets/published/__init__.py"}
 """They list what parameters may name and import no network, so any layer may read them."""
-CROSSINGS = {
-    "bases/objects/task.py": {"chooser/task.py"},  # model.base: objects
-    "checks/check.py": {"zero_shot/find.py"},  # a trained chooser
-    "checks/models.py": {"candidates/trained.py"},  # zero_shot.chooser
-    "data/candidates.py": {"trained_head/untrained.py"},  # a zero-shot model, train.fallback
-    "evaluate/evaluation.py": {
-        "evaluate/boxes.py",  # model.base: objects
-        "evaluate/subjects.py",  # train.fallback
-    },
-    "evaluate/video_scorer.py": {"evaluate/outcomes.py"},  # a zero-shot model
-    "inference/factory.py": {
-        "refined.py",  # evaluate.refine
-        "zero_shot/find.py",  # a zero-shot model
-        *("trained_head/model.py", "trained_head/subjects.py"),  # train.fallback
-    },
-    "train/features/compute.py": {"features/scenes.py"},  # model.base: objects
-    "train/inputs.py": {"trained_head/subjects.py"},  # train.fallback
-    "train/training.py": {"trained_head/training.py"},  # train.fallback
-}
-"""A file of the workflow -> what its functions import of video_tool/, if parameters ask for it."""
-IN_STAGES = ("video_tool/evaluate/", "video_tool/features/", "video_tool/trained_head/training.py")
+TOOLS_BASE = "bases/objects/task.py"
+"""It registers the tool's chooser as a base, and is imported by that name alone."""
+IN_STAGES = ("video_tool/evaluate/", "video_tool/features/", "video_tool/stages/")
 """The tool's parts of the stages. Its other files need neither `train` nor `evaluate`."""
 FILES = {path.relative_to(PACKAGE).as_posix(): path for path in PACKAGE.rglob("*.py")}
 
@@ -92,26 +74,30 @@ def test_no_import_runs_upwards():
         for file in FILES
         for _, other in imports(file)
         if other and other not in NAMES_ONLY
-        if other.removeprefix("video_tool/") not in CROSSINGS.get(file, ())
+        if file != TOOLS_BASE
         if LEVELS.get(room(other), 0) > LEVELS.get(room(file), len(LAYERS))
     }
     assert not upward
 
 
-def imports_of_the_tool(**options):
-    """Return file of the workflow -> what it imports of video_tool/. Entry points serve both."""
-    found = {}
-    for file in FILES:
-        if room(file) not in ("video_tool", "cli", "__init__", "legacy"):
-            for _, other in imports(file, **options):
-                if other and room(other) == "video_tool":
-                    found.setdefault(file, set()).add(other.removeprefix("video_tool/"))
-    return found
+def test_each_part_of_a_kind_exists_and_its_stage_watches_it():
+    from losh.core.reuse.code import TOOL, Imports
+    from losh.model_kinds import KINDS
 
+    @cache
+    def watched(stage, *bases):
+        return Imports().follow_stage(PACKAGE.parents[1] / f"stages/{stage}.py", bases).in_package()
 
-def test_the_workflow_imports_the_tool_only_in_the_named_functions():
-    assert imports_of_the_tool() == CROSSINGS
-    assert {*imports_of_the_tool(at_once=True)} == {"bases/objects/task.py"}  # imported by name
+    stages = {"candidates": "find_candidates", "subjects": "train", "training": "train"}
+    stages |= dict.fromkeys(("recipes", "features"), "compute_features")
+    stages |= dict.fromkeys(("segmenter", "scorer"), "evaluate")
+    for kind in KINDS.values():
+        for name, place in kind.parts.items():
+            assert callable(kind.part(name, None))
+            if name != "checks":  # that stage always runs
+                files = watched(stages[name], TOOL if kind.runs_tool else "")
+                assert file_of(place.partition(":")[0]) in files
+    assert not [file for file in watched("train", TOOL) if "evaluate" in file.split("/")[:-1]]
 
 
 def test_the_tool_masks_a_video_without_train_and_evaluate():

@@ -12,7 +12,7 @@ from dvc.utils.hydra import apply_overrides
 from fixtures.repository import recipe_text, tracked
 from fixtures.tiny_training import changed
 
-from losh.cli import _recipe_names
+from losh.commands.app import _recipe_names
 from losh.core.dotted import flat
 from losh.core.params import Params, check_params, load_params, parse_yaml
 from losh.core.params.order import DIVIDER, sort_sections

@@ -22,7 +22,6 @@ import pandas as pd
 from losh.core.runtime.files import write_json
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.shorten import shorten
-from losh.short_text.wording import heading_of, is_still
 from losh.video_tool.candidates.trained import EMBEDDED
 from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.files import load_chooser
@@ -30,6 +29,7 @@ from losh.video_tool.chooser.inputs import Object, Question, motion_of
 from losh.video_tool.chooser.network import ChooserNetwork
 from losh.video_tool.chooser.scenes import area
 from losh.video_tool.chooser.words import WordVectors
+from losh.video_tool.words.wording import heading_of, is_still
 
 SPEED = 15.0
 """There is no optical flow, so a box that crosses the frame stands for this speed."""

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from losh.short_text.shorten import shorten
 from losh.short_text.sides import mirror_words, sides_of
-from losh.short_text.wording import denies_place, heading_of, places_of, rest_of
+from losh.video_tool.words.wording import denies_place, heading_of, places_of, rest_of
 
 OTHER = {"left": "right", "right": "left"}
 

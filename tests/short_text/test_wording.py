@@ -2,9 +2,9 @@
 
 import pytest
 
-from losh.short_text.classes import names
-from losh.short_text.things import ALL
-from losh.short_text.wording import (
+from losh.video_tool.words.classes import names
+from losh.video_tool.words.things import ALL
+from losh.video_tool.words.wording import (
     class_of,
     count_of,
     denies_place,

@@ -20,7 +20,7 @@ from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED
 
 BASES = ("mttr", "referformer", "sgmg")
-TOOL = ("video_tool/", "bases/objects/", "short_text/things.py")
+TOOL = ("video_tool/", "bases/objects/")
 SCHEMA = {"bases/objects/parameters.py"}
 """Every stage checks the whole of params.yaml, with the section objects."""
 RUN = """
@@ -153,6 +153,7 @@ ALLOWED = {
     "train": (
         *(f"bases/{name}/" for name in (*BASES, "deformable")),
         "bases/__init__.py",
+        "model_kinds.py",
         *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
         "core/media/overlap.py",  # the validation's scores
         "data/sampling.py",  # chooses the held-out videos

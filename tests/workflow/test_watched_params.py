@@ -22,6 +22,7 @@ from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 from pydantic import TypeAdapter, ValidationError
 
+from losh import model_kinds
 from losh.checks import check
 from losh.core.params import Params, Section, check_params, parse_yaml
 from losh.core.recipes import merge, read_recipe
@@ -152,6 +153,7 @@ class Reads(set):
         monkeypatch.setattr(Section, "model_dump", note_all)
         # What these return is watched, in the files of `check`; by_section only finds the base.
         monkeypatch.setattr(compute, "recipes", self.noted(False)(plan.recipes))
+        monkeypatch.setattr(model_kinds, "_of_params", self.noted(False)(model_kinds._of_params))
         monkeypatch.setattr(Params, "by_section", self.noted(False)(Params.by_section))
         for name in ("flow_datasets", "zero_shot_model", "caches_frames", "caches_scenes"):
             quiet = self.noted(False)(getattr(Params, name).fget)

@@ -1,8 +1,10 @@
-"""All stages of the default and of a published recipe run with the video tool's import blocked."""
+"""The workflow runs where the video tool is deleted, or its import is blocked."""
 
 import json
 import os
+import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,8 +13,13 @@ from fixtures import fork_server
 from fixtures.dataset_fixtures import make_a2d
 from fixtures.repository import default_params, recipe_text
 from fixtures.tiny_training import BASES, MODEL, ROOT, changed
+from project import clone
+from test_whole_pipeline import call
 
+from losh.checks.models import checks_of
+from losh.core.params import check_params
 from losh.core.reuse.dvc_files import STAGES
+from losh.core.runtime.files import write_json
 
 pytestmark = pytest.mark.integration
 
@@ -75,9 +82,27 @@ def _own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.parametrize("recipe", [tiny_default, tiny_published])
-def test_the_workflow_runs_without_the_tool(recipe):
-    done = run_stages(raw := recipe())
+def test_the_default_and_the_commands_work_where_the_tool_is_deleted(tmp_path, monkeypatch):
+    root = clone(tmp_path / "clone")
+    shutil.rmtree(root / "src/losh/video_tool")
+    monkeypatch.setenv("PYTHONPATH", str(root / "src"))
+    (root / "params.yaml").write_text(yaml.safe_dump(raw := tiny_default()))
+    call(root, "dvc", "exp", "run", "-n", "bare")
+    assert json.loads((root / "metrics/train.json").read_text())["loss"]["consistency"] > 0
+    assert (root / "metrics/report/index.html").is_file()
+    assert "bare" in call(root, "losh", "compare")
+    assert "No such command" in call(root, "losh", "predict", fails=True)
+    assert "step 1: loss" in call(root, sys.executable, "examples/plain_training.py", "1")
+
+    # The tool's parameters cost this model nothing.
+    (root / "params.yaml").write_text(yaml.safe_dump(changed(raw, zero_shot__threshold=0.4)))
+    summary = call(root, "losh", "summary", "--brief")
+    assert "after training" in summary and "zero_shot" not in summary
+    assert call(root, "dvc", "repro").count("Running stage") == 1  # check
+
+
+def test_a_published_recipe_runs_without_the_tool():
+    done = run_stages(raw := tiny_published())
     assert done.returncode == 0, done.stdout + done.stderr
     assert json.loads(Path("metrics/train.json").read_text())["loss"]["consistency"] > 0
     for name in raw["datasets"]:
@@ -89,3 +114,12 @@ def test_a_zero_shot_model_needs_the_tool():
     raw = changed(tiny_default(), train__start_from="losh_sam2", train__epochs=0)
     done = run_stages(raw, ["find_candidates"])
     assert done.returncode and "losh.video_tool" in done.stderr
+
+
+def test_the_tools_parameters_must_be_those_that_check_wrote(monkeypatch):
+    raw = changed(tiny_default(), train__start_from="losh_sam2", train__epochs=0)
+    write_json(Path("data/inputs/evaluate.json"), checks_of(check_params(raw)).inputs("evaluate"))
+    monkeypatch.setenv("DVC_STAGE", "evaluate@moving_shapes")
+    assert "index.json" in run_stages(raw, ["evaluate"]).stderr  # it gets as far as the data
+    done = run_stages(changed(raw, zero_shot__threshold=0.4), ["evaluate"])
+    assert done.returncode == 1 and "zero_shot changed after the stage check" in done.stderr

@@ -16,7 +16,10 @@ from losh.core.configuration import base_names
 from losh.core.configuration import parameters_class as parameters_class
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from losh.bases.task import TrainingTask
+    from losh.core.params import Params
     from losh.networks.losh.contract import RVOSPipeline
 
 names = base_names
@@ -30,3 +33,8 @@ def pipeline_class(name: str) -> type[RVOSPipeline]:
 def training_class(name: str) -> type[TrainingTask]:
     """Return the training of a base that reads no frames."""
     return import_module(f"{__name__}.{name}.task").Training
+
+
+def own_training(params: Params, root: Path) -> TrainingTask:
+    """Make the training of `model.base`, which reads no frames."""
+    return training_class(params.model.base)(params, root)

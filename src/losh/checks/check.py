@@ -8,7 +8,6 @@ import shutil
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -16,14 +15,14 @@ from losh.checks.added import BASELINE, require_stored
 from losh.checks.building import build_networks
 from losh.checks.disk import check_disk
 from losh.checks.models import (
+    NamedFile,
+    checks_of,
     code_of_stages,
     fetch_from_libraries,
     is_flow_file,
     is_path,
     loaded_models,
-    trained_chooser,
     warned,
-    zero_shot_models,
 )
 from losh.checks.stage_needs import (
     require_long_sides,
@@ -80,7 +79,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     A stage's file holds what DVC cannot see: `files` (parameter -> SHA-256 of the file or folder),
     and, if there are any, `models` (parameter -> owner/name@commit).
     compute_flow's also says whether a loss reads flow, compute_features's what decides its items,
-    and find_candidates's which model runs. The digests of the stages' code go to data/code/.
+    and each has its `ModelChecks.inputs`. The digests of the stages' code go to data/code/.
 
     Models are fetched now, so that a wrong name or a missing network is found before any work.
 
@@ -114,11 +113,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             content["datasets"] = params.flow_datasets
         if stage == "compute_features":
             content["recipes"] = recipes(params)
-        if stage == "find_candidates":
-            content["model"] = params.zero_shot_model
-        if stage == "find_candidates" and params.fallback_model:  # these decide what is held out
-            keys = {"fallback", "fallback_clips", "datasets", "validation_fraction", "seed"}
-            content["train"] = params.train.model_dump(include=keys)
+        content |= checks_of(params).inputs(stage)
         if params.trial:  # each trial runs all stages, to time them here and now
             content["trial"] = time.time_ns()
         write_json(out / f"{stage}.json", content)
@@ -142,7 +137,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     note_experiment()
 
 
-def _files_by_stage(params: Params, named: list["NamedFile"]) -> dict[str, list[Path]]:
+def _files_by_stage(params: Params, named: list[NamedFile]) -> dict[str, list[Path]]:
     """Return the named files that count for each stage. The later stages share their networks."""
     files = {stage: [one.path for one in named if stage in one.stages] for stage in STAGES}
     later = ("compute_features", "find_candidates", "train", "evaluate")
@@ -158,12 +153,9 @@ def require_runnable(params: Params) -> None:
 
 def _checked_run(
     params: Params, data: Path, must_fetch: bool = False
-) -> tuple[list["NamedFile"], dict[str, str], dict[str, dict[str, str]], dict[str, StageCode]]:
+) -> tuple[list[NamedFile], dict[str, str], dict[str, dict[str, str]], dict[str, StageCode]]:
     """Refuse what cannot run; return the named files, their digests, the models and the code."""
-    if trained_chooser(params) or params.caches_scenes:
-        from losh.video_tool.zero_shot.find import refuse_part_of_text  # imports OpenCV
-
-        refuse_part_of_text(params.evaluate.candidates)
+    checks_of(params).require_settings()
     named = list(named_files(params))
     for file in named:
         require(file, data / "model")
@@ -369,24 +361,6 @@ def refuse_links(data: Path) -> None:
             )
 
 
-@dataclass(frozen=True)
-class NamedFile:
-    """A file or folder that a parameter names."""
-
-    key: str
-    """The parameter, such as `flow.checkpoint`."""
-    path: Path
-    """Its path."""
-    stages: tuple[str, ...]
-    """The stages that read it."""
-    advice: str
-    """What the parameter takes, for the error where the file is missing."""
-    is_model: bool = False
-    """Whether it is the folder of a model, where the key does not tell."""
-    is_masks: bool = False
-    """Whether it is a folder or zip of masks to score."""
-
-
 def named_files(params: Params) -> Iterator[NamedFile]:
     """Return every file that `params` names, whether it exists or not.
 
@@ -427,23 +401,9 @@ def named_files(params: Params) -> Iterator[NamedFile]:
             encoder,
             ("train", "evaluate"),  # an earlier release's model file reads its tokenizer there
             "Give embedded, the folder of a Hugging Face encoder, or a name such as roberta-base",
+            is_model=True,
         )
-    for model in zero_shot_models(params):
-        if not model.is_on_hub:
-            advice = "Give a hub name, or the folder of a model"
-            yield NamedFile(model.key, resolve_in_repo(Path(model.name)), (model.stage,), advice)
-    chooser = trained_chooser(params) or "embedded"
-    if chooser != "embedded" and not chooser.startswith(PREFIX):
-        advice = "Give embedded, rules, or a copy of a model file of the recipe losh_objects"
-        path = resolve_in_repo(Path(chooser))
-        yield NamedFile("zero_shot.chooser", path, ("find_candidates",), advice)
-    if params.evaluate.chooser is not None:
-        yield NamedFile(
-            "evaluate.chooser",
-            resolve_in_repo(Path(params.evaluate.chooser)),
-            ("evaluate",),
-            "Give a copy of data/model/model.safetensors of a training, or null",
-        )
+    yield from checks_of(params).files()
     if source := params.train.start.source:
         advice = (
             "Give a released checkpoint, a copy of data/model/model.safetensors, a folder or zip "
@@ -473,8 +433,7 @@ def require(named: NamedFile, replaced: Path) -> None:
         )
     if named.is_masks and named.path.is_dir():
         return
-    folder = named.is_model or named.key.startswith(("model.text_encoder", "zero_shot."))
-    folder &= named.key != "zero_shot.chooser"
+    folder = named.is_model
     if not (named.path.is_dir() if folder else named.path.is_file()):
         kind = "folder" if folder else "file"
         advice = "`dvc pull` fetches it" if Path(f"{named.path}.dvc").is_file() else named.advice

@@ -2,30 +2,22 @@
 
 import os
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from safetensors import SafetensorError, safe_open
-
 from losh.core.params import FlowParams, Params
 from losh.core.params.flow import FLOW_CHECKPOINTS, is_checkpoint_name
-from losh.core.params.zero_shot_models import MODELS
 from losh.core.reuse.cache_key import StageCode
 from losh.core.reuse.code import TOOL
 from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
-from losh.networks.losh.header import (
-    CHOOSES_FOR,
-    TOKENIZER,
-    config_in,
-    is_zero_shot_file,
-)
-from losh.train.features.plan import SCENE_NETWORKS
+from losh.model_kinds import kind_of
+from losh.networks.losh.header import CHOOSES_FOR, TOKENIZER, config_of
 
 
 @dataclass(frozen=True)
@@ -46,53 +38,73 @@ class NamedModel:
         return self.name.startswith(PREFIX) or not (is_here or is_path(self.name))
 
 
+@dataclass(frozen=True)
+class NamedFile:
+    """A file or folder that a parameter names."""
+
+    key: str
+    """The parameter, such as `flow.checkpoint`."""
+    path: Path
+    """Its path."""
+    stages: tuple[str, ...]
+    """The stages that read it."""
+    advice: str
+    """What the parameter takes, for the error where the file is missing."""
+    is_model: bool = False
+    """Whether it is the folder of a model."""
+    is_masks: bool = False
+    """Whether it is a folder or zip of masks to score."""
+
+
+@dataclass(frozen=True)
+class ModelChecks:
+    """What a kind of model adds to the stage check. A trained network adds nothing."""
+
+    params: Params
+
+    def require_settings(self) -> None:
+        """Refuse, by a UserError, parameters with which this kind cannot run."""
+
+    def files(self) -> Iterable[NamedFile]:
+        """Return the further files that the parameters name."""
+        return ()
+
+    def models(self) -> Iterable[NamedModel]:
+        """Return the further models that the run loads by name."""
+        return ()
+
+    def scored_files(self) -> dict[str, Path]:
+        """Return the further model files that evaluate loads, by their parameters."""
+        return {}
+
+    def inputs(self, stage: str) -> dict[str, Any]:
+        """Return what a stage reads for this kind alone; whole sections in `sections`."""
+        return {}
+
+
+def checks_of(params: Params) -> ModelChecks:
+    """Return the checks of the kind of model that these parameters run."""
+    return kind_of(params, params.evaluate).part("checks", ModelChecks)(params)
+
+
 def is_path(name: str) -> bool:
     """Whether a text encoder's name can only be a path: the hub's are `name` or `owner/name`."""
     return name.startswith((".", "/", "~")) or name.partition("@")[0].count("/") > 1
-
-
-def zero_shot_models(params: Params) -> Iterator[NamedModel]:
-    """Yield the networks of the section zero_shot that the run loads."""
-    keys = {
-        "find_candidates": MODELS.get(params.zero_shot_model or params.fallback_model or "", ()),
-        "compute_features": SCENE_NETWORKS if params.caches_scenes else (),
-        "evaluate": ("sam2",) if params.evaluate.refine else (),
-    }
-    has_videos = any(not one.kind.startswith("refcoco") for one in params.datasets.values())
-    if params.caches_scenes and has_videos:  # there the trained chooser runs in losh_sam2
-        keys["evaluate"] = MODELS["losh_sam2"]
-    for stage, of_stage in keys.items():
-        for key in of_stage:
-            yield NamedModel(f"zero_shot.{key}", getattr(params.zero_shot, key), stage)
 
 
 def loaded_models(params: Params) -> Iterator[NamedModel]:
     """Yield the models that the run loads by name, also by a name inside a model file.
 
     Raises:
-        UserError: a chooser on the hub cannot be fetched.
+        UserError: a model file on the hub cannot be fetched.
     """
-    yield from zero_shot_models(params)
+    yield from checks_of(params).models()
     if params.train.epochs > 0:
         yield NamedModel("model.text_encoder", params.model.text_encoder, "train")
         if params.model.backbone.checkpoint == "timm" and (name := _timm_name(params)):
             yield NamedModel("model.backbone.name", name, "train")
-    if chooser := trained_chooser(params):
-        from losh.video_tool.candidates.trained import chooser_file  # imports the networks
-
-        if chooser.startswith(PREFIX):
-            yield NamedModel("zero_shot.chooser", chooser, "find_candidates")
-        config = _config_of(chooser_file(chooser))
-        yield from _named_in(config, "zero_shot.chooser", "find_candidates")
     for key, config in scored_files(params).items():
-        yield from _named_in(config, key, "evaluate")
-
-
-def trained_chooser(params: Params) -> str | None:
-    """Return `zero_shot.chooser` if find_candidates runs a trained one."""
-    is_run = "losh_sam2" in (params.zero_shot_model, params.fallback_model)
-    is_trained = is_run and params.zero_shot.chooser != "rules"
-    return params.zero_shot.chooser if is_trained else None
+        yield from models_named_in(config, key, "evaluate")
 
 
 def scored_files(params: Params) -> dict[str, dict[str, Any]]:
@@ -100,18 +112,14 @@ def scored_files(params: Params) -> dict[str, dict[str, Any]]:
     paths = {}
     if params.train.epochs == 0 and (start := params.train.start.file):
         paths["train.start_from"] = start
-    if params.evaluate.chooser is not None:
-        paths["evaluate.chooser"] = resolve_in_repo(Path(params.evaluate.chooser))
-    return {key: config for key, path in paths.items() if "model" in (config := _config_of(path))}
+    paths |= checks_of(params).scored_files()
+    return {key: config for key, path in paths.items() if "model" in (config := config_of(path))}
 
 
 def scored_bases(params: Params) -> list[str]:
-    """Return the bases of `scored_files`, and `TOOL` if evaluate may meet candidates or SAM 2."""
-    start = params.train.start
-    proposes = start.zero_shot or (start.file and is_zero_shot_file(start.file))
-    has_tool = bool(proposes or params.evaluate.refine or not params.pipeline.reads_frames)
+    """Return the bases of `scored_files`, and `TOOL` if evaluate may run the video tool."""
     bases = [config["model"].get("base", "") for config in scored_files(params).values()]
-    return bases + [TOOL] * has_tool
+    return [*bases, TOOL] if kind_of(params, params.evaluate).runs_tool else bases
 
 
 def code_of_stages(params: Params) -> dict[str, StageCode]:
@@ -120,14 +128,8 @@ def code_of_stages(params: Params) -> dict[str, StageCode]:
     return {name: StageCode(name, sections, others.get(name, ())) for name in STAGES[1:]}
 
 
-def _config_of(path: Path) -> dict[str, Any]:
-    """Return a model file's configuration. What is wrong with it is left for loading to say."""
-    with suppress(OSError, SafetensorError, KeyError, ValueError), safe_open(path, "np") as file:
-        return config_in(file)
-    return {}
-
-
-def _named_in(config: dict[str, Any], key: str, stage: str) -> Iterator[NamedModel]:
+def models_named_in(config: dict[str, Any], key: str, stage: str) -> Iterator[NamedModel]:
+    """Yield the models that a model file loads by name; the parameter `key` names the file."""
     frozen = {k: name for k, name in config.get("frozen_encoders", {}).items() if "@" in name}
     for inner, name in frozen.items():
         yield NamedModel(f"{key}: {inner}", name, stage)

@@ -31,13 +31,15 @@ RECORD = ".losh.json"
 HEADER = "# Written by `losh init`. data/code/ holds the digest of each stage's installed code.\n"
 FOR_THE_RECORD = {
     "data/train_data.json in the deps of report",
+    "data/inputs/evaluate.json in the deps of report",
+    "zero_shot in the params of check",
     "metrics/data in the deps of report",
     "metrics/data/${key}/flow.json in the metrics of compute_flow",
     "metrics/data/${key}/short_text.json in the metrics of parse_text",
     "metrics/main/${key}.json in the metrics of evaluate",
     *(
         f"{section} in the params of train_data"
-        for section in ("datasets", "frames", "flow", "short_text", "zero_shot")
+        for section in ("datasets", "frames", "flow", "short_text")
     ),
 }
 """Without these DVC misses no change."""

@@ -4,16 +4,16 @@ from pathlib import Path
 
 from losh.core.params import Params
 from losh.core.runtime.files import write_json
+from losh.model_kinds import kind_of
 
 
 def write_candidates(name: str, params: Params, scratch: Path, root: Path = Path("data")) -> None:
-    """Write data/candidates/<name> for `train.start_from` or `train.fallback`."""
-    if params.zero_shot_model is None and params.fallback_model is None:
-        write_no_candidates(root / "candidates" / name)
-        return
-    from losh.video_tool.trained_head.untrained import find_for
+    """Write data/candidates/<name>."""
+    kind_of(params).part("candidates", _nothing)(name, params, root, scratch)
 
-    find_for(name, params, root, scratch)
+
+def _nothing(name: str, params: Params, root: Path, scratch: Path) -> None:
+    write_no_candidates(root / "candidates" / name)
 
 
 def write_no_candidates(folder: Path) -> None:

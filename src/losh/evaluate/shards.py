@@ -33,7 +33,7 @@ def resumable(
     setup: DatasetSetup,
     model: Path,
     masks: Path | None,
-    zero_shot: ZeroShotParams,
+    zero_shot: ZeroShotParams | None,
     scratch: Path,
 ) -> Iterator[DatasetSetup]:
     """Yield `setup` with a folder for finished batches and videos, which is removed on success.
@@ -47,7 +47,8 @@ def resumable(
     processes, key = setup.processes, ""
     if processes.is_main:
         code, values = code_identity(setup, model), text_at(None, str(PARAMS))
-        key = fingerprint(code, input_identity(setup, model, masks), zero_shot.model_dump())
+        of_tool = zero_shot.model_dump() if zero_shot else None
+        key = fingerprint(code, input_identity(setup, model, masks), of_tool)
     folder = resolve_in_repo(scratch / "evaluate") / "unfinished" / processes.gather(key)[0]
     with finished_parts(folder, processes) as finished:
         yield replace(setup, finished=finished)

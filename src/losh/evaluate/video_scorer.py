@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 import pandas as pd
@@ -30,17 +30,26 @@ from losh.inference.interface import TrackedObject, Tracker
 from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import size_of
 
-if TYPE_CHECKING:
-    from losh.video_tool.evaluate.outcomes import FirstOutlines
+
+class Outlines(Protocol):
+    """Tells from a track's first mask whether finding the object failed, or following it."""
+
+    start: int | None
+    first_iou: float
+    best_iou: float
+
+    def add(self, t: int, truth: np.ndarray, void: np.ndarray) -> None: ...
+
+    def kind(self, j_and_f: float) -> str: ...
 
 
 @runtime_checkable
-class _Choosing(Protocol):
-    """A tracker of stored candidates, which also returns the candidates of each sentence."""
+class _Explaining(Protocol):
+    """A segmenter that gives each sentence's `Outlines` with its tracker's frames."""
 
-    def choices(self, video: StoredVideo, sentences: list[tuple[str, str]]) -> list[Any]: ...
-
-    def replay(self, video: StoredVideo, choices: list[Any]) -> Generator: ...
+    def explain(
+        self, video: StoredVideo, sentences: list[tuple[str, str]]
+    ) -> tuple[list[Outlines], Generator]: ...
 
 
 class _Annotation:
@@ -64,7 +73,7 @@ class _Track:
     moments: list[tuple[bool, bool]] = field(default_factory=list)
     """In each annotated frame: (the object is visible, a mask is predicted)."""
     shown: ShownMask | None = None
-    outlines: FirstOutlines | None = None
+    outlines: Outlines | None = None
     first: ShownMask | None = None
     worst: ShownMask | None = None
     """With `outlines`: the masks where the track starts, and where J&F is lowest."""
@@ -82,7 +91,7 @@ class VideoScorer:
     objects: list[tuple[str, JF]] | None = None
     """Gets the scores of DAVIS's objects, each with its expression set."""
     explains: bool = False
-    """Whether rows get their video's number of objects and, from stored candidates, their kind."""
+    """Whether rows get their video's number of objects and, from `Outlines`, their kind."""
     instances: InstanceCounts | None = None
     """Counts the matched, missed and false objects of each annotated frame."""
 
@@ -191,18 +200,16 @@ class _OneVideo:
         return labels
 
     def _start(self, tracker: Any, video: StoredVideo, tracks: list[_Track]) -> Generator:
-        """Start the prediction. With stored candidates, also give each track its `outlines`."""
+        """Start the prediction. If the model can, give each track its `outlines`."""
         if given := self.setup.given:
             return given.objects(video, self.rows)
         sentences = [(track.row.text, track.row.short_text) for track in tracks]
-        if not (self.scorer.explains and isinstance(tracker, _Choosing)):
+        if not (self.scorer.explains and isinstance(self.setup.model, _Explaining)):
             return tracker.start(video, sentences)
-        from losh.video_tool.evaluate.outcomes import FirstOutlines  # imports the candidates
-
-        choices = tracker.choices(video, sentences)
-        for track, choice in zip(tracks, choices, strict=True):
-            track.outlines = FirstOutlines(choice)
-        return tracker.replay(video, choices)
+        outlines, frames = self.setup.model.explain(video, sentences)
+        for track, of_track in zip(tracks, outlines, strict=True):
+            track.outlines = of_track
+        return frames
 
     def _score_frame(
         self, t: int, track: _Track, found: TrackedObject, truth: _Annotation | None

@@ -29,8 +29,7 @@ class Tracker(Protocol):
     """Finds one object per sentence in a video and yields its masks frame by frame.
 
     The video tool's trackers have further members. Callers test for these by name, and so need not
-    import the tool: `is_cut`, `download_size` and `weights` (`CandidateModel`), `choices`
-    (`CandidateTracker`), and `untrained` (`TrainedFirst`).
+    import the tool: `is_cut`, `download_size` and `weights` (`CandidateModel`).
     """
 
     def start(

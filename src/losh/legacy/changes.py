@@ -7,8 +7,8 @@ import numpy as np
 
 from losh.short_text.negation import is_negated
 from losh.short_text.sides import GOING
-from losh.short_text.wording import STILL, heading_of, places_of
 from losh.video_tool.candidates.regions import NOISE, Region
+from losh.video_tool.words.wording import STILL, heading_of, places_of
 
 _BECOMES = r"(?:gets?|getting|got|becom\w+|growing) "
 SHRINKS = re.compile(rf"\b(?:{_BECOMES}smallest|shrinking)\b")

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import numpy as np
 
-from losh.short_text.wording import as_caption
 from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.chooser.answers import Answer
 from losh.video_tool.chooser.appearance import CLASSES, CUES, MEN, SCALE, WOMEN, Looks
 from losh.video_tool.chooser.inputs import Object
 from losh.video_tool.chooser.kinds import CONFIDENT, MAX_ABSENCE
+from losh.video_tool.words.wording import as_caption
 
 LASTING, LACKING, SURER, UNCHANGING, CLEARLY = 3, 0.7, 0.4, 0.65, 4.0
 HOPELESS, CLOSE, MORE_LOOKS = 0.002, 0.9, 5

@@ -5,9 +5,9 @@ import re
 from losh.short_text import words as lists
 from losh.short_text.negation import written_out
 from losh.short_text.sides import GOING
-from losh.short_text.wording import PLACES, STILL
 from losh.short_text.words import any_of, word_set
 from losh.video_tool.chooser.inputs import ORDINALS
+from losh.video_tool.words.wording import PLACES, STILL
 
 PLAINER = {
     "largest": "big bigger biggest large larger huge greatest",

@@ -23,6 +23,7 @@ from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
+from losh.model_kinds import kind_of
 from losh.networks.losh.checkpoint import (
     FORMAT,
     METADATA,
@@ -85,16 +86,16 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
     for name in params.train.datasets:
         store = FrameStore(root / "frames" / name)
         table = read_expressions(root / "short_text" / f"{name}.csv")
-        subjects = None
-        if params.fallback_model:
-            from losh.video_tool.trained_head.subjects import Baseline
-
-            subjects = Baseline.read(root, name).subjects
+        subjects = kind_of(params).part("subjects", _no_subjects)(root, name)
         videos = held_out_videos(name, table, params, store.index, subjects)
         found += [s for s in samples if s.dataset == name and s.video in videos]
         valid = table[table["video"].isin(videos) & (table["split"] == VALID)]
         found += build_samples(store, valid, train=False)[0]
     return found
+
+
+def _no_subjects(root: Path, name: str) -> dict[str, str] | None:
+    return None
 
 
 def validation_videos(samples: list[Sample], fraction: float, seed: int) -> set[tuple[str, str]]:

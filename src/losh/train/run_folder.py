@@ -7,6 +7,9 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
+from torch.utils.data import Dataset
+
+from losh.bases.task import TrainingTask
 from losh.core.params import Params
 from losh.core.reuse.cache_key import CacheKey, cache_key, may_reuse, must_recompute, say_reused
 from losh.core.reuse.cache_users import note_experiment
@@ -14,11 +17,12 @@ from losh.core.runtime.distributed import Processes, require_shared_folder
 from losh.core.runtime.files import content_digest, fingerprint, link, read_json, resolve_in_repo
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import keep_newest, locked, prune
+from losh.data.clips.batches import GlobalBatches
 from losh.errors import UserError
 from losh.train.continuation import continue_earlier
 from losh.train.start_weights import start_file
 from losh.train.stopped import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
-from losh.train.trainer import TrainingState
+from losh.train.trainer import Trainer, TrainingState
 
 KEPT = 4
 """Folders of finished trainings that stay in scratch/train: those that changed last."""
@@ -80,6 +84,23 @@ class RunFolder:
             part.unlink(missing_ok=True)
         run.write()
         note_experiment(self.path.name)
+
+    def resume(
+        self,
+        task: TrainingTask,
+        dataset: Dataset,
+        batches: GlobalBatches,
+        processes: Processes,
+        live: Path,
+    ) -> Trainer:
+        """Make the trainer, at the step of a checkpoint that fits, or at the first."""
+        if processes.is_main:
+            self.find_checkpoint(batches.steps)
+        trainer = Trainer.for_task(
+            task, dataset, batches, self._options, processes, checkpoint=self.checkpoint, live=live
+        )
+        self.accept(trainer.progress, processes)
+        return trainer
 
     def find_checkpoint(self, steps_per_epoch: int) -> None:
         """Take the checkpoint of a shorter training, or of one before an accepted edit, if any."""

@@ -10,7 +10,6 @@ from typing import Any
 
 import torch
 
-from losh.bases import training_class
 from losh.bases.task import TrainingTask
 from losh.core.params import Params, TrainParams
 from losh.core.reuse.cache_key import library_versions
@@ -23,12 +22,13 @@ from losh.data.clips.batches import GlobalBatches
 from losh.data.identity import name_training_data, record_left_out
 from losh.data.validation import VALID
 from losh.errors import memory_advice
+from losh.model_kinds import kind_of
 from losh.train.clip_training import ClipTraining
 from losh.train.curves import draw_curves, write_curves, write_step_curves
 from losh.train.inputs import take_model
 from losh.train.run_folder import RunFolder
 from losh.train.start_weights import start_remarks
-from losh.train.trainer import Trainer, warmup_steps
+from losh.train.trainer import Trainer, TrainingState, warmup_steps
 
 _LESS_MEMORY = (
     "End other programs on the GPU, or take one with more memory. The same command resumes",
@@ -80,7 +80,7 @@ def _run_training(
     options, is_main = params.train, processes.is_main
 
     # Data and model. The task holds the samples, the network and the criterion.
-    make_task = _training_class(params)
+    make_task = kind_of(params).part("training", ClipTraining)
     torch.manual_seed(options.seed)
     task = make_task(params, root)
     if is_main:
@@ -89,42 +89,34 @@ def _run_training(
     batches = _batches(task.sources, options, processes)
 
     # Optimiser. The trainer makes it, and resumes from the checkpoint if there is one.
-    if is_main:
-        folder.find_checkpoint(batches.steps)
-    trainer = Trainer.for_task(
-        task,
-        dataset,
-        batches,
-        options,
-        processes,
-        checkpoint=folder.checkpoint,
-        live=metrics / "live",
-    )
-    state = trainer.progress
-    folder.accept(state, processes)
+    trainer = folder.resume(task, dataset, batches, processes, live=metrics / "live")
 
     with trainer.stop.noted(), _progress_bar(trainer) as bar:
-        for epoch in range(state.epoch + 1, options.epochs + 1):
+        for epoch in range(trainer.progress.epoch + 1, options.epochs + 1):
             # One epoch: for each batch, the losses, their gradient and an optimiser step.
             bar.set_description(f"train epoch {epoch}/{options.epochs}")
             losses = trainer.run_epoch(bar)
-
             with trainer.with_exported_weights():
                 _validate_and_save(trainer, task, folder, losses, bar)
             trainer.finish_epoch()
-        if not is_main:
-            return {}
-        if not folder.last.exists():
+        if is_main and not folder.last.exists():
             with trainer.with_exported_weights():
                 task.save(folder.last)
-
-    # Outputs: the model files, the curves and the summary.
-    folder.export(state, out)
+    if not is_main:
+        return {}
     record_left_out(options.datasets, root, out)
+    summary = _summary(trainer, task, params, root)
+    return _write_outputs(folder, trainer.progress, summary, out, metrics)
+
+
+def _write_outputs(
+    folder: RunFolder, state: TrainingState, summary: dict[str, Any], out: Path, metrics: Path
+) -> dict[str, Any]:
+    """Write the model files, the curves and the summary; return the summary."""
+    folder.export(state, out)
     write_curves(state.history, metrics / "train")
     by_step = write_step_curves(state.curve, metrics / "train")
     draw_curves(state.history, metrics / "train" / "curves.png", by_step)
-    summary = _summary(trainer, task, params, root)
     if folder.code_changes:
         summary["code_changes"] = folder.code_changes
     write_json(metrics / "train.json", summary)
@@ -161,16 +153,6 @@ def _restarting(run: Callable[[], dict[str, Any]], processes: Processes) -> dict
                 raise
         gc.collect()  # the first model must leave the device, and checkpointed blocks are cycles
         torch.cuda.empty_cache()
-
-
-def _training_class(params: Params) -> type[TrainingTask]:
-    if not params.pipeline.reads_frames:
-        return training_class(params.model.base)
-    if params.fallback_model:
-        from losh.video_tool.trained_head.training import OwnClipsTraining  # imports the video tool
-
-        return OwnClipsTraining
-    return ClipTraining
 
 
 def _batches(sources: list[str], options: TrainParams, processes: Processes) -> GlobalBatches:
@@ -217,7 +199,7 @@ def _log_epoch(
 def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -> dict[str, Any]:
     history, progress = trainer.progress.history, trainer.progress
     held_out, weights = task.held_out_videos or {}, list(trainer.model.parameters())
-    # Frozen DINOv2 and SigLIP, and the chooser's detectors, are no part of the network.
+    # Frozen encoders, such as DINOv2 and SigLIP, are no part of the network.
     is_whole = params.pipeline.reads_frames and not params.model.backbone.is_frozen
 
     def section(row: dict[str, float], name: str) -> dict[str, float]:

@@ -16,7 +16,7 @@ from losh.core.params import AugmentationParams
 from losh.data.clips.dataset import ClipRequest
 from losh.data.clips.samples import Sample
 from losh.data.clips.scale import scale_note, video_scales
-from losh.data.clips.tiled import TiledClips, is_crowded
+from losh.video_tool.trained_head.tiled import TiledClips, is_crowded
 
 USUAL = InputSize(64, 128)
 

@@ -16,7 +16,6 @@ from PIL import Image
 import losh
 from losh.core.media.masks import box_of
 from losh.networks.pretrained.weights import find_weights
-from losh.short_text.wording import places_of
 from losh.video_tool.candidates.candidate import ONE_OF_ALL
 from losh.video_tool.candidates.trained import EMBEDDED
 from losh.video_tool.chooser.answers import answer
@@ -26,6 +25,7 @@ from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.predict import Session, warnings_about
+from losh.video_tool.words.wording import places_of
 
 pytestmark = [pytest.mark.integration, pytest.mark.weekly]
 

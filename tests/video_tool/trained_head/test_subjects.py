@@ -9,9 +9,9 @@ from losh.data.clips.batches import GlobalBatches
 from losh.data.clips.samples import Sample
 from losh.data.validation import held_out_videos
 from losh.legacy.fallback import FOREIGN, Reading, read_as, with_foreign
-from losh.short_text.wording import places_of, subject_name
 from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.words import synonym_of
+from losh.video_tool.words.wording import places_of, subject_name
 
 
 def embed(text):

@@ -110,9 +110,7 @@ def explain(error: ValidationError, section: str = "") -> str:
     if fault["loc"][:1] == ("datasets",) and len(fault["loc"]) == 2:
         return _no_kind(name, fault["input"])
     if fault["type"] == "model_type":
-        advice = (
-            "Write them below it" if keys else "`losh recipe moving_shapes_losh` writes ours"
-        )
+        advice = "Write them below it" if keys else "`losh recipe moving_shapes_losh` writes ours"
         return f"{name} has no parameters. {advice}"
     if fault["type"] == "string_pattern_mismatch" and name.endswith("backbone.name"):
         names = "video_swin, video_swin_t/s/b, resnet50/101, timm/NAME, dinov2 or siglip"

@@ -9,6 +9,7 @@ from pathlib import Path
 from losh.core.configuration import check_params, read_yaml
 from losh.core.params import Params
 from losh.core.reuse.watching import watched
+from losh.core.runtime.files import read_json
 from losh.core.runtime.git import require_collectable, show_edit_to_git
 from losh.core.runtime.layout import PARAMS, SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
@@ -74,4 +75,18 @@ def dataset_stage() -> Iterator[tuple[Params, str]]:
                 f"{sys.argv[0]} takes the name of a dataset of params.yaml "
                 f"({', '.join(params.datasets)}), not {name!r}"
             )
+        _require_checked(params)
         yield params, name
+
+
+def _require_checked(params: Params) -> None:
+    """Refuse a section that DVC sees through the stage check, and that was edited since."""
+    record = Path("data/inputs", Path(sys.argv[0]).stem + ".json")
+    if "DVC_STAGE" not in os.environ or not record.is_file():
+        return
+    for name, values in read_json(record, "dvc repro check").get("sections", {}).items():
+        if getattr(params, name).model_dump(mode="json") != values:
+            raise UserError(
+                f"{name} changed after the stage check ran, so DVC would record other values",
+                "Run `dvc repro check`, and this command again",
+            )

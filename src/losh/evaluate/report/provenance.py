@@ -15,6 +15,7 @@ from ruamel.yaml import YAMLError
 
 from losh.core.configuration import add_defaults, parse_yaml
 from losh.core.dotted import edits
+from losh.core.params.unread import unread_keys
 from losh.core.reuse.watching import OUTPUTS
 from losh.core.runtime.git import git, text_at
 
@@ -68,7 +69,7 @@ class Provenance:
         return {
             name: (
                 stage.get("cmd"),
-                stage.get("params"),
+                None if name == "check" else stage.get("params"),  # those count by data/inputs
                 [dep for dep in stage.get("deps", []) if not dep["path"].startswith(others)],
             )
             for name, stage in self.stages.items()
@@ -106,6 +107,8 @@ class Provenance:
         used = [dataset, *((then.get("train") or {}).get("datasets") or [])]
         for key, _, _ in edits("", then, self.params):
             parts = key.split(".")
+            if stage == "check" and key in unread_keys(self.params):  # no stage got it from there
+                continue
             if parts[0] != "datasets" or len(parts) == 1 or parts[1] in used:
                 yield key
 

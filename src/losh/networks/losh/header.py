@@ -33,6 +33,14 @@ def config_in(file: safe_open) -> dict[str, Any]:
     return json.loads((file.metadata() or {})[METADATA])
 
 
+def config_of(path: Path) -> dict[str, Any]:
+    """Return a model file's configuration, or nothing: loading says what is wrong with it."""
+    faults = OSError, SafetensorError, KeyError, TypeError, ValueError
+    with suppress(*faults), safe_open(path, "np") as file:
+        return dict(config_in(file))
+    return {}
+
+
 def zero_shot_name(config: dict[str, Any]) -> str:
     """Return the zero-shot model that a file stands for or chooses for; empty for a network."""
     return config.get("zero_shot_model") or config.get(CHOOSES_FOR, "")
@@ -40,11 +48,8 @@ def zero_shot_name(config: dict[str, Any]) -> str:
 
 def is_zero_shot_file(path: Path) -> bool:
     """Whether a file has a `zero_shot_name` or a fallback. Loading says what is wrong with it."""
-    faults = OSError, SafetensorError, KeyError, AttributeError, ValueError
-    with suppress(*faults), safe_open(path, "np") as file:
-        config = config_in(file)
-        return bool(zero_shot_name(config)) or FALLBACK in config
-    return False
+    config = config_of(path)
+    return bool(zero_shot_name(config)) or FALLBACK in config
 
 
 def require_window(config: dict[str, Any], window: int) -> None:

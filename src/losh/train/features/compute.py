@@ -10,7 +10,7 @@ import hashlib
 import os
 import shutil
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -41,6 +41,7 @@ from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import fold_text, read_expressions
 from losh.data.clips.scale import video_scales
 from losh.errors import UserError, full_disk_error
+from losh.model_kinds import kind_of
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import Weights, text_weights
 from losh.train.features.plan import Wanted, input_size, recipes, video_bytes, wanted_frames
@@ -54,8 +55,6 @@ if TYPE_CHECKING:
 REQUIREMENTS = WorkerRequirements(min_items=32, gpu=True, memory=3.0)
 KEPT = 3
 """Encoders and sizes whose items stay in scratch: those used last."""
-SCENE_ITEMS = {"detections": "detections.py", "looks": "looks.py", "captions": "looks.py"}
-"""The kinds of items of a scene -> the module beside this one that computes them."""
 BATCH = 16
 """Frames that are sent to the device, and fetched from it, at once."""
 MOST_BYTES = 3e9
@@ -85,33 +84,30 @@ def compute_features(
     if asked == "auto":
         index["cache_precision"] = params.train.cache_precision
         print(f"features {name}: train.cache_precision auto is {index['cache_precision']} here")
+    kind_of(params).part("features", _cache_encoders)(name, params, root, items, index)
+    return index
+
+
+def _cache_encoders(
+    name: str, params: Params, root: Path, items: Path, index: dict[str, Any]
+) -> None:
+    """Compute what the index's `recipes` ask for, add it to the index, and write that."""
+    out, wanted = root / "features" / name, index["recipes"]
     if "frames" in wanted:
         recipe = wanted["frames"], params.train.cache_precision
         frames = FrameStore(root / "frames" / name)
-        with _items_folder(name, items / "frames", recipe, _frozen_code("vision.py")) as videos:
+        with items_folder(name, items / "frames", recipe, _frozen_code("vision.py")) as videos:
             index["videos"] = _videos(frames, params, videos, out)
         if scales := _scales(frames, params):
             index["scales"] = scales
     if "text" in wanted and (weights := text_weights(params.model.text_encoder)):
         table = read_expressions(root / "short_text" / f"{name}.csv")
         index["sentences"] = sorted({*map(fold_text, [*table["text"], *table["short_text"]])})
-        with _items_folder(name, items / "text", wanted["text"], _frozen_code("text.py")) as folder:
+        with items_folder(name, items / "text", wanted["text"], _frozen_code("text.py")) as folder:
             index["sentences_sha256"] = _sentences(index["sentences"], weights, folder, out)
-    if "scenes" in wanted:
-        from losh.video_tool.features.scenes import compute_scenes  # imports the detectors
-
-        with ExitStack() as held:
-            folders = {
-                kind: held.enter_context(
-                    _items_folder(name, items / kind, wanted["scenes"][kind], _scene_code(module))
-                )
-                for kind, module in SCENE_ITEMS.items()
-            }
-            index["scenes"] = compute_scenes(name, params, root, folders, _is_whole)
     write_json(out / "index.json", index)
     if "frames" in wanted:
         gather_output(out, videos)
-    return index
 
 
 def _settled(params: Params) -> Params:
@@ -133,13 +129,8 @@ def _frozen_code(module: str) -> set[str]:
     return {Path(__file__).relative_to(PACKAGE).as_posix(), *imported_code([encoder])}
 
 
-def _scene_code(module: str) -> set[str]:
-    # No sentence is read: pictures are searched for all classes, and a caption is its item's name.
-    return imported_code([PACKAGE / "video_tool" / "features" / module], without=["short_text/"])
-
-
 @contextmanager
-def _items_folder(dataset: str, parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
+def items_folder(dataset: str, parent: Path, recipe: Any, code: set[str]) -> Iterator[Path]:
     """Make and lock the folder of a recipe's items; these files of the package compute them."""
     mark = cache_key("compute_features", dataset, only=code).digest(recipe)
     with shared_items(parent / mark) as folder:
@@ -173,7 +164,7 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
         images = (_tiles(frames, video, t, size, scale) for t in wanted)
         pixels = [(image.shape, hashlib.sha256(image.tobytes()).hexdigest()) for image in images]
         targets[video] = items / f"{fingerprint(wanted, pixels)}.safetensors"
-        if not (targets[video] in finished and _is_whole(targets[video])):
+        if not (targets[video] in finished and is_whole(targets[video])):
             missing.append((video, wanted, targets[video]))
             needed += cached
     if reused := len(targets) - len(missing):
@@ -238,7 +229,7 @@ def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -
     from losh.networks.pretrained.frozen.store import SENTENCES
 
     tasks = [(text, items / f"{fingerprint(text)}.safetensors") for text in sentences]
-    missing = [task for task in tasks if not _is_whole(task[1])]
+    missing = [task for task in tasks if not is_whole(task[1])]
     with map_items(partial(_encode_sentence, weights), missing, REQUIREMENTS) as done:
         list(Progress(done, f"features {out.name}", len(missing), unit="sentence"))
     _save(out / SENTENCES, {str(i): load_file(task[1])["text"] for i, task in enumerate(tasks)})
@@ -266,7 +257,7 @@ def _text_tower(weights: Weights, items: Path) -> TextTower:
     return TextTower(weights)
 
 
-def _is_whole(path: Path) -> bool:
+def is_whole(path: Path) -> bool:
     """Whether an item is there and not cut: damage to its link in data/ is damage to it."""
     from safetensors import SafetensorError, safe_open
 

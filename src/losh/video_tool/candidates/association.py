@@ -12,7 +12,6 @@ import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.masks import Rle, decode, mask_iou, share_within
-from losh.short_text.wording import WORN_OR_CARRIED
 from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrames
 from losh.video_tool.candidates.outlines import WHOLE
 from losh.video_tool.candidates.regions import NOISE, Region, cover_of
@@ -29,6 +28,7 @@ from losh.video_tool.tracking.thresholds import (
     PART,
     RECOGNISED,
 )
+from losh.video_tool.words.wording import WORN_OR_CARRIED
 
 Tracklet = list[Region]
 """One object's regions, the fittest first."""

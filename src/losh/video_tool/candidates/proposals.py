@@ -19,7 +19,6 @@ from losh.core.media.masks import (
 )
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.progress import Progress
-from losh.short_text.wording import WORN_OR_CARRIED, class_of
 from losh.video_tool.candidates.association import distinct, link
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.neighbours import kept_apart
@@ -32,6 +31,7 @@ from losh.video_tool.pretrained.detectors import (
     load_phrase_detector,
 )
 from losh.video_tool.pretrained.sam2 import load_sam2
+from losh.video_tool.words.wording import WORN_OR_CARRIED, class_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""

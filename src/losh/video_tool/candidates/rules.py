@@ -14,7 +14,12 @@ from scipy.special import log_softmax, softmax
 
 from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule as ChoiceRule
-from losh.short_text.wording import (
+from losh.video_tool.candidates.candidate import Candidate, Ranking
+from losh.video_tool.candidates.key_frames import KeyFrames
+from losh.video_tool.candidates.proposals import SURE_CLASS
+from losh.video_tool.candidates.regions import NOISE, Region, embed
+from losh.video_tool.pretrained.siglip import load_matcher
+from losh.video_tool.words.wording import (
     as_caption,
     class_of,
     denies_place,
@@ -24,11 +29,6 @@ from losh.short_text.wording import (
     recoloured,
     subject_of,
 )
-from losh.video_tool.candidates.candidate import Candidate, Ranking
-from losh.video_tool.candidates.key_frames import KeyFrames
-from losh.video_tool.candidates.proposals import SURE_CLASS
-from losh.video_tool.candidates.regions import NOISE, Region, embed
-from losh.video_tool.pretrained.siglip import load_matcher
 
 Objects = Sequence[Sequence[Region]]
 """The regions of each object."""

@@ -16,8 +16,6 @@ from statistics import fmean
 import numpy as np
 
 from losh.core.media.masks import share_within, union
-from losh.short_text.classes import names
-from losh.short_text.wording import things_of
 from losh.video_tool.candidates.association import Tracklet, distinct, is_same, joined
 from losh.video_tool.candidates.candidate import Candidate, votes_of
 from losh.video_tool.candidates.neighbours import SURE
@@ -26,6 +24,8 @@ from losh.video_tool.candidates.regions import Region
 from losh.video_tool.candidates.rules import salience
 from losh.video_tool.chooser.kinds import means_several
 from losh.video_tool.tracking.thresholds import PART, WEAKER
+from losh.video_tool.words.classes import names
+from losh.video_tool.words.wording import things_of
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""

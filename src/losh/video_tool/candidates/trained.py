@@ -17,8 +17,6 @@ from losh.core.params.zero_shot import ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import model_file
 from losh.networks.pretrained.weights import find_weights
-from losh.short_text.things import ALL, BODY_PARTS, CLOTHES
-from losh.short_text.wording import count_of
 from losh.short_text.words import DETERMINERS
 from losh.video_tool.candidates.candidate import ONE_OF_ALL, Candidate, Ranking
 from losh.video_tool.candidates.exact import exact_selection
@@ -50,6 +48,8 @@ from losh.video_tool.chooser.presence import Evidence, presence_odds
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.pretrained.siglip import VIEWS, load_matcher
 from losh.video_tool.tracking.thresholds import SURE_DETECTION
+from losh.video_tool.words.things import ALL, BODY_PARTS, CLOTHES
+from losh.video_tool.words.wording import count_of
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 LOOKS = 3

@@ -8,12 +8,12 @@ import torch
 from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 
-from losh.short_text.wording import count_of
 from losh.video_tool.chooser.inputs import Question, collate, size_of
 from losh.video_tool.chooser.kinds import contenders
 from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.network import NEVER, ChooserNetwork, Prediction
 from losh.video_tool.chooser.words import WordVectors
+from losh.video_tool.words.wording import count_of
 
 BATCH = 128
 PRESENT = 0.4

@@ -3,8 +3,6 @@
 from dataclasses import dataclass, field, replace
 from random import Random
 
-from losh.short_text.things import WORN_OR_CARRIED
-from losh.short_text.wording import heading_of, is_still
 from losh.video_tool.chooser.inputs import (
     UNLABELLED,
     Box,
@@ -18,6 +16,8 @@ from losh.video_tool.chooser.inputs import (
 from losh.video_tool.chooser.kinds import CONFIDENT
 from losh.video_tool.chooser.scenes import area
 from losh.video_tool.chooser.vocabulary import PARTS
+from losh.video_tool.words.things import WORN_OR_CARRIED
+from losh.video_tool.words.wording import heading_of, is_still
 
 STEPS = {"left": (-1, 0), "right": (1, 0), "up": (0, -1), "down": (0, 1)}
 WAYS = (*STEPS, "left", "right", "towards", "away", "active", "active")

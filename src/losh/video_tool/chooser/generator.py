@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from random import Random
 
-from losh.short_text.wording import split_lack
 from losh.video_tool.chooser import vocabulary as words
 from losh.video_tool.chooser.appearance import COLOURS, colours_of, sex_of
 from losh.video_tool.chooser.examples import (
@@ -24,6 +23,7 @@ from losh.video_tool.chooser.examples import (
 )
 from losh.video_tool.chooser.inputs import UNLABELLED, Object, Question, read
 from losh.video_tool.chooser.scenes import area
+from losh.video_tool.words.wording import split_lack
 
 MEASURES: dict[str, Callable[[Object], float]] = {
     "left": lambda one: -(one.box[0] + one.box[2]) / 2,

@@ -13,9 +13,11 @@ import torch
 from torch import Tensor
 
 from losh.networks.losh.structures import Tensors
-from losh.short_text.classes import names as names
 from losh.short_text.sides import Role, only_sides
-from losh.short_text.wording import (
+from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_THINGS
+from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
+from losh.video_tool.words.classes import names as names
+from losh.video_tool.words.wording import (
     PLACES,
     denies_place,
     heading_of,
@@ -26,8 +28,6 @@ from losh.short_text.wording import (
     things_of,
     without_contrast,
 )
-from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_THINGS
-from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
 
 VERSION = 5
 """Of all that turns sentences and objects into inputs; a chooser's file records it.

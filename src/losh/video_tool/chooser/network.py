@@ -17,11 +17,11 @@ from losh.core.params import ModelParams, PipelineParams
 from losh.networks.losh.layers import MLP, EncoderLayer
 from losh.networks.losh.streams import TwoStreams
 from losh.networks.losh.structures import Tensors, Tokens
-from losh.short_text.wording import PLACES
 from losh.video_tool.chooser import geometry
 from losh.video_tool.chooser.appearance import CUES, MATCHES, PROBES
 from losh.video_tool.chooser.inputs import FLAGS, Batch, Motion, Texts
 from losh.video_tool.chooser.words import MOST_WORDS
+from losh.video_tool.words.wording import PLACES
 
 MENTIONED = 0.7
 """Cosine from which a word names a label."""

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from random import Random
 
 from losh.core.media.masks import box_iou
-from losh.short_text.wording import places_of
 from losh.video_tool.chooser import examples as change
 from losh.video_tool.chooser.appearance import CUES, captions_of
 from losh.video_tool.chooser.examples import Example
@@ -13,6 +12,7 @@ from losh.video_tool.chooser.generator import side_of
 from losh.video_tool.chooser.inputs import Question, read
 from losh.video_tool.chooser.scenes import RIGHT, TRIES, SceneStore, Sentence, foreign
 from losh.video_tool.chooser.vocabulary import PLACES
+from losh.video_tool.words.wording import places_of
 
 BESIDE = 0.3
 """Share of the photos that are set beside another, if their sentence names no place. People wrote

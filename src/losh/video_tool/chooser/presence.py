@@ -10,10 +10,10 @@ from typing import NamedTuple
 import numpy as np
 from scipy.special import logit, logsumexp
 
-from losh.short_text.classes import names
 from losh.video_tool.chooser.appearance import CUES, MATCHES
 from losh.video_tool.chooser.inputs import Object
 from losh.video_tool.chooser.kinds import RESEMBLES
+from losh.video_tool.words.classes import names
 
 WEIGHTS = (7.28, 1.45, -0.45, 9.2, 2.84)
 """Of `Evidence.features`, for the default detectors and matcher."""

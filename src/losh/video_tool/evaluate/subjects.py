@@ -15,11 +15,11 @@ from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, ExpressionRow, ModelSetup, Result
 from losh.evaluate.untrained import Untrained, score_untrained
 from losh.inference.segmenter import Segmenter
-from losh.short_text.wording import subject_name
 from losh.video_tool.trained_head.model import TrainedFirst
 from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.untrained import answers_file
+from losh.video_tool.words.wording import subject_name
 
 SUBJECTS = "subjects.json"
 GOOD = 0.8

@@ -22,12 +22,12 @@ from losh.data.clips.samples import read_expressions
 from losh.data.sampling import draw
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
-from losh.train.features.plan import scene_settings
 from losh.video_tool.chooser.appearance import PROBES, captions_of, colour_shares
 from losh.video_tool.chooser.scenes import SCENES, VECTORS
 from losh.video_tool.chooser.words import WordVectors, words_of
 from losh.video_tool.features.detections import detect_pictures, read_detections
 from losh.video_tool.features.looks import BATCH, Looker, read_looks
+from losh.video_tool.features.plan import scene_settings
 from losh.video_tool.pretrained.siglip import VIEWS
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=3.5)

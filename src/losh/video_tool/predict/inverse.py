@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import numpy as np
 
-from losh.short_text import things
 from losh.short_text.words import ANIMALS, BEINGS
 from losh.video_tool.candidates.candidate import Ranking
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.settings import Expression
 from losh.video_tool.sentences.grammar import parse
+from losh.video_tool.words import things
 
 if TYPE_CHECKING:
     from losh.video_tool.zero_shot.model import CandidateModel

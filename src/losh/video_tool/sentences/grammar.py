@@ -14,7 +14,6 @@ from typing import NamedTuple
 from losh.short_text import words as lists
 from losh.short_text.negation import EXCEPT
 from losh.short_text.sides import GOING
-from losh.short_text.things import NAMING, PORTIONS, noun_phrase, singular, tagged, things_of
 from losh.short_text.words import any_of, word_set
 from losh.video_tool.sentences.drafts import Draft, Pick
 from losh.video_tool.sentences.meaning import (
@@ -33,6 +32,7 @@ from losh.video_tool.sentences.meaning import (
     State,
 )
 from losh.video_tool.sentences.tokens import ADJECTIVES, Token, tokens_of
+from losh.video_tool.words.things import NAMING, PORTIONS, noun_phrase, singular, tagged, things_of
 
 DEEPEST = 6
 """Phrases within phrases at most."""

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from losh.short_text import words as lists
 from losh.short_text.openings import opening
-from losh.short_text.things import COUNTS, singular, tagged
 from losh.short_text.words import any_of, word_set
+from losh.video_tool.words.things import COUNTS, singular, tagged
 
 ADJECTIVES = {
     "large": ("size", 1, "big huge giant great"),

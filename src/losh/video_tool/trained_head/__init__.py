@@ -8,6 +8,7 @@ parted into objects, and the rest of the sentence is computed: place, order, siz
 | untrained.py | the stage find_candidates: what losh_sam2 scores, and how sentences are read |
 | words.py | a sentence's kind, the user's own words, and its geometry |
 | targets.py | the head's training targets in each labelled frame |
+| tiled.py | training clips, cut into tiles |
 | validation.py, selection.py | after training: both models' scores, and which one answers |
 | subjects.py, footage.py | what the model file keeps of that |
 | model.py | from a sentence to its candidates |

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 import numpy as np
 
 from losh.short_text.colours import COLOURS
-from losh.short_text.things import SINGULARS, singular, things_of
 from losh.video_tool.sentences.grammar import REGIONS, parse
 from losh.video_tool.sentences.meaning import Phrase
 from losh.video_tool.sentences.tokens import LOOKS
+from losh.video_tool.words.things import SINGULARS, singular, things_of
 
 Embed = Callable[[str], np.ndarray]
 """Returns a text's unit vector."""

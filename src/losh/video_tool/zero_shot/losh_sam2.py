@@ -8,7 +8,6 @@ from losh.core.media.videos import Video
 from losh.core.runtime.files import sha256_of
 from losh.core.runtime.hub import model_size
 from losh.networks.pretrained.weights import find_weights, is_at_hand
-from losh.short_text.wording import subject_of
 from losh.video_tool.candidates.candidate import (
     Candidate,
     Candidates,
@@ -22,6 +21,7 @@ from losh.video_tool.candidates.rules import CHOSEN, CUES, ChoiceRule, Rules, ch
 from losh.video_tool.candidates.scene import propose_scene
 from losh.video_tool.candidates.stored import START
 from losh.video_tool.candidates.trained import TrainedChooser, chooser_file
+from losh.video_tool.words.wording import subject_of
 from losh.video_tool.zero_shot.model import CandidateModel, missing_weights
 
 

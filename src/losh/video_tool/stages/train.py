@@ -13,10 +13,11 @@ from losh.core.runtime.distributed import Processes
 from losh.data.clips.batches import Batch
 from losh.data.clips.dataset import LoadedClip
 from losh.data.clips.scale import scale_note, video_scales
-from losh.data.clips.tiled import TiledClips, is_crowded
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.header import FALLBACK, SCALES
 from losh.train.clip_training import ClipTraining
+from losh.video_tool.trained_head.subjects import Baseline
+from losh.video_tool.trained_head.tiled import TiledClips, is_crowded
 from losh.video_tool.trained_head.validation import Validation
 
 
@@ -56,3 +57,8 @@ class OwnClipsTraining(ClipTraining):
         if self._result is None:
             self._result = self.comparison.run(replace(self.predictor, scales=self.config[SCALES]))
         return self._result
+
+
+def read_subjects(root: Path, name: str) -> dict[str, str]:
+    """Return the subject of each of a dataset's sentences."""
+    return Baseline.read(root, name).subjects

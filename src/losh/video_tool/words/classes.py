@@ -4,8 +4,8 @@ import re
 from collections.abc import Collection
 from functools import lru_cache
 
-from losh.short_text.things import things_of
 from losh.short_text.words import MOVERS, ROLES, word_set
+from losh.video_tool.words.things import things_of
 
 PEOPLE = re.compile(
     r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"

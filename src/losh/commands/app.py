@@ -1,0 +1,231 @@
+"""The workflow's commands; each imports what it runs."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from losh.commands import require_repository
+from losh.core.params import short_text_modes
+from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.errors import UserError
+
+app = typer.Typer()
+Out = typer.Option("--out", "-o")
+Mode = Annotated[short_text_modes.Mode, typer.Option(help="what a short expression keeps")]
+
+
+@app.command()
+def check_data(
+    folder: Annotated[
+        Path, typer.Argument(help="holds videos/, masks/, and expressions.csv or class.txt")
+    ],
+    sheet: Annotated[
+        Path | None, typer.Option(help="write a picture of each sentence with its masks")
+    ] = None,
+) -> None:
+    """Say what is wrong in a folder of your own data (docs/reference/own_data.md)."""
+    from losh.commands.contact_sheet import require_picture, write_sheets
+    from losh.data.datasets.survey import survey
+    from losh.data.download.check_folder import check_folder
+
+    if sheet:
+        require_picture(sheet)
+    folder = survey(folder, "folder").root or folder  # it may wrap the one that is meant
+    checked = check_folder(folder)
+    print("\n".join(checked.lines(str(folder))))
+    for page in write_sheets(folder, checked, sheet) if sheet else ():
+        print(f"wrote {page}")
+    if checked.faults:
+        raise typer.Exit(1)
+
+
+@app.command()
+def short_text(
+    csv: Path,
+    out: Annotated[Path, Out],
+    mode: Mode = "subject_with_position",
+    overrides: Annotated[
+        Path | None, typer.Option(help="CSV with columns long,short that wins over the rule")
+    ] = None,
+) -> None:
+    """Add short expressions to a CSV with a `query` column."""
+    from losh.short_text.parse import short_text_csv
+
+    short_text_csv(csv, out, mode, overrides)
+    print(f"wrote {out}")
+
+
+@app.command()
+def import_checkpoint(
+    checkpoint: Annotated[Path, typer.Argument(help=".pth or .pth.tar of the released code")],
+    out: Annotated[Path, typer.Option("--out", "-o", help="the model file, .safetensors")],
+    text_encoder: Annotated[
+        str | None,
+        typer.Option(help="folder or hub name, for its tokenizer (default: roberta-base)"),
+    ] = None,
+    window: Annotated[int | None, typer.Option(min=1, help="frames of a training window")] = None,
+    short_side: Annotated[int | None, typer.Option(min=32, help="of the input, in px")] = None,
+    long_side: Annotated[int | None, typer.Option(min=32, help="its limit, in px")] = None,
+) -> None:
+    """Turn a released checkpoint into a model file; sizes not given are as published."""
+    from losh.bases.released.convert import import_checkpoint as convert
+
+    sizes = {"window": window, "short_side": short_side, "long_side": long_side}
+    print(convert(checkpoint, out, text_encoder, **sizes), f"wrote {out}", sep="\n")
+
+
+@app.command()
+def export_checkpoint(checkpoint: Path, out: Annotated[Path, Out]) -> None:
+    """Turn a model file into a checkpoint of the released code."""
+    from losh.bases.released.convert import export_checkpoint as convert
+
+    convert(checkpoint, out)
+    print(f"wrote {out}")
+
+
+@app.command()
+def push_model(
+    repository: Annotated[str, typer.Argument(help="owner/name on the Hugging Face hub")],
+    licence: Annotated[str, typer.Option(help="of the weights, such as apache-2.0")],
+    model: Annotated[Path, typer.Option(help="a .safetensors file")] = DEFAULT_MODEL,
+    dry_run: Annotated[
+        Path | None, typer.Option(help="write model and card to this folder, send nothing")
+    ] = None,
+) -> None:
+    """Put a model on the Hugging Face hub, with a card of its scores and parameters."""
+    from losh.commands.push_model import push_model as run
+
+    run(repository, model, licence, dry_run)
+    print(f"wrote {dry_run or f'https://huggingface.co/{repository}'}")
+
+
+@app.command()
+def init(
+    folder: Annotated[Path, typer.Argument(help="is created if it does not exist")],
+    recipe: Annotated[
+        str | None, typer.Option(help="what params.yaml holds (default: moving_shapes_losh)")
+    ] = None,
+    update: Annotated[
+        bool, typer.Option("--update", help="bring a project's files to the installed version")
+    ] = False,
+) -> None:
+    """Make a project in which `dvc repro` runs, without a clone."""
+    from losh.commands.init import init_project, update_project
+
+    if update and recipe:
+        raise UserError("--update keeps params.yaml", "Change it with `losh recipe NAME`")
+    if update:
+        update_project(folder)
+    else:
+        init_project(folder, recipe)
+
+
+@app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True})
+def submit(context: typer.Context) -> None:
+    """Train and then evaluate as Slurm jobs; takes the options of sbatch."""
+    require_repository("losh submit")
+    from losh.commands.submit import submit as run
+
+    run(context.args)
+
+
+def _recipe_names(incomplete: str) -> list[str]:
+    from losh.core.recipes import recipe_files
+
+    return [name for name in recipe_files() if name.startswith(incomplete)]
+
+
+@app.command()
+def recipe(
+    name: Annotated[str | None, typer.Argument(autocompletion=_recipe_names)] = None,
+) -> None:
+    """Switch params.yaml to a ready recipe, or list them."""
+    require_repository("losh recipe")
+    from losh.core.recipes import list_recipes, use_recipe
+
+    if name is None:
+        list_recipes()
+    else:
+        use_recipe(name)
+
+
+@app.command()
+def upgrade(file: Annotated[Path, typer.Argument()] = Path("params.yaml")) -> None:
+    """Bring params.yaml and a project's files up to date; your values and stages stay."""
+    from losh.commands.upgrade import upgrade as run
+
+    run(file)
+
+
+@app.command()
+def compare(
+    everything: Annotated[
+        bool, typer.Option("--all", "-A", help="experiments of other commits too")
+    ] = False,
+) -> None:
+    """Show the experiments: what each changed, and its scores."""
+    require_repository("losh compare")
+    from losh.experiments.runs import compare as run
+
+    run(everything)
+
+
+@app.command()
+def report(
+    against: Annotated[str, typer.Option(help="a commit, branch, tag or experiment")],
+    out: Annotated[Path, Out] = Path("comparison.html"),
+    show: Annotated[
+        list[str] | None,
+        typer.Option(help="show both runs' masks of a VIDEO/EXPRESSION/FRAME, or of its beginning"),
+    ] = None,
+) -> None:
+    """Write the report's page, compared with any commit or experiment."""
+    require_repository("losh report")
+    from losh.experiments.report import write_comparison
+
+    write_comparison(against, out, show or ())
+    print(f"wrote {out}")
+
+
+@app.command()
+def summary(
+    brief: Annotated[bool, typer.Option("--brief", help="the main scores, on one screen")] = False,
+) -> None:
+    """Print the last run's scores and where its pictures are."""
+    require_repository("losh summary")
+    from losh.commands.summary import print_summary
+
+    print_summary(brief)
+
+
+@app.command()
+def disk(
+    free: Annotated[
+        bool, typer.Option("--free", help="remove the outputs of removed experiments")
+    ] = False,
+    own_cache: Annotated[
+        bool, typer.Option("--own-cache", help="also in a cache outside the project")
+    ] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="do not ask on a terminal")] = False,
+) -> None:
+    """Show the space that DVC's cache and scratch/ take."""
+    require_repository("losh disk")
+    from losh.commands.space import show_space
+
+    show_space(free, own_cache, yes)
+
+
+@app.command()
+def doctor(
+    gpu: Annotated[
+        bool, typer.Option("--gpu", help="train and predict on the GPUs, and compare with the CPU")
+    ] = False,
+) -> None:
+    """Show what this machine has, which data and weights are here, and the next command."""
+    from losh.commands.doctor import print_doctor, print_gpu_check
+
+    if gpu:
+        print_gpu_check()
+    else:
+        print_doctor()

@@ -1,0 +1,147 @@
+"""The kinds of models, and the workflow's one entry to the video tool.
+
+The stages are written for a trained network. Another kind replaces some of their parts. A part is
+imported when it is asked for, so that no stage loads or watches the code of another stage.
+"""
+
+from dataclasses import dataclass, field
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Literal, Protocol, TypeVar
+
+from losh.core.params import Params
+from losh.core.params.zero_shot_models import MODELS
+from losh.core.runtime.files import read_json
+from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, GIVEN_MASKS, config_of, zero_shot_name
+
+Part = Literal[
+    "checks",  # check: what is refused, and which files and models the run needs
+    "candidates",  # find_candidates
+    "recipes",  # compute_features: what decides its items
+    "features",  # compute_features
+    "subjects",  # train: the groups by which videos are held out
+    "training",  # train: the task
+    "segmenter",  # evaluate, and all other prediction
+    "scorer",  # evaluate
+]
+_T = TypeVar("_T")
+_TOOL = "losh.video_tool"
+
+
+@dataclass(frozen=True)
+class ModelKind:
+    """The parts in which a kind differs from a trained network, each as `module:name`."""
+
+    parts: dict[Part, str] = field(default_factory=dict)
+
+    def part(self, name: Part, of_a_network: _T) -> _T:
+        """Return this kind's function or class, which is called like that of a network."""
+        return resolve_name(self.parts[name]) if name in self.parts else of_a_network
+
+    @property
+    def runs_tool(self) -> bool:
+        """Whether the video tool's code and the section `zero_shot` can change the masks."""
+        return self.parts.get("segmenter", "").startswith(_TOOL)
+
+
+def _of_the_tool(parts: dict[Part, str]) -> ModelKind:
+    return ModelKind({"checks": f"{_TOOL}.stages.check:ToolChecks", **parts})
+
+
+KINDS = {
+    "network": ModelKind(),
+    "given_masks": ModelKind(
+        {
+            "segmenter": "losh.inference.factory:refuse_given_masks",
+            "scorer": "losh.evaluate.evaluation:score_given_masks",
+        }
+    ),
+    # A network with an option of the tool, such as evaluate.refine.
+    "refined": _of_the_tool({"segmenter": f"{_TOOL}.segmenters:load_refined"}),
+    "zero_shot": _of_the_tool(
+        {
+            "candidates": f"{_TOOL}.stages.find_candidates:find_for",
+            "segmenter": f"{_TOOL}.segmenters:load_zero_shot",
+        }
+    ),
+    # A zero-shot model after the stage find_candidates.
+    "stored_candidates": _of_the_tool({"segmenter": f"{_TOOL}.stages.evaluate:load_stored"}),
+    "chooser": _of_the_tool(
+        {
+            "recipes": f"{_TOOL}.features.plan:scene_recipes",
+            "features": f"{_TOOL}.stages.compute_features:cache_scenes",
+            "training": "losh.bases:own_training",
+            "segmenter": f"{_TOOL}.segmenters:load_zero_shot",
+            "scorer": f"{_TOOL}.stages.evaluate:score_chooser",
+        }
+    ),
+    # A head that is trained with train.fallback.
+    "own_clips": _of_the_tool(
+        {
+            "candidates": f"{_TOOL}.stages.find_candidates:find_for",
+            "subjects": f"{_TOOL}.stages.train:read_subjects",
+            "training": f"{_TOOL}.stages.train:OwnClipsTraining",
+            "segmenter": f"{_TOOL}.segmenters:load_own_clips",
+            "scorer": f"{_TOOL}.stages.evaluate:score_own_clips",
+        }
+    ),
+}
+
+
+class _Masking(Protocol):
+    """The section `evaluate`, or the `Options` of a segmenter."""
+
+    @property
+    def refine(self) -> str | None: ...
+
+    @property
+    def chooser(self) -> str | None: ...
+
+
+def kind_of(model: Params | Path, options: _Masking | None = None) -> ModelKind:
+    """Pick the kind of a run's parameters, of a model file, or of a zero-shot model's name.
+
+    A file that cannot be read counts as a network, whose loader says what is wrong with it.
+
+    Args:
+        options: how masks are made. The stages before `evaluate` must not depend on them.
+    """
+    if _has_candidates(getattr(options, "stored", None)):
+        return KINDS["stored_candidates"]
+    name = _of_params(model) if isinstance(model, Params) else _of_file(model)
+    if name == "network" and options and _asks_for_the_tool(model, options):
+        name = "refined"
+    return KINDS[name]
+
+
+def _has_candidates(folder: Path | None) -> bool:
+    index = folder / "index.json" if folder else None
+    return bool(index and index.is_file() and read_json(index, "dvc repro")["model"])
+
+
+def _of_params(params: Params) -> str:
+    if params.zero_shot_model:
+        return "zero_shot"
+    if params.caches_scenes:
+        return "chooser"
+    if params.fallback_model:
+        return "own_clips"
+    return "given_masks" if params.train.start.masks else "network"
+
+
+def _of_file(path: Path) -> str:
+    if str(path) in MODELS:
+        return "zero_shot"
+    config = config_of(path)
+    marks = {GIVEN_MASKS: "given_masks", CHOOSES_FOR: "chooser", FALLBACK: "own_clips"}
+    for key, name in marks.items():
+        if key in config:
+            return name
+    return "zero_shot" if zero_shot_name(config) else "network"
+
+
+def _asks_for_the_tool(model: Params | Path, options: _Masking) -> bool:
+    start = model.train.start.file if isinstance(model, Params) else None  # it may be scored too
+    if start and kind_of(start).runs_tool:
+        return True
+    return bool(options.refine or options.chooser or getattr(options, "scale", None))
