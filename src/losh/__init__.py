@@ -22,16 +22,18 @@ if TYPE_CHECKING:
     from losh.data.clips.dataset import LoadedClip
     from losh.networks.losh.losh import LoSh
     from losh.networks.losh.structures import LoShOutput
-    from losh.train.criterion import Criterion
-    from losh.train.plain import (
-        TrainingClips,
+    from losh.plain.networks import (
         build_criterion,
         build_network,
         load_network,
         load_params,
         save_network,
     )
-    from losh.train.step import TrainingBatch
+    from losh.plain.own_clips import ClipMaker
+    from losh.plain.prepared import TrainingClips
+    from losh.plain.scoring import predict_masks, score
+    from losh.train.criterion import Criterion
+    from losh.train.step import TrainingBatch, TrainingStep
     from losh.video_tool.predict.masked import Instance, MaskedFrame
     from losh.video_tool.predict.model import Model, load
     from losh.video_tool.predict.settings import Settings
@@ -39,6 +41,7 @@ if TYPE_CHECKING:
 
 __version__ = "0.11.0"
 __all__ = [
+    "ClipMaker",
     "Criterion",
     "Instance",
     "LoSh",
@@ -51,13 +54,16 @@ __all__ = [
     "Settings",
     "TrainingBatch",
     "TrainingClips",
+    "TrainingStep",
     "__version__",
     "build_criterion",
     "build_network",
     "load",
     "load_network",
     "load_params",
+    "predict_masks",
     "save_network",
+    "score",
 ]
 
 _PLACES = {
@@ -67,12 +73,16 @@ _PLACES = {
     "LoShOutput": "losh.networks.losh.structures",
     "Criterion": "losh.train.criterion",
     "TrainingBatch": "losh.train.step",
-    "TrainingClips": "losh.train.plain",
-    "build_criterion": "losh.train.plain",
-    "build_network": "losh.train.plain",
-    "load_network": "losh.train.plain",
-    "load_params": "losh.train.plain",
-    "save_network": "losh.train.plain",
+    "TrainingStep": "losh.train.step",
+    "TrainingClips": "losh.plain.prepared",
+    "ClipMaker": "losh.plain.own_clips",
+    "predict_masks": "losh.plain.scoring",
+    "score": "losh.plain.scoring",
+    "build_criterion": "losh.plain.networks",
+    "build_network": "losh.plain.networks",
+    "load_network": "losh.plain.networks",
+    "load_params": "losh.plain.networks",
+    "save_network": "losh.plain.networks",
     "Instance": "losh.video_tool.predict.masked",
     "MaskedFrame": "losh.video_tool.predict.masked",
     "Model": "losh.video_tool.predict.model",

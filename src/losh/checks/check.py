@@ -24,12 +24,7 @@ from losh.checks.models import (
     loaded_models,
     warned,
 )
-from losh.checks.stage_needs import (
-    require_long_sides,
-    require_scored_model,
-    require_scoring,
-    require_training_data,
-)
+from losh.checks.stage_needs import require_scored_model, require_settings
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.risks import risk_notes
@@ -159,9 +154,7 @@ def _checked_run(
     named = list(named_files(params))
     for file in named:
         require(file, data / "model")
-    require_scoring(params)
-    require_long_sides(params)
-    require_training_data(params)
+    require_settings(params)
     import_released(params)
     require_scored_model(params)
     check_features(params)

@@ -9,6 +9,13 @@ from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, require_base, requi
 from losh.train.features.check import JHMDB_SIZE
 
 
+def require_settings(params: Params) -> None:
+    """Refuse all that the parameters alone tell. A plain loop runs these checks too."""
+    require_scoring(params)
+    require_long_sides(params)
+    require_training_data(params)
+
+
 def require_scored_model(params: Params) -> None:
     """Refuse, by a UserError, a base or a window that is not that of a model to score."""
     config = scored_files(params).get("train.start_from", {})

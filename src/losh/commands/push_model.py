@@ -16,7 +16,8 @@ from losh.evaluate.main_scores import VARIANT
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import numbers
 from losh.inference.network import describe_training
-from losh.networks.losh.checkpoint import read_model_file
+from losh.model_kinds import kind_of
+from losh.networks.losh.checkpoint import load_model, read_model_file
 
 TEXT = """---
 {about}
@@ -50,6 +51,8 @@ def push_model(repository: str, model: Path, licence: str, folder: Path | None =
     config, _ = read_model_file(model, weights=False)
     if "model" not in config:
         raise UserError(f"{model} holds no weights, only the name of a model", "Push another")
+    if not kind_of(model).runs_tool:
+        load_model(model, tokenizer=False)  # nobody could use a file whose weights do not fit
     if folder is not None and (folder / "README.md").exists():
         raise UserError(f"{folder} has a README.md", "Name a new folder for the model's card")
     # The recorded scores are those of the workflow's own model.

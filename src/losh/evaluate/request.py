@@ -1,12 +1,12 @@
 """What an evaluation is asked to score, and how its model is loaded."""
 
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pandas as pd
 
-from losh.core.params import EvaluateParams, ZeroShotParams
+from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import resolve_in_repo
 from losh.data.clips.samples import read_expressions
 from losh.evaluate.protocols import protocol_of
@@ -45,7 +45,7 @@ class Request:
 
     def segmenter(self, data: DatasetSetup, file: Path | None = None) -> Segmenter:
         """Load the model, or another model file."""
-        options = scoring_options(
+        options = Options.of(
             data.params,
             protocol=data.protocol,
             own_text=protocol_of(data.store.index).own_data,
@@ -53,8 +53,3 @@ class Request:
             zero_shot=lambda: self.settings or ZeroShotParams(),
         )
         return make_segmenter(file or self.model, data.processes.device, options)
-
-
-def scoring_options(params: EvaluateParams, **others: Any) -> Options:
-    """Return the options that the section `evaluate` sets, with further ones."""
-    return Options(**params.model_dump(include={one.name for one in fields(Options)}), **others)

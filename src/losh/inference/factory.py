@@ -5,11 +5,9 @@ from typing import Any, NoReturn
 
 import torch
 
-from losh.core.media.resizing import InputSize
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.precision import pick_precision
 from losh.errors import UserError
-from losh.inference.cached import UncachedSize
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options as Options
 from losh.inference.predictor import Predictor
@@ -48,7 +46,7 @@ def network_segmenter(
     predictor = Predictor(
         network,
         TextCache(network.text_encoder, device, fold=fold),
-        _input_size(config, options),
+        options.input_size(config),
         pick_precision(options.precision, device),
         options.rule,
         options.threshold,
@@ -57,16 +55,6 @@ def network_segmenter(
         tuple(map(tuple, config.get(SCALES, ()))),
     )
     return NetworkSegmenter(predictor, config, options.protocol, options.chunk)
-
-
-def _input_size(config: dict[str, Any], options: Options) -> InputSize:
-    """Return the size that `options` ask for, or else that of the training."""
-    trained = InputSize.from_config(config)
-    short = options.short_side or trained.short_side
-    long = options.long_side or round(trained.long_side * short / trained.short_side)
-    if (short, long) == (trained.short_side, trained.long_side):
-        return trained
-    return UncachedSize(short, long, trained.resize_filter)
 
 
 def refuse_given_masks(path: Path, device: torch.device, options: Options) -> NoReturn:

@@ -1,12 +1,14 @@
 """The settings by which a model makes masks."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal, Self
 
-from losh.core.params import ZeroShotParams
+from losh.core.media.resizing import InputSize
+from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
+from losh.inference.cached import UncachedSize
 from losh.inference.predictor import Rule
 
 
@@ -38,3 +40,17 @@ class Options:
     """Of a model of `train.fallback`: see `WholeVideoTracker.scale`."""
     short_side: int | None = None
     long_side: int | None = None
+
+    @classmethod
+    def of(cls, params: EvaluateParams, **others: Any) -> Self:
+        """Return the options that the section `evaluate` sets, with further ones."""
+        return cls(**params.model_dump(include={one.name for one in fields(cls)}), **others)
+
+    def input_size(self, config: dict[str, Any]) -> InputSize:
+        """Return the size that is asked for, or else that of a model file's configuration."""
+        trained = InputSize.from_config(config)
+        short = self.short_side or trained.short_side
+        long = self.long_side or round(trained.long_side * short / trained.short_side)
+        if (short, long) == (trained.short_side, trained.long_side):
+            return trained
+        return UncachedSize(short, long, trained.resize_filter)

@@ -182,7 +182,7 @@ class Predictor:
                 for items in loader:
                     loaded = readable(items, "stop" if skipped is None else "skip")
                     try:
-                        result = self._predict(loaded, best_only) if loaded else None
+                        result = self.predict(loaded, best_only) if loaded else None
                     except (RuntimeError, MemoryError) as error:
                         if not is_out_of_memory(error) or sum(map(len, plan[0])) == 1:
                             raise
@@ -198,7 +198,8 @@ class Predictor:
                 if halved is not None:
                     halved.append(max(sum(map(len, clips)) for clips in plan))
 
-    def _predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
+    def predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
+        """Pad loaded clips to a batch, and predict its expressions."""
         batch = make_batch(loaded, self.texts.device, self.model.base.window_format())
         output = self.run(batch.clips, batch.long, batch.short)
         return batch, self.predictions(output, best_only)

@@ -177,19 +177,24 @@ def read_overrides(path: Path) -> dict[str, str]:
     return overrides
 
 
-def _matched(overrides: dict[str, str], texts: list[str]) -> dict[str, str]:
-    """Return the overrides by the folded `texts` that they fit, and name the others on stderr.
+def fitting_overrides(overrides: dict[str, str], texts: list[str]) -> dict[str, str]:
+    """Return folded text -> the key of its override, for the texts that have one.
 
     An override of the very text wins over one that differs in punctuation.
     """
-    if not overrides:
-        return {}
     by_words = {_words(long): long for long in overrides}
-    fitting = {
+    return {
         text: long
         for text in map(folded, texts)
         if (long := text if text in overrides else by_words.get(_words(text)))
     }
+
+
+def _matched(overrides: dict[str, str], texts: list[str]) -> dict[str, str]:
+    """Return the overrides by the folded `texts` that they fit, and name the others on stderr."""
+    if not overrides:
+        return {}
+    fitting = fitting_overrides(overrides, texts)
     if unused := sorted(overrides.keys() - fitting.values()):
         more = f" and {len(unused) - SHOWN} more" if len(unused) > SHOWN else ""
         names = ", ".join(map(repr, unused[:SHOWN]))

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Self, TypeVar
 
 import torch
 from scipy.optimize import linear_sum_assignment
@@ -49,7 +49,8 @@ class Criterion:
     """Matching and losses of LoSh on a base pipeline.
 
     Args:
-        pipeline: refines matched queries and knows one stream's losses and costs.
+        pipeline: knows one stream's losses and costs. Matched queries are refined by the
+            pipeline that made the output, which may be a copy of this one.
         losses: weights of LoSh's own losses. A loss of weight 0 has no key.
         consistency: how the consistency loss compares frames.
     """
@@ -66,6 +67,10 @@ class Criterion:
     def neighbour_levels(self) -> int:
         """How many backbone levels the consistency loss reads, from the finest."""
         return max(self.consistency.levels) + 1 if self.weights.consistency else 0
+
+    def to(self, *_: object, **__: object) -> Self:
+        """Return this criterion, which holds no tensors and so runs on any device."""
+        return self
 
     def count(self, targets: list[Targets], flow: ClipFlow | None) -> Counts:
         """Count what the losses of one (micro-)batch are divided by."""
@@ -205,7 +210,8 @@ class Criterion:
     ) -> dict[tuple[str, str], Loss]:
         size, long = output.video.size, output.long[layer]
         rows, queries = matched_pairs(indices, long.masks.device)
-        long_masks = self.pipeline.refine(long, rows, queries, output.selected)
+        pipeline = self.pipeline if output.pipeline is None else output.pipeline
+        long_masks = pipeline.refine(long, rows, queries, output.selected)
         grid = self.objective.comparison_size(size)
         pixels = max(long_masks.numel(), long_masks.shape[:2].numel() * grid[0] * grid[1])
         run = _recomputed if pixels > _LARGE else _kept
@@ -214,7 +220,7 @@ class Criterion:
         if output.short is None:
             return losses
         short = output.short[layer]
-        short_masks = self.pipeline.refine(short, rows, queries, output.selected)
+        short_masks = pipeline.refine(short, rows, queries, output.selected)
         if not all(asked.counted):
             skipped = asked.skipped(rows.device)
             short = short.each(lambda x: _without_gradient(x, skipped))

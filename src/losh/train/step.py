@@ -32,9 +32,8 @@ class TrainingBatch(NamedTuple):
         long, short = texts.inputs(padded.long), texts.inputs(padded.short)
         return cls(padded.clips, long, short, padded.targets, padded.flow)
 
-    def to(self, device: torch.device | str) -> "TrainingBatch":
-        """Return a copy on a device. What the criterion counts stays on the CPU."""
-        device = torch.device(device)
+    def to(self, device: torch.device | str | int, non_blocking: bool = True) -> "TrainingBatch":
+        """Copy to a device, as `Tensors.to`. What the criterion counts stays on the CPU."""
         return TrainingBatch(
             self.clips.to(device),
             self.long.to(device),

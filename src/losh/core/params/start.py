@@ -1,11 +1,13 @@
 """What `train.start_from` means."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.layout import PACKAGE
+from losh.core.runtime.unrecorded import unrecorded
 
 RELEASED = (".pth", ".pt", ".tar", ".ckpt")
 """Endings of released checkpoints."""
@@ -56,4 +58,13 @@ class Start:
     def file(self) -> Path | None:
         """The model file: `source`, or what the stage check writes beside a released checkpoint."""
         path = None if self.masks else self.source
-        return path.with_suffix(".safetensors") if path and path.suffix in RELEASED else path
+        return path.with_suffix(".safetensors") if path and _is_released(path) else path
+
+
+def _is_released(path: Path) -> bool:
+    """Whether a file has a released checkpoint's ending, and is not a model file of that name."""
+    if path.suffix not in RELEASED:
+        return False
+    with suppress(OSError), unrecorded(), path.open("rb") as file:
+        return file.read(10)[8:] != b'{"'  # safetensors: a length of eight bytes, then JSON
+    return True

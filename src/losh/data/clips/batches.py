@@ -313,9 +313,11 @@ def _pad_flow(
     loaded: list[LoadedClip], size: Sequence[int], device: torch.device
 ) -> ClipFlow | None:
     """Stack the clips' flow, padded with zeros to the grid of an input of this size."""
-    flows = [clip.flow for clip in loaded if clip.flow is not None]
-    if not flows:  # all clips have flow, or none
+    some = next((clip.flow for clip in loaded if clip.flow is not None), None)
+    if some is None:
         return None
+    # A clip without flow gets neighbours that are not valid.
+    flows = [clip.flow or {key: np.zeros_like(x) for key, x in some.items()} for clip in loaded]
     height, width = (-(-side // FLOW_STRIDE) for side in size)
 
     def stacked(key: str) -> Tensor:

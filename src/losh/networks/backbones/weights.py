@@ -47,7 +47,7 @@ RENAMES: list[tuple[str, str | Callable[[re.Match], str]]] = [
 LEFT_OUT = re.compile(r"^(norm|head|cls_head|fc)\.|(relative_position_index|num_batches_tracked)$")
 STAGE = re.compile(r"^(layers\.\d+|downsamples\.\d+|layer\d+)\.")
 _RANDOM = {"model.backbone.checkpoint": None}
-SHOWN = 12
+SHOWN = 6
 """Faults that an error lists."""
 
 
@@ -230,10 +230,8 @@ def load_strictly(model: nn.Module, weights: Weights, source: str) -> None:
     """
     faults = misfits(model.state_dict(), weights)
     if faults:
-        more = ["..."] if len(faults) > SHOWN else []
         raise UserError(
-            f"{source} does not fit the backbone ({len(faults)} keys): "
-            + "; ".join(faults[:SHOWN] + more),
+            f"{source} does not fit the backbone ({len(faults)} keys): {few_of(faults)}",
             "Set model.backbone.checkpoint to null, or choose the name and sizes it was made for",
             _RANDOM,
         )
@@ -251,3 +249,9 @@ def misfits(wanted: Weights, given: Weights) -> list[str]:
             if name in given and given[name].shape != value.shape
         ),
     ]
+
+
+def few_of(faults: list[str]) -> str:
+    """Name the first of the `misfits`, and count the others."""
+    more = len(faults) - SHOWN
+    return "; ".join(faults[:SHOWN]) + (f"; and {more} more" if more > 0 else "")

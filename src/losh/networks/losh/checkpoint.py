@@ -18,7 +18,7 @@ from losh.bases import pipeline_class
 from losh.core.params import ModelParams, PipelineParams
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks, translate_config
-from losh.networks.backbones.weights import misfits
+from losh.networks.backbones.weights import few_of, misfits
 from losh.networks.losh.files import (
     ADVICE,
     FROZEN,
@@ -37,6 +37,8 @@ from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.named import identities
 
 TEXT_CONFIG = "text_encoder_config"
+COMPILED = "_orig_mod"
+"""Where `torch.compile` keeps a module. Files of 0.11.0 may have it in their weights' names."""
 
 
 def build_model(
@@ -89,7 +91,9 @@ def require_same_encoders(config: dict[str, Any], params: ModelParams) -> None:
             )
 
 
-def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
+def save_model(
+    path: Path, model: LoSh, config: dict[str, Any], weights: dict[str, Tensor] | None = None
+) -> None:
     """Write the weights and the configuration that rebuilds them.
 
     The same model and configuration give the same bytes.
@@ -97,6 +101,7 @@ def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
     Args:
         config: JSON values; `config["model"]` is the `model` section of params.yaml, and
             `config["pipeline"]` that of the base pipeline.
+        weights: written in place of the model's `state_dict`.
     """
     encoder = model.text_encoder
     origins = {"backbone": model.base.backbone.origin, "text_encoder": encoder.origin}
@@ -106,7 +111,8 @@ def save_model(path: Path, model: LoSh, config: dict[str, Any]) -> None:
         TOKENIZER: encoder.tokenizer_files,
     }
     whole = {**config, TEXT_CONFIG: text_config(encoder)}
-    write_stored(path, model, whole | {key: value for key, value in optional.items() if value})
+    whole |= {key: value for key, value in optional.items() if value}
+    write_stored(path, model, whole, weights)
 
 
 def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
@@ -119,7 +125,7 @@ def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], d
         UserError: a missing file, one that is not a LoSh model file, or one of a newer format.
     """
     config, state = read_stored(path, weights)
-    return translate_config(config), state
+    return translate_config(config), {k.replace(f"{COMPILED}.", ""): x for k, x in state.items()}
 
 
 def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]]:
@@ -146,14 +152,15 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         raise not_ours(path, error) from None
     model = model_from(config)
     match_cross_blocks(model, state)
-    faults = misfits(model.state_dict(), state)
+    built = model.state_dict()
+    faults = misfits(built, state)
     if faults:
         raise UserError(
-            f"{path}: weights do not fit the configuration in it: {'; '.join(faults)}",
+            f"{path}: weights do not fit the configuration in it: {few_of(faults)}",
             "If the network's code has changed, use the code that trained it, or fine-tune it by "
             "train.start_from and train.start_without. Otherwise restore the file",
         )
-    model.load_state_dict(state, assign=True)
+    model.load_state_dict({k: x.to(built[k].dtype) for k, x in state.items()}, assign=True)
     encoder, origins = model.text_encoder, config.get(ORIGINS, {})
     model.base.backbone.origin = origins.get("backbone")
     encoder.origin = origins.get("text_encoder")

@@ -102,7 +102,7 @@ class LoSh(TwoStreams):
         encoder = [stream.encoder for stream in streams]
         short_layers = rest[0] if rest else None
         return LoShOutput(
-            long_layers, short_layers, video, clips.annotated, selected, encoder, texts
+            long_layers, short_layers, video, clips.annotated, selected, encoder, texts, self.base
         )
 
     def _require_inputs(self, clips: Clips, short: Text | None) -> None:

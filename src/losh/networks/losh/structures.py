@@ -26,9 +26,13 @@ class Tensors:
         values = {f.name: getattr(self, f.name) for f in fields(self)}  # type: ignore[arg-type]
         return type(self)(**{name: _changed(value, change) for name, value in values.items()})
 
-    def to(self, device: torch.device) -> Self:
-        """Return a copy with every tensor on `device`."""
-        return self.each(lambda x: copy_to(x, device))
+    def to(self, device: torch.device | str | int, non_blocking: bool = True) -> Self:
+        """Return a copy with every tensor on `device`. `copy_to` decides whether that blocks."""
+        return self.each(lambda x: copy_to(x, torch.device(device)))
+
+    def pin_memory(self) -> Self:
+        """Return a copy in page-locked memory, for a DataLoader with `pin_memory`."""
+        return self.each(lambda x: x.contiguous().pin_memory())
 
     def halves(self) -> tuple[Self, Self]:
         """Split a doubled batch into (long, short)."""
@@ -236,6 +240,8 @@ class LoShOutput:
     """Per stream, the pipeline's `encoder_outputs`: inputs of losses on its encoder."""
     texts: list[TextFeats] = field(default_factory=list)
     """Features of the E long texts and, where that stream runs, of the short ones; width D."""
+    pipeline: Any = field(default=None, repr=False, compare=False)
+    """The `RVOSPipeline` that made this. The criterion refines masks by its weights."""
 
 
 @dataclass(frozen=True)

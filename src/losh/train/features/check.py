@@ -26,6 +26,16 @@ def check_features(params: Params) -> None:
     """
     if params.train.epochs == 0:
         return
+    require_frozen_settings(params)
+    for weights in frozen_weights(params.model):
+        weights.config("vision")
+    if params.caches_frames:
+        needs = "; ".join(f"{name} {_disk(params, name)}" for name in params.datasets)
+        print(f"cached features: {needs}")
+
+
+def require_frozen_settings(params: Params) -> None:
+    """Refuse, by a UserError, what frozen encoders or their cache cannot do."""
     for weights in frozen_weights(params.model):
         _require_pinned(weights)
     if text_weights(params.model.text_encoder) and params.train.text_encoder_learning_rate:
@@ -40,11 +50,6 @@ def check_features(params: Params) -> None:
             "Switch it off, or set train.cache_features to false (much slower)",
             {"train.cache_features": False},
         )
-    for weights in frozen_weights(params.model):
-        weights.config("vision")
-    if params.caches_frames:
-        needs = "; ".join(f"{name} {_disk(params, name)}" for name in params.datasets)
-        print(f"cached features: {needs}")
 
 
 def _require_pinned(weights: Weights) -> None:
