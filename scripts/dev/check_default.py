@@ -1,21 +1,26 @@
-"""Check that the default beats its control. Usage: python scripts/dev/check_default.py [--train]
+"""Check that the default beats its control, and that each of LoSh's parts trains in it.
+
+Usage: python scripts/dev/check_default.py [--train]
 
 The control is the README's experiment: LoSh switched off, at the base's best learning rate. It is
-trained after `make run` if dvc.lock records other code or parameters than these, or with --train.
-`make run` repeats no stage that is up to date. Otherwise the committed score is compared with the
-recorded control, which needs neither data nor DVC's cache.
+trained with --train, or if the committed dvc.lock records other code or parameters than these.
+Otherwise the score is compared with the recorded control.
 """
 
 import argparse
 import json
 import os
 import subprocess
+from fnmatch import fnmatch
 from pathlib import Path
 from uuid import uuid4
 
 import yaml
 
+from losh.core.configuration import load_params
+from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, friendly
+from losh.evaluate.report.provenance import Provenance
 from losh.experiments.ablation.results import read_table
 from losh.experiments.runs import cached_output, dvc
 
@@ -48,11 +53,16 @@ def out_of_date() -> list[str]:
     # A clone lacks the outputs, but the lock tells if a stage ran again and its readers did not.
     stages = yaml.safe_load(Path("dvc.lock").read_text(encoding="utf-8"))["stages"]
     written = {out["path"]: out["md5"] for stage in stages.values() for out in stage["outs"]}
-    return [
+    found = [
         f"{name}: {dep['path']}"
         for name, stage in stages.items()
         for dep in stage["deps"]
         if written.get(dep["path"], dep["md5"]) != dep["md5"]
+    ]
+    # `make run` brings the workspace's lock up to date, and the record is of the committed one.
+    committed, now = Provenance("HEAD").inputs(), Provenance().inputs()
+    return found or [
+        f"{name}: not as committed" for name in now if committed.get(name) != now[name]
     ]
 
 
@@ -92,8 +102,8 @@ def check_default(train: bool) -> None:
     changed = out_of_date()
     print(f"dvc.lock is {'out of' if changed else 'up to'} date", *changed, sep="\n  ", flush=True)
     runs = train or bool(changed)
-    if runs and subprocess.run(["make", "run"], check=False).returncode:
-        raise UserError("`make run` failed", "See above")
+    if runs:
+        _make_run()
     score = json.loads(SCORES.read_text(encoding="utf-8"))["mean_iou"]
     if not score >= LOWEST:  # NaN too
         raise UserError(f"{SCORES}: mean_iou is {score}, below {LOWEST}", "The default got worse")
@@ -107,7 +117,34 @@ def check_default(train: bool) -> None:
     print(f"{found}: at least {LOWEST}, and a gain of at least {LEAST_GAIN}")
 
 
+def check_parts() -> None:
+    """Refuse, by a UserError, a default in which a part of LoSh did not run or gave no gradient."""
+    from losh.experiments.ablation.shares import shares  # imports torch
+    from losh.networks.losh.checkpoint import read_model_file
+
+    if not DEFAULT_MODEL.exists():
+        _make_run()
+    trained = json.loads(Path("metrics/train.json").read_text(encoding="utf-8"))["loss"]
+    share = shares(load_params(), DEFAULT_MODEL, batches=1)["backbone", "share"]
+    acts = {"the short stream": share.get("short", 0) > 0}
+    for name in ("intersection", "consistency"):
+        acts[f"the {name} loss"] = trained.get(name, 0) > 0 and share.get(name, 0) > 0
+    # A block's gains start equal, and weight decay keeps them so. Only a gradient parts them.
+    weights = read_model_file(DEFAULT_MODEL)[1]
+    gains = [x for name, x in weights.items() if fnmatch(name, "cross_blocks.*.long.norm.weight")]
+    acts["cross-attention"] = bool(gains) and all(x.max() > x.min() for x in gains)
+    if idle := [part for part, has_gradient in acts.items() if not has_gradient]:
+        raise UserError(f"no gradient from {', '.join(idle)}", "The default must train all of LoSh")
+    print(f"each of these ran and gave a gradient: {', '.join(acts)}")
+
+
+def _make_run() -> None:
+    if subprocess.run(["make", "run"], check=False).returncode:
+        raise UserError("`make run` failed", "See above")
+
+
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--train", action="store_true", help="also if dvc.lock is up to date")
     friendly(check_default)(parser.parse_args().train)
+    friendly(check_parts)()

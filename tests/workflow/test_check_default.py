@@ -2,17 +2,23 @@
 
 import json
 import runpy
+import shutil
 import subprocess
 import sys
 from contextlib import chdir
 from pathlib import Path
 
 import pytest
+import yaml
 from dvc.repo import Repo
+from fixtures.tiny_training import tiny_raw
 from project import ROOT
 
+from losh.core.params import check_params
 from losh.errors import UserError
 from losh.experiments.runs import references
+from losh.train import criterion
+from losh.train.training import train
 
 pytestmark = pytest.mark.integration
 
@@ -133,3 +139,29 @@ def test_a_model_that_was_not_scored_counts():
     with Repo() as repo:
         repo.reproduce("train")
     assert SCRIPT["out_of_date"]() == ["evaluate: data/model"]
+
+
+def test_a_stale_commit_trains_the_control_also_after_make_run():
+    edit(CONTROL, "0.6", "0.66")
+    subprocess.run("git commit -qam edit && make run", shell=True, check=True)
+    with pytest.raises(UserError, match="trained now"):
+        SCRIPT["check_default"](train=False)
+
+
+def test_each_part_must_give_a_gradient(tiny_data, monkeypatch):
+    shutil.copytree(tiny_data, "data")
+
+    def check(**changes):
+        brief = {"train__epochs": 1, "train__steps_per_epoch": 2, "train__batch_size": 2}
+        brief["train__losses__intersection_form"] = "soft"  # random weights mask nothing
+        raw = tiny_raw({"tiny": {"kind": "a2d_sentences"}}, **brief, **changes)
+        Path("params.yaml").write_text(yaml.safe_dump(raw))
+        train(check_params(raw), Path("data/model"), Path("metrics"))
+        SCRIPT["check_parts"]()
+
+    Path("dvc.yaml").unlink()
+    check()
+    # A loss that is logged, and reaches no weight.
+    monkeypatch.setattr(criterion, "consistency_loss", lambda x, *_: 1 + 0 * x.levels[0].sum())
+    with pytest.raises(UserError, match="from the intersection loss, the consistency loss, cross"):
+        check(train__losses__intersection=0.0, model__cross_attention=False)
