@@ -30,6 +30,12 @@ keep_freed_memory()
 # Fixtures import the rest themselves: xdist's controller reads this file too, and needs no torch.
 from fixtures.repository import WHOLE_PARAMS
 
+TESTS = Path(__file__).parent
+QUICK = (
+    *("networks", "bases", "train", "plain", "inference", "evaluate", "short_text"),
+    *("data/datasets", "data/flow"),
+)
+"""The folders whose unmarked tests are `make test`. A test in workflow/ may mark itself quick."""
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 WORKER_MEMORY = 4e9
 """Bytes for a test process with its fork server and a stage."""
@@ -41,6 +47,24 @@ def pytest_xdist_auto_num_workers() -> int | None:
     if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ:
         return None
     return max(1, min(core_count(), int(memory_size() // WORKER_MEMORY)))
+
+
+def lies_in(path: Path, folders: tuple[str, ...]) -> bool:
+    return any(path.is_relative_to(TESTS / folder) for folder in folders)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Keep the quick tier from importing the other tests, with Gradio and the video tool."""
+    folders = (*QUICK, "workflow")
+    leads_there = any((TESTS / folder).is_relative_to(collection_path) for folder in folders)
+    is_needed = leads_there or lies_in(collection_path, folders)
+    return True if config.option.markexpr == "quick" and not is_needed else None
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    is_slower = any(map(item.get_closest_marker, ("integration", "slow", "weekly")))
+    if lies_in(item.path, QUICK) and not is_slower and "browser" not in item.fixturenames:
+        item.add_marker("quick")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -29,10 +29,6 @@ jobs:
           python-version: | # the last is the default; the weekly tier also needs 3.13
             3.13
             3.11
-          cache: pip
-          cache-dependency-path: |
-            requirements.lock
-            tests/*.lock
       - run: .ci/run
         env:
           CI_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}

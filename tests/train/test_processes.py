@@ -1,12 +1,14 @@
 """Several processes: how many, what they share, what they learn, and how their errors are shown."""
 
 import json
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 import torch
 from fixtures.launched_training import finished, start_training, train_each
-from fixtures.tiny_training import tiny_params
+from fixtures.tiny_training import ROOT, tiny_params
 from safetensors.torch import load_file
 
 from losh.core.runtime import distributed
@@ -63,6 +65,21 @@ def test_two_processes_learn_what_one_does(alone: Path, tiny_data: Path, tmp_pat
     one, two = (json.loads((out / "metrics/train.json").read_text()) for out in (alone, tmp_path))
     assert one["loss"]["total"] == pytest.approx(two["loss"]["total"], rel=1e-3)
     assert one["validation"] == pytest.approx(two["validation"], abs=0.02)
+
+
+@pytest.mark.integration
+def test_slow_curves_and_saves_are_no_stall(tiny_data: Path, tmp_path: Path):
+    brief = {"train__epochs": 1, "train__steps_per_epoch": 1, "train__validation_fraction": 0}
+    slow = {"LOSH_PROCESSES": "2", "LOSH_STALL_LIMIT": "6", "SLOW_DISK": "8"}
+    assert "wrote the model" in finished(start_training(tmp_path, tiny_data, brief, **slow))
+
+
+@pytest.mark.integration
+def test_a_launcher_imports_no_network():
+    code = "import runpy, sys; [*map(runpy.run_path, sys.argv[1:])]; print(*sys.modules)"
+    scripts = (ROOT / f"stages/{name}.py" for name in ("train", "evaluate"))
+    loaded = subprocess.check_output([sys.executable, "-c", code, *scripts], text=True).split()
+    assert "torch" in loaded and not {"losh.networks.losh.losh", "torchvision"} & {*loaded}
 
 
 LOSSES = {

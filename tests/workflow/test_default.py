@@ -3,6 +3,7 @@
 import json
 import sys
 
+import pytest
 import yaml
 from fixtures.repository import default_params
 from fixtures.tiny_training import changed
@@ -10,6 +11,7 @@ from project import clone
 from test_whole_pipeline import call
 
 
+@pytest.mark.quick
 def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
     root = clone(tmp_path / "clone")
     raw = changed(yaml.safe_load(default_params()), train__epochs=1, evaluate__pictures=1)
@@ -26,3 +28,6 @@ def test_every_stage_runs_and_the_start_is_named(tmp_path, monkeypatch):
     assert json.loads((root / "metrics/eval/moving_shapes.json").read_text())["mean_iou"] > 0.1
     page = (root / "metrics/report/index.html").read_text()
     assert "warp_error_on_objects" in page and "fits_several_objects" in page
+    words = "predict", "examples/shapes.mp4", "a red star", "--end", "4", "--masks", "masks"
+    call(root, sys.executable, "-m", "losh.cli", *words, "--model", "data/model/model.safetensors")
+    assert len([*(root / "masks").rglob("*.png")]) == 4

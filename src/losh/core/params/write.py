@@ -24,6 +24,10 @@ COPY = Path("recipes/moving_shapes.yaml")
 SHIPPED_RECIPE = Path("recipes/moving_shapes_losh.yaml")
 TABLE = Path("docs/reference/parameters.md")
 HEADER = """\
+# The ten keys that people change first, here or by `dvc exp run -S KEY=VALUE`:
+#   the method:   model.base, model.short_stream, model.cross_attention,
+#                 train.losses.intersection, train.losses.consistency
+#   the training: train.learning_rate, train.epochs, train.batch_size, train.seed, frames.window
 # Ranges and details: docs/reference/parameters.md. `make params` writes the comments.
 # "Published" is the authors' value: in a base's section that base's, elsewhere LoSh's on
 # A2D-Sentences. "Ours" marks our additions, and "embedded" weights ship in the package."""

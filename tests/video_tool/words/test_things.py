@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from losh.short_text import words
-from losh.video_tool.words.wording import WORN_OR_CARRIED, affirmed, split_lack, things_of
 from losh.video_tool.predict.inverse import inverse_of
+from losh.video_tool.words.wording import WORN_OR_CARRIED, affirmed, split_lack, things_of
 
 THINGS = """
 the woman's jacket | jacket

@@ -1,0 +1,92 @@
+"""Install packages by uv with pip's configuration, or by pip if uv fails. `make` calls this.
+
+Usage: .venv/bin/python scripts/install.py OPTIONS_OF_PIP_INSTALL
+"""
+
+import ast
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+_VENV = Path(sys.prefix)
+_PIP = [sys.executable, "-m", "pip"]
+_UV_FAILED = _VENV / ".without-uv"
+"""Later calls do not wait for uv again. `make install` removes it when it starts."""
+_VARIABLES = {
+    "index-url": ["UV_DEFAULT_INDEX"],
+    "extra-index-url": ["UV_INDEX"],
+    "trusted-host": ["UV_INSECURE_HOST"],
+    "cert": ["SSL_CERT_FILE"],
+    "client-cert": ["SSL_CLIENT_CERT"],
+    "proxy": ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"],
+}
+"""A setting of pip -> uv's variables. A URL may hold a password, which a command would show."""
+
+
+def _pip_settings() -> dict[str, str]:
+    """Return what `pip install` takes from its files and variables, by the options' names."""
+    lines = subprocess.check_output([*_PIP, "config", "list"], text=True).splitlines()
+    found = {}
+    for section in ("global.", "install.", ":env:."):
+        for key, _, value in (line.partition("=") for line in lines if line.startswith(section)):
+            found[key.removeprefix(section)] = " ".join(ast.literal_eval(value).split())
+    return found
+
+
+def _uv_settings(pip: dict[str, str]) -> tuple[list[str], dict[str, str]]:
+    """Return the options and variables with which uv looks where pip does."""
+    bundle = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE", "")
+    pip = {"cert": bundle} | pip
+    variables = {name: pip[key] for key in _VARIABLES if pip.get(key) for name in _VARIABLES[key]}
+    if links := pip.get("find-links"):
+        variables["UV_FIND_LINKS"] = ",".join(links.split())
+    # A further index may lack the locked version. The hashes decide what is accepted.
+    options = ["--no-config", "--system-certs", "--index-strategy", "unsafe-first-match"]
+    if pip.get("no-index", "").lower() in ("1", "true", "yes", "on"):
+        options.append("--no-index")
+    if "no-cache-dir" in pip or not _cache_shares_the_disk():
+        options.append("--no-cache")
+    if sys.dont_write_bytecode:  # or every stage would compile its libraries again
+        options.append("--compile-bytecode")
+    return options, variables
+
+
+def _cache_shares_the_disk() -> bool:
+    """Whether uv can link from its cache. Else gigabytes of copies would fill a small home."""
+    named = os.environ.get("UV_CACHE_DIR") or os.environ.get("XDG_CACHE_HOME") or "~/.cache"
+    cache = Path(os.path.expanduser(named)).absolute()
+    nearest = next(path for path in (cache, *cache.parents) if os.path.exists(path))
+    return os.access(nearest, os.W_OK) and nearest.stat().st_dev == _VENV.stat().st_dev
+
+
+def _install_by_uv(arguments: list[str]) -> None:
+    lock = str(Path(__file__).with_name("installer.lock"))
+    pinned = ["--quiet", "--only-binary", ":all:", "--require-hashes", "-r", lock]
+    subprocess.run([*_PIP, "install", *pinned], check=True)
+    options, variables = _uv_settings(_pip_settings())
+    command = [sys.executable, "-m", "uv", "pip", "install", "--python", sys.executable]
+    patience = {"UV_HTTP_RETRIES": "1"}  # pip is the next attempt
+    subprocess.run(
+        [*command, *options, *arguments], env=patience | os.environ | variables, check=True
+    )
+
+
+def main(arguments: list[str]) -> int:
+    """Install into this Python's environment; return the exit code."""
+    os.environ["TMPDIR"] = str(_VENV)  # both keep gigabytes there, and /tmp is often small
+    if not _UV_FAILED.exists():
+        try:
+            _install_by_uv(arguments)
+            return 0
+        except (subprocess.CalledProcessError, OSError, SyntaxError, ValueError):
+            print("note: uv failed, so pip installs the packages, which takes longer", flush=True)
+            _UV_FAILED.touch()
+    return subprocess.run([*_PIP, "install", *arguments], check=False).returncode
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,55 @@
+"""scripts/install.py: uv gets pip's configuration, and pip takes over if uv fails."""
+
+import os
+import runpy
+import subprocess
+import sys
+
+import pytest
+from fixtures.repository import ROOT
+
+
+@pytest.fixture
+def install(tmp_path, monkeypatch):
+    """Return a function that runs the script with real settings of pip, and installs nothing."""
+    for name in [name for name in os.environ if name.startswith(("PIP_", "UV_"))]:
+        monkeypatch.delenv(name)
+    (tmp_path / "pip.conf").write_text(
+        "[global]\nindex-url = https://a.invalid\nproxy = http://proxy.invalid\ncert = a.pem\n"
+        "find-links =\n  one\n  two\n[install]\nindex-url = https://me:secret@b.invalid\n"
+    )
+    monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
+    monkeypatch.setenv("PIP_CERT", "b.pem")
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    main, real = runpy.run_path(str(ROOT / "scripts/install.py"))["main"], subprocess.run
+
+    def run(failing=""):
+        calls = []
+
+        def record(command, check=False, **options):
+            if "config" in command:
+                return real(command, check=check, **options)
+            if "wanted" in command:
+                calls.append((command[2:], options.get("env")))
+            return real(["false" if command[2] == failing else "true"], check=check)
+
+        monkeypatch.setattr(subprocess, "run", record)
+        return main(["wanted"]), calls
+
+    return run
+
+
+def test_uv_looks_where_pip_does(install, monkeypatch):
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    code, [(command, variables)] = install()
+    assert code == 0 and command[0] == "uv" and "--compile-bytecode" in command
+    names = "UV_DEFAULT_INDEX", "HTTPS_PROXY", "SSL_CERT_FILE", "UV_FIND_LINKS"
+    expected = ["https://me:secret@b.invalid", "http://proxy.invalid", "b.pem", "one,two"]
+    assert [variables[name] for name in names] == expected and "secret" not in str(command)
+
+
+def test_pip_takes_over_and_uv_is_not_tried_again(install, capsys):
+    code, calls = install(failing="uv")
+    assert code == 0 and [command[0] for command, _ in calls] == ["uv", "pip"]
+    assert "uv failed" in capsys.readouterr().out
+    assert install(failing="pip") == (1, [(["pip", "install", "wanted"], None)])
