@@ -7,6 +7,7 @@ import os
 import pickle
 import re
 import shutil
+import sys
 import tempfile
 import zipfile
 from collections import deque
@@ -215,6 +216,11 @@ def project_folder() -> Path:
     return folder
 
 
+def note_read(path: Path) -> None:
+    """Tell a watched stage of a file that a C library opens, which Python does not see."""
+    sys.audit("open", os.fspath(path), "r", os.O_RDONLY)
+
+
 def load_tensors(path: Path, mmap: bool = False) -> Any:
     """Load a .safetensors file, or a PyTorch file of tensors and plain values, on the CPU.
 
@@ -224,6 +230,7 @@ def load_tensors(path: Path, mmap: bool = False) -> Any:
     import torch  # takes seconds: stages without tensors do without
     from safetensors.torch import load_file
 
+    note_read(path)
     if path.suffix == ".safetensors":
         return load_file(path)
     mmap = mmap and zipfile.is_zipfile(path)  # files of PyTorch before 1.6 cannot be mapped
@@ -263,6 +270,7 @@ class OpenFiles(Generic[File]):
 
 @lru_cache(maxsize=32)  # enough for a batch, far below the limit on open files
 def _opened(files: OpenFiles[File], path: Path, process: int) -> File:
+    note_read(path)
     return files.opener(path)
 
 

@@ -12,7 +12,7 @@ from torch import Tensor, nn
 from losh.bases import names, parameters_class
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.params.section import Section, explain
-from losh.core.runtime.files import atomic_write
+from losh.core.runtime.files import atomic_write, note_read
 from losh.errors import UserError
 from losh.networks.losh.header import METADATA, config_in
 
@@ -35,6 +35,7 @@ def write_stored(path: Path, model: nn.Module, config: dict[str, Any]) -> None:
 
 def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
     """Return a file's configuration as it was written, and its weights; see `read_model_file`."""
+    note_read(path)
     if not path.is_file():
         raise UserError(f"{path} is missing", ADVICE)
     try:
