@@ -11,9 +11,10 @@ import numpy as np
 
 from losh.core.media.stores import UNREADABLE, FrameStore
 from losh.core.params import FlowParams
+from losh.core.params.flow import is_checkpoint_name
 from losh.core.reuse.cache_key import say_reused
 from losh.core.reuse.items import link_item, note_settings, prune_items, settings_mark
-from losh.core.runtime.files import fingerprint, quoted, read_json, sha256_of
+from losh.core.runtime.files import fingerprint, quoted, read_json, resolve_in_repo, sha256_of
 from losh.errors import UserError
 
 Pair = tuple[int, int]
@@ -49,6 +50,15 @@ class Task:
         return fields
 
 
+def _with_weights(recipe: dict[str, Any], params: FlowParams) -> dict[str, Any]:
+    """Add the digest of the file `flow.checkpoint`, unless the method's `identity` has it."""
+    path = resolve_in_repo(Path(name := params.checkpoint))
+    if not (recipe and params.has_weights and path.is_file()) or is_checkpoint_name(name):
+        return recipe
+    digest = sha256_of(path)
+    return recipe if digest in recipe.values() else recipe | {"the file of weights": digest}
+
+
 class FlowCache:
     """Finds which of a dataset's frame pairs earlier runs have computed.
 
@@ -58,6 +68,7 @@ class FlowCache:
         recipe: the method, its settings and the digest of its weights.
 
     Attributes:
+        version: changes with the recipe and the weights.
         tasks: one for each video.
         missing: the tasks of the videos that are not finished.
         rows: finished video -> its row of index.json, with its skipped pairs and fingerprints.
@@ -73,7 +84,8 @@ class FlowCache:
     ) -> None:
         self.folder, self.tasks, name = folder, list[Task](), frames.root.name
         settings = settings_mark("compute_flow", params, name)
-        shared = fingerprint(settings, recipe)
+        recipe = _with_weights(recipe, params)
+        self.version, shared = fingerprint(recipe), fingerprint(settings, recipe)
         for video, pairs in pairs_of.items():
             sums = frames.frame_checksums(video)
             marks = {pair: fingerprint(shared, pair, [sums.get(t) for t in pair]) for pair in pairs}

@@ -25,9 +25,9 @@ class FlowMethod(ABC):
 
     @staticmethod
     def identity(params: FlowParams) -> dict[str, Any]:
-        """Return what decides the flow besides code and sizes, such as weights, as JSON values.
+        """Return what decides the flow besides code, sizes and the file `flow.checkpoint`.
 
-        It goes into the flow's index. If it changes, the flow is computed again.
+        These JSON values go into the flow's index. If they change, the flow is computed again.
         """
         return {}
 
