@@ -18,6 +18,6 @@ A stage needs these three modules; tests/test_layers.py lists every name that st
 
 Behind them, `code` follows imports, `program` digests a module without its comments,
 `loaded_files` sees what else is opened, and `exemptions` guards the few keys that may change.
-`digests` hashes data files. `dvc_files`, `run_cache` and `cache_users` read and write DVC's files,
-and `outdated` asks DVC which stages have yet to run.
+`digests` hashes data files, and `added_files` those that no index covers. `dvc_files`, `run_cache`
+and `cache_users` read and write DVC's files, and `outdated` asks DVC which stages have yet to run.
 """

@@ -3,7 +3,7 @@
 Work is reused if these are unchanged:
 
 1. the command, params and deps that dvc.yaml lists for the stage, by the rule of this package;
-2. the code that it imports (`code.Imports`), without comments and messages;
+2. the code that it imports or whose sections it lists (`code`), without comments and messages;
 3. any other file or folder of the project that it was seen to read (`loaded_files`).
 
 DVC sees the last two through data/code/STAGE.json. A stage adds its data to the key itself, video
@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.dotted import ABSENT, value_at
+from losh.core.reuse.added_files import added_digests
 from losh.core.reuse.code import (
     HARMLESS,
     TOOL,
@@ -74,6 +75,11 @@ _PER_ITEM = {
 """Each stage that keeps work -> the params and data that it adds to the key itself."""
 _OF_DATASETS = ("data/raw", "data/frames", "data/short_text", "data/features", "data/candidates")
 """Of these it adds only its own dataset's part."""
+_ONLY_RECORDED = {
+    "train_data": ("train.datasets", "datasets", "frames", "flow", "short_text", "zero_shot"),
+    "train": ("short_text.mode",),
+}
+"""Params that a stage only writes down, so that the code of their sections does not count."""
 
 
 @dataclass(frozen=True)
@@ -123,15 +129,23 @@ def cache_key(
         caller, item = stage, ""
     entry = resolved_entry(caller, code.base, dataset := item or dataset)
     deps = [dep for dep in entry.deps if not _is_per_item(dep, stage, dataset)]
+    code.imports.follow_sections(listed := _read_keys(stage, entry.params))
     files = code.for_scratch(deps) | {"the command": fingerprint(entry.cmd)}
+    for dep in sorted(set(entry.deps) - set(deps)) if stage in _PER_ITEM else ():
+        files |= {f"{dep}/{name}": one for name, one in added_digests(Path(dep)).items()}
     if only is not None:
-        unused = code.digests(f"{SOURCE}/{one}" for one in code.imports.in_package() - set(only))
+        used = {*only, *Imports().follow_sections(listed).in_package()}
+        unused = code.digests(f"{SOURCE}/{one}" for one in code.imports.in_package() - used)
         files = {name: one for name, one in files.items() if name not in unused or held(name, deps)}
     keys = (key for key in entry.params if key not in _PER_ITEM.get(stage, ()))
     params = {key: value for key in keys if (value := value_at(values, key)) is not ABSENT}
     libraries = () if stage in ("extract_frames", "compute_flow") else LIBRARIES
     readers = new_readers(stage, code.modules(files))
     return CacheKey(files, params | entry.others, library_versions(*libraries), readers)
+
+
+def _read_keys(stage: str, keys: Iterable[str]) -> list[str]:
+    return [key for key in keys if key not in _ONLY_RECORDED.get(stage, ())]
 
 
 def _is_per_item(dep: str, stage: str, dataset: str) -> bool:
@@ -156,7 +170,7 @@ class StageCode:
 
     Attributes:
         entry: the stage in dvc.yaml.
-        imports: what its script and the project's listed modules reach.
+        imports: what its script, its sections and the project's listed modules reach.
         record: the file in which `loaded_files` notes what else it reads.
     """
 
@@ -169,6 +183,7 @@ class StageCode:
         self.entry, script = written_entry(stage, self.base), self.path_of(f"stages/{stage}.py")
         bases = [self.base, TOOL] if sections.get("train", {}).get("fallback") else [self.base]
         self.imports = Imports(ONLY_REPORTING.get(stage, ())).follow_stage(script, bases)
+        self.imports.follow_sections(_read_keys(stage, self.entry.params))
         # Other code may read other files. But features outlast most edits, so their record must.
         version = "all" if stage == "compute_features" else fingerprint(self._imported())
         self.record = resolve_in_repo(SCRATCH / "loaded") / stage / version

@@ -4,14 +4,18 @@ Cache keys are made of this, so a new import counts at once. `loaded_files` find
 the source does not show.
 """
 
+import inspect
 import os
 import re
 from collections.abc import Collection, Iterable, Iterator
 from functools import cache
 from os.path import dirname, isfile
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
+from pydantic import BaseModel
+
+from losh.core.params import Params
 from losh.core.reuse.program import code_digest, summary_of
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.layout import EARLIER_READERS, PACKAGE, SOURCE
@@ -58,7 +62,7 @@ class Imports:
         self.found, self.tried = set[str](), set[str]()
         self._without, self._package = tuple(without), f"{PACKAGE}/"
         self._summary, self._files = cache(summary_of), cache(self._files_of)
-        self._module = cache(self._module_at)
+        self._module, self._names = cache(self._module_at), cache(_names_in)
 
     def follow_stage(self, script: Path, base_names: Collection[str]) -> "Imports":
         """Add the code that a stage's script runs with these base pipelines."""
@@ -68,7 +72,33 @@ class Imports:
         for name in filter(None, base_names):
             self.follow(PACKAGE / "bases" / name / file for file in _OF_EACH_BASE)
         self.found |= {f"{PACKAGE}/{name}" for name in _SCHEMA}
-        return self.follow([script], () if TOOL in base_names else OF_THE_TOOL)
+        files = [script, *self._helpers_of_schema()]
+        return self.follow(files, () if TOOL in base_names else OF_THE_TOOL)
+
+    def follow_sections(self, keys: Iterable[str]) -> "Imports":
+        """Add the modules that define the sections of these dotted keys.
+
+        Code gets their defaults and properties through `Params`, without importing them.
+        """
+        files = set[str]()
+        for section in {key.partition(".")[0] for key in keys}:
+            if field := Params.model_fields.get(section):
+                files |= _modules_of(field.annotation)
+            elif isfile(of_base := f"{PACKAGE}/bases/{section}/parameters.py"):
+                files.add(of_base)
+        self.follow(map(Path, files - self.found))
+        self.found |= files  # also a file of `_SCHEMA`, if the class is written there
+        return self
+
+    def _helpers_of_schema(self) -> list[Path]:
+        """Return what `_SCHEMA` imports, apart from the sections."""
+        files = {
+            other
+            for file in filter(isfile, (f"{PACKAGE}/{name}" for name in _SCHEMA))
+            for module, member, _, _ in self._summary(file).imports
+            for other in self._imported_by(file, module, member)
+        }
+        return [Path(file) for file in files - _modules_of(Params)]
 
     def follow(self, files: Iterable[Path], unless_lazy: tuple[str, ...] = ()) -> "Imports":
         """Add these modules and all that their imports reach.
@@ -108,7 +138,7 @@ class Imports:
         """Yield what a module names in quotes: from its own folder, or as a data file of src/."""
         if (folder := dirname(file)) == os.getcwd():  # "data" or "metrics" would count whole
             return
-        beside = {name for name in os.listdir(folder) if not _STRAY.fullmatch(name)}
+        beside = self._names(folder)
         for text in self._summary(file).paths:
             self.tried.add(path := f"{folder}/{text}")
             is_there = text.partition("/")[0] in beside and os.path.exists(path)
@@ -155,6 +185,21 @@ class Imports:
         return next(filter(isfile, files), None)
 
 
+def _names_in(folder: str) -> set[str]:
+    return {name for name in os.listdir(folder) if not _STRAY.fullmatch(name)}
+
+
+def _modules_of(annotation: Any) -> set[str]:
+    """Return the files that define the classes of parameters in a type, and in their fields."""
+    waiting, classes = [annotation], set[type[BaseModel]]()
+    while waiting:
+        waiting += get_args(kind := waiting.pop())
+        if isinstance(kind, type) and issubclass(kind, BaseModel) and kind not in classes:
+            classes.add(kind)
+            waiting += [field.annotation for field in kind.model_fields.values()]
+    return {os.path.abspath(inspect.getfile(kind)) for kind in classes}
+
+
 def imported_code(files: Iterable[Path], without: Iterable[str] = ()) -> set[str]:
     """Return the package's code that these files run, by the paths below src/losh."""
     return Imports(without).follow(files).in_package()
@@ -174,11 +219,11 @@ def listed_files(dep: str, path: Path, named: Collection[str] = ()) -> dict[str,
     """Return the files of a dep that DVC does not ignore, by their names; no bytecode.
 
     Args:
-        named: files that count in any case. If all others are modules, DVC need not be asked.
+        named: files that count in any case. If all others are our modules, DVC is not asked.
     """
-    if dep.startswith(SOURCE):
+    if dep.startswith(SOURCE) or any(name.startswith(f"{dep}/") for name in named):
         files = dict(_files_in(dep, path, os.walk(path)))
-        if all(name in named or re.fullmatch(r"[\w/]+\.py", name) for name in files):
+        if all(name in named or re.fullmatch(rf"{SOURCE}[\w/]+\.py", name) for name in files):
             return files
     return dict(_files_in(dep, path, _walk_as_dvc(path)))
 

@@ -23,11 +23,20 @@ MISSING = ""
 """The recorded version of a file or folder that was not there."""
 _VARIABLE = "_LOSH_LOADED_FILES"
 """Tells worker processes the file that holds the arguments of `recording`."""
+_NEVER_WATCHED = (
+    *(".git/", ".dvc/", ".venv/", ".cache/", ".config/", ".local/"),
+    *("__pycache__/", "site-packages/", "*.egg-info/", "matplotlibrc", "*.mplstyle"),
+    # Every stage loads these to check params.yaml. They count where they are imported or listed.
+    *("src/losh/core/params/*.py", "src/losh/bases/*/parameters.py"),
+    *("src/losh/bases/__init__.py", "src/losh/legacy/"),
+)
+"""Files and folders at any depth. tests/core/reuse/test_left_out.py tries each."""
 NO_INPUT = re.compile(
-    r"(^|/)(\.(git|dvc|venv|cache|config|local)|__pycache__|site-packages|[^/]*\.egg-info)/"
-    r"|(^|/)matplotlibrc$|\.mplstyle$|^(data|src)/$"
-    # Every stage checks the whole of params.yaml; a section counts where its class is imported.
-    r"|^src/losh/(core/params/|legacy/|bases/(__init__|\w+/parameters)\.py)"
+    "^(data|src)/$|"
+    + "|".join(
+        "(^|/)" + re.escape(name).replace(r"\*", "[^/]*") + ("" if name.endswith("/") else "$")
+        for name in _NEVER_WATCHED
+    )
 )
 _seen: dict[str, bool] = {}
 """Absolute path, of a folder with a final slash -> whether it was read before it was written."""

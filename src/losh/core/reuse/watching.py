@@ -13,10 +13,12 @@ from typing import Any
 
 from losh.core.configuration import read_yaml
 from losh.core.dotted import as_edit, edits, value_at
+from losh.core.params.start import Start
 from losh.core.reuse import loaded_files
+from losh.core.reuse.added_files import INDEXED
 from losh.core.reuse.cache_key import CODE_DIGESTS, CacheKey, StageCode, cache_key, changed_files
 from losh.core.reuse.cache_users import note_experiment
-from losh.core.reuse.code import HARMLESS
+from losh.core.reuse.code import HARMLESS, OF_A_BASE
 from losh.core.reuse.dvc_files import (
     STAGES,
     cached_file,
@@ -49,13 +51,12 @@ OUTPUTS = (
     "evaluate",
 )
 """Folders of data/ that our stages write."""
-_IN_TRAIN_DATA = (
-    *("data/frames/{}", "data/flow/{}", "data/features/{}", "data/candidates/{}"),
-    "data/short_text/{}.csv",
-)
+_IN_TRAIN_DATA = (*(f"data/{kind}/{{}}" for kind in INDEXED), "data/short_text/{}.csv")
 """What data/train_data.json stands for, of each dataset in `train.datasets`."""
-_TOOLS_FOLDERS = re.compile(r"LOSH_\w+|(HF|TORCH|TRITON|CUDA|XDG)\w*_(HOME|CACHE|DIR)|MPLCONFIGDIR")
-"""Variables that may put a dataset or a library's cache into the project."""
+_TOOLS_FOLDERS = re.compile(
+    r"LOSH_SPACY_MODEL|(HF|TORCH|TRITON|CUDA|XDG)\w*_(HOME|CACHE|DIR)|MPLCONFIGDIR"
+)
+"""Variables that may put a library's model or cache into the project."""
 
 
 @contextlib.contextmanager
@@ -129,12 +130,20 @@ def _update_digest(code: StageCode, path: Path) -> None:
 
 
 def _no_inputs(stage: str, values: dict[str, Any]) -> list[str]:
-    """Return the files and folders that are watched in another way, or decide no result."""
+    """Return the files and folders that are watched in another way, or decide no result.
+
+    A digest must cover all of each, or docs/design.md must name it as not noticed:
+    tests/core/reuse/test_left_out.py tries each.
+    """
     named = read_json(NAMED_FILES, "dvc repro check") if NAMED_FILES.is_file() else {}
     sources = ["data/sources", "data/sources-unpacked", *named.get("datasets", [])]
+    sources += [value for name, value in os.environ.items() if name.startswith("LOSH_")]
+    # Also without `NAMED_FILES`, as in `dvc repro -s` after scratch/ was deleted.
+    start = Start(values["train"].get("start_from")).file if stage in OF_A_BASE else None
     trained_on = values["train"]["datasets"] if stage == "train" else []
     return [
         *named.get(stage, []),
+        *([str(start)] if start else []),
         *(sources if stage in ("download", "extract_frames") else []),
         *(path.format(name) for name in trained_on for path in _IN_TRAIN_DATA),
         *(["metrics/live", "metrics/train"] if stage == "train" else []),  # DVCLive lists its own
