@@ -29,8 +29,34 @@ TERMS = {
     "hidden weights": f"_load('{LISTED}/.prior.safetensors')['value'][0]",
     "texts of another dataset": "_crc(open('data/short_text/second.csv', 'rb').read())",
     "file of another stage's parameter": "_crc(open('configs/overrides.csv', 'rb').read())",
+    "file beside the flow": "float(open('data/flow/first/motion.txt').read())",
+    "default of a new section": "_load_params().mine.temperature",
+    "teacher": "_read_stored(_Path('configs/teacher.safetensors'))[1]['value'][0]",
+    "weights of a flow method": "_crc(open('data/flow/first/index.json', 'rb').read())",
 }
 """An edit -> what it adds to the weight of the dice loss. Its count is that term's value."""
+SECTION = """from losh.core.params.section import Section
+
+
+class MineParams(Section):
+    weight: float
+    temperature: float = {}
+"""
+METHOD = """
+import numpy as np
+
+_method_named = method_named
+
+
+class Shift(FlowMethod):
+    def estimate(self, first, second):
+        shift = float(open(self.params.checkpoint).read())
+        return np.full((len(first), 2, *first.shape[1:3]), shift, np.float32)
+
+
+def method_named(model):
+    return Shift if model == "shift" else _method_named(model)
+"""
 FILES = {
     "helper module": ("src/losh/train/helper.py", "VALUE = {}\n"),
     "module by a computed name": (f"{LISTED}/plugin.py", "VALUE = {}\n"),
@@ -40,11 +66,16 @@ FILES = {
     "weights read by a C library": (f"{LISTED}/prior.safetensors", None),
     "hidden weights": (f"{LISTED}/.prior.safetensors", None),
     "file of another stage's parameter": ("configs/overrides.csv", "long,short\nno text,a {}\n"),
+    "default of a new section": ("src/losh/core/params/mine.py", SECTION),
+    "teacher": ("configs/teacher.safetensors", None),
+    "weights of a flow method": ("configs/shift.txt", "{}"),
     "ignored file": (f"{LISTED}/.DS_Store", "{}"),
     "unused module": (f"{LISTED}/draft.py", "VALUE = {}\n"),
 }
 IDLE = ("comment", "ignored file", "unused module")
 """They repeat no step."""
+OF_THE_FLOW = ("file beside the flow", "weights of a flow method")
+"""Only these may repeat flow."""
 EDITS = (*TERMS, "seed", "short text key", *IDLE)
 LOSS = """
 
@@ -54,6 +85,9 @@ from pathlib import Path as _Path
 from zlib import crc32 as _crc32
 
 from safetensors.torch import load_file as _load
+
+from losh.core.configuration import load_params as _load_params
+from losh.networks.losh.files import read_stored as _read_stored
 
 _call, _saved = Criterion.__call__, set(_Path("scratch/train").glob("*/state.pt"))
 
@@ -72,6 +106,8 @@ def _edited(self, *arguments, **options):
 Criterion.__call__ = _edited
 """
 CRITERION = "src/losh/train/criterion.py"
+SCHEMA, FLOW_SCRIPT = "src/losh/core/params/__init__.py", "stages/compute_flow.py"
+FLOW_NAMES = "src/losh/data/flow/names.py"
 KEYS = {
     "new key": ("src/losh/core/params/training.py", "    auxiliary: bool\n"),
     "short text key": ("src/losh/core/params/short_text.py", "    prefer_published: bool\n"),
@@ -83,6 +119,7 @@ FASTER = {
 }
 """These decide no result, and would take a third of the time. So would the stages left out."""
 OF_THE_DATA = ("texts of another dataset", "file of another stage's parameter", "short text key")
+OF_THE_DATA += OF_THE_FLOW
 RESULTS = (
     *("data/frames/first", "data/flow/first", "data/short_text", "data/model"),
     "metrics/train/plots",
@@ -103,7 +140,8 @@ class EditedProject:
         (self.root / "dvc.yaml").write_text(yaml.safe_dump(graph, sort_keys=False))
         for name, lines in FASTER.items():
             (self.root / name).write_text((self.root / name).read_text() + lines)
-        names = [CRITERION, *(name for name, _ in KEYS.values())]
+        names = [CRITERION, SCHEMA, FLOW_SCRIPT, FLOW_NAMES, "dvc.yaml"]
+        names += [name for name, _ in KEYS.values()]
         self.shipped = {name: (self.root / name).read_text() for name in names}
 
     def write(self, state):
@@ -115,8 +153,15 @@ class EditedProject:
             assert line in files[name]
             if state[edit]:
                 files[name] = files[name].replace(line, f"    mine: float = 0.0\n{line}")
+        if count := state["file beside the flow"]:
+            files[FLOW_SCRIPT] += f"        (out / 'motion.txt').write_text('{count}')\n"
+        if state["weights of a flow method"]:
+            files[FLOW_NAMES] += METHOD
+        if state["default of a new section"]:
+            _add_section(files)
         for edit, (name, text) in FILES.items():
-            value = text.format(state[edit]) if text else save({"value": np.float32([state[edit]])})
+            tensors = {"value": np.float32([state[edit]])}
+            value = text.format(state[edit]) if text else save(tensors, {"losh": "{}"})
             files[name] = value if state[edit] else None
         files["params.yaml"] = yaml.safe_dump(_parameters(state))
         for name, content in files.items():
@@ -139,9 +184,10 @@ class EditedProject:
         assert (done.returncode != 0) == fails, done.stdout[-3000:] + done.stderr[-3000:]
         return done.stdout + done.stderr
 
-    def kept_items(self):
+    def kept_items(self, stage="*"):
         """Return when each video's frames and flow in scratch/ were computed."""
-        return {row: row.stat().st_mtime_ns for row in self.root.glob("scratch/*/first/*.json")}
+        rows = self.root.glob(f"scratch/{stage}/first/*.json")
+        return {row: row.stat().st_mtime_ns for row in rows}
 
     def results(self, root=None):
         root = root or self.root
@@ -173,6 +219,18 @@ class EditedProject:
         return self.clean_runs[key]
 
 
+def _add_section(files):
+    for line, new in {
+        "class Params(": "from losh.core.params.mine import MineParams\n",
+        "    train: TrainParams\n": "    mine: MineParams\n",
+    }.items():
+        assert line in files[SCHEMA]
+        files[SCHEMA] = files[SCHEMA].replace(line, new + line)
+    graph = yaml.safe_load(files["dvc.yaml"])
+    graph["stages"]["train"]["params"].append("mine")
+    files["dvc.yaml"] = yaml.safe_dump(graph, sort_keys=False)
+
+
 def _parameters(state):
     clips = TINY_SHAPES | {"train_videos": 1, "test_videos": 1, "num_frames": 8}
     datasets = {"first": clips, "second": clips | {"seed": 5 + state["texts of another dataset"]}}
@@ -185,4 +243,8 @@ def _parameters(state):
         values["short_text"]["mine"] = float(state["short text key"])
     if state["file of another stage's parameter"]:
         values["short_text"]["overrides"] = "configs/overrides.csv"
+    if state["default of a new section"]:
+        values["mine"] = {"weight": 1.0}
+    if state["weights of a flow method"]:
+        values["flow"] |= {"model": "shift", "checkpoint": "configs/shift.txt"}
     return values

@@ -5,7 +5,7 @@ import random
 import re
 
 import pytest
-from edited_project import EDITS, IDLE, TERMS, EditedProject
+from edited_project import EDITS, IDLE, OF_THE_FLOW, TERMS, EditedProject
 from fixtures import fork_server
 
 pytestmark = pytest.mark.slow
@@ -43,6 +43,7 @@ def test_a_run_after_each_edit_gives_the_bytes_of_a_clean_run(seed, tmp_path):
     project.write(state)
     project.repro()
     assert len(kept := project.kept_items()) == 3
+    frames = project.kept_items("extract_frames")
     for count, edit in enumerate(edits, 1):
         so_far = f"after {edits[:count]}"
         if edit == UNDO:
@@ -59,6 +60,8 @@ def test_a_run_after_each_edit_gives_the_bytes_of_a_clean_run(seed, tmp_path):
 
         results = project.results()
         assert results == project.clean_results(state), so_far
+        if any(state[one] != states[-2][one] for one in OF_THE_FLOW):
+            kept = frames | project.kept_items("compute_flow")
         assert project.kept_items() == kept, so_far
         assert "`- metrics" not in said and "old data" not in said, so_far
         assert ("LOSH_RESUME" in said) == (edit == LEFT), so_far
