@@ -143,6 +143,7 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
         "say_reused",
         "items": "gather_output link_item note_settings prune_items settings_mark shared_items",
         "watching": "OUTPUTS RESUME resume_value watched",
+        "added_files": "INDEXED added_digests",
         "cache_users": "note_experiment",
         "code": "TOOL imported_code",
         "digests": "files_below remembered",

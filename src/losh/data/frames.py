@@ -108,6 +108,8 @@ def _extract(
     packed = {video: items / row.pop("scratch") for video, row in rows.items()}
     if reused := sum(_row_of(path) in kept for path in packed.values()):
         say_reused(f"extract_frames@{reader.name}", f"{reused} of {len(packed)} videos")
+    for stale in out.glob("*.zip"):  # a Slurm job runs without DVC's removal
+        stale.unlink()
     for name, path in packed.items():
         link_item(path, out / f"{quoted(name)}.zip")
     prune_items(items, {file.name for path in packed.values() for file in (path, _row_of(path))})

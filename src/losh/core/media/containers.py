@@ -8,6 +8,8 @@ from typing import Any, NamedTuple
 
 import av
 
+from losh.core.runtime.files import note_read
+
 _GROWING = ("mpegts", "mpeg", "flv")
 """Formats in which a stream may begin anywhere. PyAV reads those that it found at opening."""
 _ENDLESS = str(1 << 60)
@@ -35,6 +37,7 @@ class _Survey(NamedTuple):
 
 def open_container(path: Path, **options: Any) -> av.container.InputContainer:
     """Open a file as `av.open` does, whatever the encoding of its tags."""
+    note_read(path)
     return av.open(str(path), "r", **options, **_ANY_TAGS)
 
 

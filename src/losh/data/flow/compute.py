@@ -26,7 +26,6 @@ from losh.core.reuse.items import (
 )
 from losh.core.runtime.files import (
     atomic_write,
-    fingerprint,
     read_ahead,
     sha256_of,
     write_json,
@@ -77,7 +76,7 @@ def compute_flow(
         cache = FlowCache(items, frames, pairs_of, params, recipe)
 
         # The method runs on the pairs that no earlier run has computed, in one process or several.
-        work = partial(_compute_videos, frames_root.absolute(), params, fingerprint(recipe))
+        work = partial(_compute_videos, frames_root.absolute(), params, cache.version)
         uses_torch = cache.missing and method_named(params.model).uses_torch
         needs = REQUIREMENTS if uses_torch else _WITHOUT_TORCH
         count = sum(len(task.lacking) for task in cache.missing)
