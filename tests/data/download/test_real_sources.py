@@ -14,6 +14,7 @@ import pytest
 from fixtures.dataset_fixtures import MAKERS, one_line_error, reader_of
 from fixtures.own_folder_fixture import make_own_folder
 from fixtures.tiny_training import shipped
+from PIL import Image
 from typer.testing import CliRunner
 
 from losh.checks.check import watch_sources
@@ -356,8 +357,96 @@ def test_two_datasets_in_one_source_are_refused_but_a_foreign_one_is_not(made):
     made("long_rvos", SOURCE / "c")
     assert run(YOUTUBE) == run(YOUTUBE, SOURCE / "a")
     made(YOUTUBE, SOURCE / "b")
+    assert run(YOUTUBE) == run(YOUTUBE, SOURCE / "a"), "equal copies pass"
+    correct(SOURCE / "b" / TABLE)
     with one_line_error("twice", f"{SOURCE}/a/", f"{SOURCE}/b/"):
         check(YOUTUBE)
+
+
+def change_a_byte(folder):
+    file = min(path for path in folder.rglob("*") if path.is_file())
+    file.write_bytes(file.read_bytes()[:-1] + b"?")
+
+
+@pytest.mark.parametrize(
+    ("kind", "part", "second", "changed"),
+    [
+        (YOUTUBE, "", "b/2021", "train/Annotations"),
+        (YOUTUBE, "", "b/2021/all.zip", "valid/JPEGImages"),
+        (YOUTUBE, "", "b/all.tar", "train/Annotations"),
+        (YOUTUBE, "train", "a/train (1)/train", "Annotations"),
+        ("a2d_sentences", "Release/clips320H", "a/Release/CLIPS320", ""),
+    ],
+)
+def test_a_second_candidate_must_be_an_equal_copy(kind, part, second, changed, made, capsys):
+    def add(change):
+        copy, to = made(kind, "copy") / part, SOURCE / second
+        change(copy / changed)
+        if to.suffix:
+            pack(copy, to, to.suffix[1:])
+        else:
+            shutil.copytree(copy, to, dirs_exist_ok=True)
+
+    made(kind, SOURCE / "a")
+    add(lambda _: None)
+    run(kind)
+    read, unread = capsys.readouterr().out.split("also found, and not read")
+    assert f"read from {SOURCE}/a/" in read and second not in read and second in unread
+    add(change_a_byte)
+    with one_line_error(f": {SOURCE}/a/", f"and {SOURCE / second}", "differs", "Move"):
+        run(kind)
+
+
+def test_two_archives_must_agree_in_their_masks(made, capsys):
+    shutil.copy(pack(made(YOUTUBE) / "train"), SOURCE / "train_2018.zip")
+    run(YOUTUBE)
+    assert f"{SOURCE}/train.zip/train/Annotations" in capsys.readouterr().out
+    change_a_byte(made(YOUTUBE, "old") / "train/Annotations")
+    pack(Path("old/train"), SOURCE / "train_2018.zip")
+    with one_line_error(f"{SOURCE}/train.zip", f"{SOURCE}/train_2018.zip", "00000.png differs"):
+        run(YOUTUBE)
+
+
+def test_a_part_at_the_top_does_not_hide_a_larger_one_in_the_datasets_folder(made):
+    davis = (made("refer_davis17") / "DAVIS").rename(SOURCE / "DAVIS2017")
+    shutil.copytree(davis / "JPEGImages/480p/camel", SOURCE / "DAVIS/JPEGImages/480p/camel")
+    with one_line_error(f"{SOURCE}/DAVIS/JPEG", f"{davis}/JPEG", "only the second has blackswan"):
+        check("refer_davis17")
+
+
+def test_the_publishers_archives_pass_together(made, capsys):
+    pack(made("refer_davis17") / "DAVIS", SOURCE / "unsupervised.zip")
+    davis = made("refer_davis17", "2017") / "DAVIS"
+    (davis / "Annotations_unsupervised").rename(davis / "Annotations")
+    pack(davis, SOURCE / "trainval.zip")
+    run("refer_davis17")
+    assert f"objects: read from {SOURCE}/trainval.zip/DAVIS/" in capsys.readouterr().out
+    table = made(YOUTUBE, "disk") / "valid/meta_expressions_challenge.json"
+    correct(shutil.copy(Path("disk", TABLE), table))
+    assert "box" in run(YOUTUBE, "disk")["expressions.csv"]
+    assert f"valid_text: read from {table}\n" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("kind", "value"), [("refer_davis17", 255), (YOUTUBE, 38)])
+def test_masks_without_the_objects_numbers_are_refused(kind, value, made):
+    folder = max(made(kind).rglob("*.png")).parent
+    *first, last = sorted(folder.iterdir())
+    for file in first:
+        Image.new("L", (8, 8), value).save(file)
+    run(kind)
+    Image.new("L", (8, 8)).save(last)
+    with one_line_error(str(folder), f"values 0, {value}"):
+        run(kind)
+
+
+@pytest.mark.parametrize("name", ["valid.tar", "x.tar", "train.tar"])
+def test_a_large_tar_with_an_optional_part_is_read_or_named(name, made, monkeypatch, capsys):
+    monkeypatch.setattr("losh.data.datasets.survey.LARGE", 0)
+    shutil.copytree(made(YOUTUBE) / "train/Annotations", "valid/Annotations")
+    tar = pack(Path("valid"), SOURCE / name, "tar")
+    run(YOUTUBE)
+    said = f"{tar} is not looked" if name == "train.tar" else f"valid_masks: read from {tar}"
+    assert said in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("kind", ["mevis", "refcoco", "folder"])

@@ -5,6 +5,7 @@ import re
 import shlex
 import tarfile
 import zipfile
+import zlib
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -108,6 +109,25 @@ def members(archive: Path) -> dict[str, int]:
     except MemoryError:
         raise
     except Exception as error:  # damage makes zipfile and tarfile raise nearly anything
+        raise broken(archive, error) from None
+
+
+def checksums(archive: Path) -> dict[str, int]:
+    """Return name -> CRC-32 of the files in a zip or tar. A tar is read through.
+
+    Raises:
+        UserError: it is damaged.
+    """
+    try:
+        if form_of(archive) == "zip":
+            with zipfile.ZipFile(archive) as zipped:
+                return {m.filename.replace("\\", "/"): m.CRC for m in zipped.infolist()}
+        with tarfile.open(archive) as file:
+            opened = ((m.name, file.extractfile(m)) for m in file if m.isfile())
+            return {name: zlib.crc32(data.read()) for name, data in opened if data}
+    except MemoryError:
+        raise
+    except Exception as error:  # as in `members`
         raise broken(archive, error) from None
 
 

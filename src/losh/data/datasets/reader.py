@@ -133,6 +133,9 @@ class Layout:
     """Part -> its documented path, then alternatives for archives unpacked side by side."""
     groups: tuple[tuple[str, ...], ...]
     """At least one group of parts must be complete."""
+    variants: tuple[str, ...] = ()
+    """Paths that are published beside another path of their part, with other contents. The reader
+    takes the first that exists. All other paths of a part must be copies of each other."""
 
     def locate(self, root: Path) -> dict[str, Path]:
         """Return name -> path of the parts that exist below `root`."""
@@ -237,6 +240,10 @@ class DatasetReader(ABC):
         None: as `videos` tells. Only a reader that makes its videos of others needs this.
         """
         return None
+
+    def numbered_masks(self, video: Video) -> list[Sequence[Path]]:
+        """Return each series of a video's mask files whose values are the objects' numbers."""
+        return []
 
     def notes(self, videos: Sequence[Video]) -> list[str]:
         """Return a line for each kind of oddity in these videos' files, with how it is read."""

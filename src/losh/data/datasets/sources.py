@@ -93,6 +93,7 @@ def source_of(name: str, kind: str) -> Path:
         found = survey(source, kind)
         if found.refusals:
             raise found.refusals[0]
+        found.require_equal_rivals()
         if found.root and (found.loose or not archives_in(source)):
             return found.root
     if is_assembled(unpacked):

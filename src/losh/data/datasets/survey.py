@@ -16,15 +16,15 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from losh.data.datasets.archives import ARCHIVES, LARGE, form_of, members, plain_name, unusable
+from losh.data.datasets.candidates import IGNORED, Candidate, require_copy
+from losh.data.datasets.candidates import LITTER as LITTER
 from losh.data.datasets.reader import DatasetReader, reader_class
 from losh.errors import UserError
 
 MARKS = ".unpacked"
 """In a copy from the hub: the folder that records which version of each archive was unpacked."""
-LITTER = ("Thumbs.db", "desktop.ini", "__MACOSX")
 Names = tuple[str, ...]
 """The components of a path."""
-_IGNORED = (".", *LITTER, "@eaDir", "lost+found", "sources-unpacked")
 _DEPTH, _CROWD, _FOLDERS = 7, 100, 2000
 """The search ends below so many folders, in one with more entries, and after so many in all."""
 _SHOWN = 8
@@ -41,6 +41,15 @@ class Archive:
     holds: dict[str, frozenset[str] | None]
     """Documented path -> the names directly in that folder; None where they are not known."""
     has_archives: bool = False
+    inside: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """Documented path -> where it lies in the archive, unless the archive itself stands for it."""
+
+    def candidates(self) -> list[Candidate]:
+        """Return one for each path that it holds."""
+        return [
+            Candidate(path, self.path, self.inside.get(path, (path, path.split("/")[-1], "")))
+            for path in self.holds
+        ]
 
 
 @dataclass(frozen=True)
@@ -72,6 +81,29 @@ class Survey:
     others: list[_Other] = field(default_factory=list)
     refusals: list[UserError] = field(default_factory=list)
     """Why the source cannot be read, whatever else it has."""
+    rivals: list[Candidate] = field(default_factory=list)
+    """What is not read, but could be meant as well as what is: it must be a copy of that."""
+    unread: list[Candidate] = field(default_factory=list)
+    """Parts that are set aside, as in old/ or in another dataset's folder."""
+    unopened: list[Path] = field(default_factory=list)
+    """Archives that would take long to look through, and that no split needs."""
+
+    def candidates(self) -> list[Candidate]:
+        """Return what is read, loose or packed."""
+        packed = (one for archive in self.archives for one in archive.candidates())
+        return [*(Candidate(*one) for one in self.loose), *packed]
+
+    def require_equal_rivals(self, by_size: bool = True) -> None:
+        """Raise the UserError of the first of `rivals` that differs from what is read."""
+        candidates, variants = self.candidates(), self.reader.layout.variants
+        for rival in self.rivals:
+            read = [
+                one
+                for one in candidates
+                if self.paths[one.path] == self.paths[rival.path] in self.reader.layout.parts
+                and (one.path == rival.path or {one.path, rival.path}.isdisjoint(variants))
+            ]
+            require_copy(rival, read, by_size)
 
     @cached_property
     def paths(self) -> dict[str, str]:
@@ -130,9 +162,10 @@ class Survey:
         return roots.pop() if len(roots) == 1 and not self.archives else None
 
     def require_usable(self) -> None:
-        """Raise the UserError of what cannot be read and looks like a part that is not there."""
+        """Raise the UserError of a part that is in doubt, or that seems to be unreadable."""
         if self.refusals:
             raise self.refusals[0]
+        self.require_equal_rivals()
         for other in self.others if self.is_known else ():
             absent = self.absent(packed=not other.is_damaged)
             if other.fault and self._resembled(other) & absent:
@@ -163,6 +196,13 @@ class Survey:
             if own and all(absent.intersection(group) for group in own) and place.is_dir():
                 wanted = [self.reader.layout.parts[part][0] for part in own[0] if part in absent]
                 lines.append(UserError(f"{place} is of no use without {', '.join(wanted)}"))
+        there = self.parts()
+        lacking = [
+            paths[0] for part, paths in self.reader.layout.parts.items() if part not in there
+        ]
+        for archive in self.unopened if lacking else ():
+            advice = f"If it holds {' or '.join(lacking[:3])}, unpack it"
+            lines.append(UserError(f"{archive} is not looked through", advice))
         return lines[:_SHOWN]
 
     def found(self) -> str:
@@ -190,6 +230,7 @@ def survey(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Survey:
     """Look through a folder or an archive for the parts of a kind of dataset.
 
     What lies in a foreign folder, such as old/valid, counts only if the rest is no dataset yet.
+    If the source itself is none, every folder in it that has the dataset could be meant.
 
     Args:
         above: of a folder into which an archive was unpacked, `Archive.above`.
@@ -204,22 +245,42 @@ def survey(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Survey:
     for names, path in _walk(found, entries, above):
         folders = names[: -(path.count("/") + 1 if path else 1)]
         places.setdefault(found.wrapper(folders), []).append((names, path))
-    for _, level in groupby(sorted(places, key=len), len):
+    at_top, is_named = set[str](), False
+    for depth, level in groupby(sorted(places, key=len), len):
         wrapped = [places[wrapper] for wrapper in level]
-        # One's own folder is in one place: predictions/masks must never stand in for masks.
-        if found.missing() and not (kind == "folder" and found.parts()):
-            offers = [_offer(found, root, above, one, kind) for one in wrapped]
-            _take(found, [offer for offer in offers if offer.loose or offer.archives])
-            found.others += [other for offer in offers for other in offer.others]
-        else:
+        is_settled = _is_settled(found, kind)
+        if is_settled:
             found.others += [_Other(root.joinpath(*n), n) for one in wrapped for n, _ in one]
+        if is_named:
+            found.unread += [Candidate(p, root.joinpath(*n)) for x in wrapped for n, p in x if p]
+            found.unopened += [
+                root.joinpath(*names)
+                for one in wrapped
+                for names, _ in one
+                if names[-1].lower().endswith(ARCHIVES)
+            ]
+            continue
+        offers = [_offer(found, root, above, one, kind) for one in wrapped]
+        _take(found, [one for one in offers if one.loose or one.archives], at_top, is_settled)
+        found.others += [other for offer in offers for other in offer.others if not is_settled]
+        found.unopened += [path for offer in offers for path in offer.unopened]
+        if depth == 0:
+            at_top, is_named = found.parts(), _is_settled(found, kind)
+    rivals = {one.place for one in found.rivals}
     for path in sorted(found.paths.keys() - dict(found.loose).keys()):
         # A user's reader may have parts where the search does not go, such as in a hidden folder.
         for base in filter(None, {root, *(base_of(*one) for one in found.loose)}):
-            if source.is_dir() and _is_filled(base / path) and path not in dict(found.loose):
+            is_new = path not in dict(found.loose) and base / path not in rivals
+            if source.is_dir() and is_new and _is_filled(base / path):
                 found.loose.append((path, base / path))
     _leave_spare_archives(found)
     return found
+
+
+def _is_settled(found: Survey, kind: str) -> bool:
+    """Whether deeper folders may add nothing."""
+    # One's own folder is in one place: predictions/masks must never stand in for masks.
+    return not found.missing() or (kind == "folder" and bool(found.parts()))
 
 
 def base_of(path: str, place: Path) -> Path | None:
@@ -268,7 +329,7 @@ def _entries(found: Survey, root: Path, at: Names) -> dict[str, bool]:
     for entry in listed:
         if not entry.is_symlink() or os.path.exists(entry):
             entries[entry.name] = entry.is_dir()
-        elif not entry.name.startswith(_IGNORED):
+        elif not entry.name.startswith(IGNORED):
             path = folder / entry.name
             _note_fault(found, _Other(path, (*at, entry.name), dead_link(path)), is_denied=False)
     return entries
@@ -294,7 +355,7 @@ def _walk(
     """
 
     def visible(at: Names) -> dict[str, bool]:
-        return {name: kind for name, kind in entries(at).items() if not name.startswith(_IGNORED)}
+        return {name: kind for name, kind in entries(at).items() if not name.startswith(IGNORED)}
 
     waiting, entered = deque[tuple[Names, dict[str, bool]]]([((), visible(()))]), 0
     while waiting:
@@ -329,8 +390,13 @@ def _offer(
     for names, path in places:
         if path and nearest.setdefault(path, len(names)) == len(names):
             offer.loose.append((path, root.joinpath(*names)))
+        elif path:
+            offer.rivals.append(Candidate(path, root.joinpath(*names)))
     is_usable = not found.reader.layout.lacking(found.parts() | offer.parts())
-    is_whole = not found.absent() & offer.absent()
+    is_settled = _is_settled(found, kind)
+    is_whole = is_settled or not found.absent() & offer.absent()
+    sought = found.reader.layout.parts.keys() - offer.parts()
+    unnamed = set[str]() if is_settled else sought - found.parts()
     fetched = {f"{file.file}.part" for file in found.reader.files if file.url}  # we continue these
     taken = {place for _, place in offer.loose}
     for names, _ in places:
@@ -343,12 +409,16 @@ def _offer(
         if is_usable and form and os.path.exists(root.joinpath(MARKS, *names)):
             continue
         is_slow = form == "tar" and os.path.getsize(place) > LARGE
-        if form and not (is_whole and is_slow) and not (is_usable and kind == "folder"):
+        # Beside a whole dataset, a tar whose name tells nothing may hold an optional part.
+        if is_whole and is_slow and sought.isdisjoint(found._resembled(other) or unnamed):
+            offer.unopened.append(place)
+        elif form and not (is_usable and kind == "folder"):
             try:
                 archive = _look_into(found, place, [(*start, *names[:-1]) for start in above])
                 if archive.holds or (archive.has_archives and not is_whole):
                     offer.archives.append(archive)
                     continue
+                offer.unopened += [place] if archive.has_archives else []
                 names_inside = {part for name in members(place) for part in name.split("/")[:3]}
                 other = replace(other, inside=frozenset(map(plain_name, names_inside)))
             except UserError as error:
@@ -390,36 +460,45 @@ def _look_into(found: Survey, path: Path, folders: list[Names]) -> Archive:
 
     walked = list(_walk(found, entries, above))
     holds: dict[str, frozenset[str] | None] = {}
+    where: dict[str, tuple[str, ...]] = {}
     for names, documented in walked:
         if documented:
-            inside = {name for name in entries(names) if not name.startswith(_IGNORED)}
+            where[documented] = (*where.get(documented, ()), "/".join(names))
+            inside = {name for name in entries(names) if not name.startswith(IGNORED)}
             holds[documented] = (holds.get(documented) or frozenset()) | inside
     has_archives = any(names[-1].lower().endswith(ARCHIVES) for names, _ in walked)
     if own and walked and not (holds or has_archives or PurePosixPath(own).suffix):
         holds[own] = frozenset(entries(()))
-    return Archive(path, above, holds, has_archives)
+    return Archive(path, above, holds, has_archives, where)
 
 
-def _take(found: Survey, offers: list[Survey]) -> None:
-    """Add what wrapping folders of one depth have; two that have the same part are refused."""
-    had = found.parts()
-    usable = [one for one in offers if not found.reader.layout.lacking(had | one.parts())]
-    owners: dict[str, Path] = {}
-    for offer in usable or offers:
-        places = {found.paths[path]: place for path, place in offer.loose}
-        places |= {found.paths[path]: one.path for one in offer.archives for path in one.holds}
-        is_alias = False
-        for part in sorted(places.keys() - had):
-            first = owners.setdefault(part, places[part])
-            if first.resolve() != places[part].resolve():
-                what = f"{found.source} has the dataset twice: {first} and {places[part]}"
-                found.refusals.append(
-                    UserError(what, "Name the folder that is meant as the source")
-                )
-            is_alias |= first != places[part]
-        if not is_alias:
-            found.loose += [one for one in offer.loose if found.paths[one[0]] not in had]
-            found.archives += offer.archives
+def _take(found: Survey, offers: list[Survey], at_top: set[str], is_settled: bool) -> None:
+    """Add what wrapping folders of one depth have. A part that is there already gets a rival.
+
+    Args:
+        at_top: the parts in the source itself, which complete those of any folder in it.
+    """
+    had, lacking = found.parts(), found.reader.layout.lacking
+    adding = [one for one in offers if not is_settled and (one.parts() - had or one.archives)]
+    taken = [one for one in adding if not lacking(had | one.parts())] or adding
+    # Of equal copies, the unpacked one is read.
+    for offer in sorted(offers, key=lambda one: bool(one.archives)):
+        there = found.parts()
+        if offer not in taken:
+            is_dataset = not lacking(at_top | offer.parts())
+            (found.rivals if is_dataset else found.unread).extend(offer.candidates())
+            continue
+        found.rivals += offer.rivals
+        for path, place in offer.loose:
+            if found.paths[path] in there:
+                found.rivals.append(Candidate(path, place))
+            else:
+                found.loose.append((path, place))
+        for archive in offer.archives:
+            twice = [one for one in archive.candidates() if found.paths[one.path] in there - at_top]
+            found.rivals += twice
+            if archive.has_archives or len(twice) < len(archive.holds):
+                found.archives.append(archive)
 
 
 def _leave_spare_archives(found: Survey) -> None:
@@ -471,4 +550,4 @@ def _is_filled(path: Path) -> bool:
 
 
 def _visible(names: Iterable[str]) -> list[str]:
-    return sorted(name for name in names if not name.startswith(_IGNORED))
+    return sorted(name for name in names if not name.startswith(IGNORED))

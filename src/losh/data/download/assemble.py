@@ -5,7 +5,6 @@ to the user's files, and is made anew from the present source. So what has left 
 read. It is not deleted either, since the unpacked files may be the only copy.
 """
 
-import filecmp
 import os
 import shutil
 from collections.abc import Iterator
@@ -18,6 +17,7 @@ from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import fingerprint
 from losh.data.datasets.survey import MARKS, Archive, Survey, base_of, survey
 from losh.data.download.fetch import unpacked_in
+from losh.data.download.origins import origins
 from losh.errors import UserError
 
 STORES = ".archives"
@@ -56,13 +56,14 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
     That folder is the user's if it has the layout as it is; else it is `folder`.
 
     Raises:
-        UserError: an archive is broken or unsafe, two have different tables, or something that
-            cannot be read looks like a missing part.
+        UserError: an archive is broken or unsafe, a part has two different candidates, or
+            something that cannot be read looks like a missing part.
     """
     found.require_usable()
     if found.source.resolve().is_relative_to(folder.resolve()):
         if found.root is None:
             raise UserError(f"{found.source} lies in {folder}, which download fills", "Move it out")
+        _say_origins(found, found, [])
         return found.root, found
     stores = {one.path: store_of(one.path, found.source, folder) for one in found.archives}
     versions = {path: _version(path, found.source) for path in stores}
@@ -71,25 +72,24 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
 
         for archive in sort_into_stores(folder, found.source, stores, folder / STORES / "earlier"):
             (stores[archive] / _VERSION).write_text(versions[archive])
-    unpacked = [
+    opened = [
         inner
         for one in found.archives
         for inner in _unpack(one, stores[one.path], versions[one.path], kind, _NESTING)
     ]
-    # Of two archives that have the same picture, the later by name gives it.
+    unpacked = [inner for _, inner in opened]
     packed = [place for inner in reversed(unpacked) for place in inner.loose]
     whole = replace(
         found,
         loose=[*found.loose, *_not_hiding(found, packed)],
         archives=[],
+        rivals=[],
+        unopened=[*found.unopened, *(path for inner in unpacked for path in inner.unopened)],
         others=[*found.others, *(other for inner in unpacked for other in inner.others)],
         refusals=[error for inner in unpacked for error in inner.refusals],
     )
     whole.require_usable()
-    _require_one_release(found, packed)
-    for path, place in found.loose if found.root is None else ():
-        if place != found.source / path:
-            print(f"note: {place} is read as {path}")
+    _say_origins(found, whole, opened)
     _link(folder, {} if found.root else _tree(whole))
     for store in leftovers(folder, [inner.source for inner in unpacked]):
         print(
@@ -99,13 +99,21 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
     return found.root or folder, whole
 
 
+def _say_origins(found: Survey, whole: Survey, opened: list[tuple[Path, Survey]]) -> None:
+    lines = origins(found, whole, opened)
+    if not whole.missing():  # else nothing is read yet
+        print(*lines, sep="\n")
+
+
 def leftovers(folder: Path, used: list[Path]) -> list[Path]:
     """Return the folders of unpacked archives, but for those in use."""
     return sorted(set((folder / STORES).glob("[!.]*")) - set(used))
 
 
-def _unpack(archive: Archive, store: Path, version: str, kind: str, depth: int) -> Iterator[Survey]:
-    """Unpack an archive unless that was done, and those in it; yield a survey of each folder."""
+def _unpack(
+    archive: Archive, store: Path, version: str, kind: str, depth: int
+) -> Iterator[tuple[Path, Survey]]:
+    """Unpack an archive unless that was done, and those in it; yield each with its survey."""
     if not _holds(store, version):
         with unpacked_in(archive.path, store.with_name(f".part-{store.name}")) as part:
             (part / _VERSION).write_text(version)
@@ -117,7 +125,7 @@ def _unpack(archive: Archive, store: Path, version: str, kind: str, depth: int) 
     if archive.holds and not (inner.loose or inner.archives):  # videos without a folder around
         inner.loose = [(path, store) for path in archive.holds]
         inner.others = []
-    yield inner
+    yield archive.path, inner
     for one in inner.archives if depth else ():
         place = fingerprint(store.name, one.path.relative_to(store))[:4]
         inner_store = store.with_name(f"{one.path.name[:60]}-{place}")
@@ -131,22 +139,6 @@ def _not_hiding(found: Survey, packed: list[tuple[str, Path]]) -> Iterator[tuple
         paths = found.reader.layout.parts.get(found.paths[path], (path,))
         if path in loose or loose.isdisjoint(paths[paths.index(path) :]):
             yield path, place
-
-
-def _require_one_release(found: Survey, packed: list[tuple[str, Path]]) -> None:
-    """Refuse two different copies of a table, unless one is the user's and the other unpacked."""
-    loose = found.parts(packed=False)
-    for places in (found.loose, [one for one in packed if found.paths[one[0]] not in loose]):
-        first: dict[str, Path] = {}
-        for path, place in places:
-            other = first.setdefault(path, place)
-            if other == place or not place.is_file() or filecmp.cmp(other, place, shallow=False):
-                continue
-            if other.read_bytes().split() != place.read_bytes().split():  # not only line ends
-                raise UserError(
-                    f"{found.source} has two different {path}: {other} and {place}",
-                    "Move one of their archives or folders out of the source",
-                )
 
 
 def _tree(found: Survey) -> _Tree:

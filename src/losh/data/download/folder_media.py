@@ -20,6 +20,7 @@ from losh.core.media.decoding import (
 from losh.core.media.masks import area
 from losh.core.media.pictures import frame_count, is_raw, read_labels
 from losh.core.media.tiffs import TIFFS
+from losh.data.datasets.candidates import LITTER as LITTER
 from losh.data.datasets.folder import (
     BINARY,
     INDEXED,
@@ -32,7 +33,6 @@ from losh.data.datasets.folder import (
     read_runs,
 )
 from losh.data.datasets.formats import checked_code
-from losh.data.datasets.survey import LITTER as LITTER
 from losh.errors import UserError
 
 IMAGES = (".jpg", ".jpeg", ".png")

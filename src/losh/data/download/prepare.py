@@ -26,9 +26,11 @@ from losh.data.datasets.sources import (
     HUB,
     MISSING,
     SOURCES,
+    downloaded_videos,
     given_source,
     is_assembled,
     list_files,
+    open_reader,
     unpacked_folder,
     variable_of,
     video_versions,
@@ -41,7 +43,7 @@ from losh.data.download.copies import COPIES, fetch_copies, takes_copies_first
 from losh.data.download.fetch import fetch, fetch_repository
 from losh.data.download.folder_media import visible
 from losh.data.download.trial import Trial
-from losh.data.download.validate import SHOWN, validate
+from losh.data.download.validate import SHOWN, missing_by_split, validate
 from losh.data.download.versions import SEEN, Version, WithFiles, files_of, version_of
 from losh.errors import UserError, first_line
 
@@ -308,23 +310,35 @@ def _take_folder(
         "found": {"videos": len(checked.videos), "expressions": len(checked.expressions)},
         "faults": {},
     }
-    if lost := _videos_without_footage(source):
-        counts = {"annotated": {"missing": lost, "listed": lost + len(checked.videos)}}
+    if counts := _without_footage(source, len(checked.videos)):
         dataset |= {"complete": False, MISSING: counts}
     return _write(out, reader, reader.videos(), dataset, text, trial)
 
 
-def _videos_without_footage(folder: Path) -> int:
+def missing_videos(raw: Path) -> dict[str, dict[str, int]]:
+    """Return the entry MISSING for a data/raw/<name> of a release that did not write it.
+
+    Raises:
+        UserError: the dataset's own files are not there.
+    """
+    reader, there = open_reader(raw), {video.video for video in downloaded_videos(raw)}
+    if reader.kind == "folder":
+        return _without_footage(reader.root, len(there))
+    return missing_by_split(reader, reader.videos(), there, {e.video for e in reader.expressions()})
+
+
+def _without_footage(folder: Path, videos: int) -> dict[str, dict[str, int]]:
     """Count the masks that have no video, where no table says which videos there should be."""
     if not (folder / CLASS).is_file():
-        return 0
+        return {}
     ends = (".png", ".json", *TIFFS)
     masks = [one for one in visible(folder / MASKS) if one.is_dir() or one.suffix.lower() in ends]
     annotated, there = (
         {path.name if path.is_dir() else path.stem for path in paths}
         for paths in (masks, visible(folder / VIDEOS))
     )
-    return len(annotated - there)
+    lost = len(annotated - there)
+    return {"annotated": {"missing": lost, "listed": lost + videos}} if lost else {}
 
 
 def _write(

@@ -3,11 +3,16 @@
 import math
 import secrets
 from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
+from pathlib import Path
 from typing import Any
 
-from losh.core.media.decoding import NOTHING, decode_image
+import numpy as np
+
+from losh.core.media.decoding import NOTHING, decode_image, read_indices
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.formats import names_in
@@ -25,6 +30,8 @@ FAULTS = {
     "partial": "videos with fewer masks than expected",
 }
 """List of faults -> its title in the report."""
+_MOST_OBJECTS = 32
+"""More than a published video has, and less than the first object's colour as a grey level."""
 
 
 @dataclass
@@ -98,7 +105,7 @@ def validate(reader: DatasetReader, verify: str) -> Report:
     read as well, on all cores or a cluster).
 
     Raises:
-        UserError: a table that is not as published, or no video at all.
+        UserError: a table or masks that are not as published, or no video at all.
     """
     listed, expressions = reader.videos(), reader.expressions()
     videos = [video for video in listed if video.media.exists()]
@@ -124,12 +131,15 @@ def validate(reader: DatasetReader, verify: str) -> Report:
     counts.update("expressions without an object" for e in described if e.instance == NOTHING)
     report.found = dict(sorted(counts.items()))
     report.faults["missing"] = sorted(listed_names - names)
-    report.missing = _missing(reader, listed, names, {e.video for e in expressions})
+    report.missing = missing_by_split(reader, listed, names, {e.video for e in expressions})
     report.faults["unknown"] = sorted({e.video for e in expressions} - listed_names)
+    highest = max([_MOST_OBJECTS, *(int(e.instance) for e in described if e.instance.isdecimal())])
     decode = partial(_decode, reader, secrets.token_hex(8))
     with map_items(decode, [v.video for v in videos] if verify == "decode" else []) as decoded:
         for video in Progress(videos, desc=f"check {reader.name}", unit="video"):
             report.videos.append((video, _check_files(reader, video, report.faults)))
+            for files in reader.numbered_masks(video):
+                _require_numbers(reader.kind, files, highest)
             if verify == "decode":
                 report.faults["unreadable"] += next(decoded)
     if counts["annotated frames"] >= report.expected.get("annotated frames", math.inf):
@@ -138,7 +148,25 @@ def validate(reader: DatasetReader, verify: str) -> Report:
     return report
 
 
-def _missing(
+def _require_numbers(kind: str, files: Sequence[Path], highest: int) -> None:
+    """Refuse a video's masks if they mark pixels, but none with a number from 1 to `highest`."""
+    values, last = set[int](), Path()
+    for file in files:
+        with suppress(UserError):  # a damaged file is another fault, which may be skipped
+            indices = read_indices(file)
+            if ((indices > 0) & (indices <= highest)).any():
+                return
+            values, last = values.union(np.unique(indices).tolist()), file
+    if values - {0}:
+        raise UserError(
+            f"the masks in {last.resolve().parent} have the values "
+            f"{', '.join(map(str, sorted(values)[:5]))}, but {kind} numbers its objects from 1: "
+            "they were converted, or are of another dataset, such as DAVIS 2016",
+            "Move their folder or archive out of the source, and use the published masks",
+        )
+
+
+def missing_by_split(
     reader: DatasetReader, listed: list[Video], there: set[str], described: set[str]
 ) -> dict[str, dict[str, int]]:
     """Return `Report.missing`. Where a split has masks, a video without them is missing too."""

@@ -74,6 +74,7 @@ class Reader(DatasetReader):
             "samples": (SAMPLES,),
         },
         groups=(("frames", "masks", "text"),),
+        variants=("Rename_Images", "videos"),
     )
     files = (
         PublishedFile(

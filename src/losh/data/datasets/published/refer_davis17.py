@@ -9,7 +9,7 @@ unsupervised annotation (arXiv 1905.00737), whose objects may differ.
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path, PurePosixPath
@@ -108,6 +108,10 @@ class Reader(DatasetReader):
             return None
         masks = self._read_masks(video, video.other_files[frame])
         return {name: encode_mask(mask) for name, mask in masks.items()}
+
+    def numbered_masks(self, video: Video) -> list[Sequence[Path]]:
+        """Return the masks of both annotations."""
+        return [video.mask_files, video.other_files]
 
     def _read_masks(self, video: Video, file: Path) -> dict[str, np.ndarray]:
         indices = read_indices(file)

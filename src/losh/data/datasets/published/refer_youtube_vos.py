@@ -39,6 +39,7 @@ class Reader(MetaExpressionsReader):
             "test_text": ("meta_expressions/test/meta_expressions.json",),
         },
         groups=(("train_frames", "train_masks", "train_text"), ("valid_frames", "valid_text")),
+        variants=(CHALLENGE,),
     )
     files = (
         PublishedFile("train.zip", PAGE, ("train_frames", "train_masks")),
@@ -133,6 +134,10 @@ class Reader(MetaExpressionsReader):
             for key, entry in expressions.items()
         }
         return split_objects(read_indices(folder / f"{name}.png"), referred - {""})
+
+    def numbered_masks(self, video: Video) -> list[Sequence[Path]]:
+        """Return the palette masks; those in a folder per instance have 0 and 255."""
+        return [] if self._subfolders(video.split, video.video) else [video.mask_files]
 
     def instance_of(self, split: str, video: str, key: str, entry: dict[str, Any]) -> str:
         """Return the referred instance.
