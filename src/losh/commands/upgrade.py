@@ -1,8 +1,9 @@
 """`losh upgrade`: bring params.yaml and a project's files to the installed version."""
 
 import copy
+import json
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import chdir, suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,8 +22,8 @@ from losh.core.configuration import (
     read_yaml,
 )
 from losh.core.recipes import PARAMS, RECIPES, TEMPLATE, keep_copy
-from losh.core.runtime.files import atomic_write
-from losh.core.runtime.layout import DATA_METRICS
+from losh.core.runtime.files import atomic_write, read_json, sha256_of, write_json
+from losh.core.runtime.layout import DATA_METRICS, SCRATCH
 from losh.errors import UserError
 from losh.legacy.parameters import translate
 
@@ -39,6 +40,52 @@ def upgrade(path: Path = PARAMS) -> None:
     upgrade_params(path)
     if path.name == PARAMS.name and path.with_name("data").is_dir():
         _measure_stored_data(path)
+        params = load_params(path)
+        with chdir(path.parent):  # sources are relative to the project
+            for name in params.datasets:
+                with suppress(UserError, OSError, KeyError):  # their stage makes such data again
+                    _count_missing_videos(name, is_trained=params.train.epochs > 0)
+
+
+def _count_missing_videos(name: str, is_trained: bool, data: Path = Path("data")) -> None:
+    """Add the count that data up to 0.10.0 lack, wherever the stages now write it.
+
+    Else scores lack their mark, and the next run of download outdates the flow and the training.
+    """
+    from losh.data.datasets.sources import MISSING
+    from losh.data.download.prepare import missing_videos
+    from losh.data.identity import record_left_out
+
+    record, index = data / "raw" / name / "dataset.json", data / "frames" / name / "index.json"
+    dataset = read_json(record, "dvc repro")
+    if MISSING in dataset or dataset["media"] == "embedded":
+        return
+    try:
+        missing = missing_videos(record.parent)
+    except UserError as error:
+        if not dataset["complete"]:
+            print(
+                f"note: the missing videos of {name} cannot be counted ({error.what}). Run "
+                "`losh upgrade` again when its files are there, before `dvc commit`"
+            )
+        return
+    if not missing:
+        return
+    if index.is_file():
+        train_data, before = data / "train_data.json", sha256_of(index)
+        with atomic_write(index) as part:
+            write_json(part, read_json(index, "dvc repro") | {MISSING: missing})
+            after = sha256_of(part)
+            # Trainings know their frames by the index's digest, and the frames are the same.
+            for file in filter(Path.is_file, (train_data, *SCRATCH.glob("train/*/inputs.json"))):
+                if before in (text := read_text(file)):
+                    write_json(file, json.loads(text.replace(before, after)))
+        if is_trained and train_data.is_file() and (data / "model/model.safetensors").is_file():
+            record_left_out(read_json(train_data, "dvc repro")["datasets"], data, data / "model")
+    # Last, so that a stopped upgrade is done again.
+    whole = {"complete": False} if dataset["kind"] == "folder" else {}
+    write_json(record, dataset | whole | {MISSING: missing})
+    print(f"counted the missing videos of {name}; `dvc commit` them (docs/reference/upgrading.md)")
 
 
 def _measure_stored_data(path: Path) -> None:
