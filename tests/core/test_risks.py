@@ -27,3 +27,20 @@ def test_no_shipped_recipe_is_warned():
     folder = ROOT / "recipes"
     names = (name for name in recipe_files(folder) if name.startswith("losh_"))
     assert [name for name in names if cures(check_params(recipe_values(name, folder)))] == []
+
+
+@pytest.mark.parametrize(
+    ("model", "checkpoint", "iterations", "is_noted"),
+    [
+        ("raft", "things", 2, True),
+        ("raft_small", "raft-small.pth", 2, True),
+        ("raft_small", "things", 4, False),
+        ("raft_small", "embedded", 2, False),
+        ("pwcnet", "things", 2, False),
+    ],
+)
+def test_published_raft_weights_need_more_iterations(model, checkpoint, iterations, is_noted):
+    params = tiny_params(
+        flow__model=model, flow__checkpoint=checkpoint, flow__iterations=iterations
+    )
+    assert ({"flow.iterations": 20} in dict(risks(params)).values()) == is_noted

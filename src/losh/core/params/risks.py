@@ -4,10 +4,13 @@ from collections.abc import Iterator
 
 from losh.core.dotted import as_options
 from losh.core.params import Params
+from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.errors import Settings
 
 _HIGHEST_TEXT_RATE, _USUAL_TEXT_RATE = 1e-4, 1e-5
 """At 1e-3, roberta-base gives all words one vector after 24 steps. ReferFormer uses 1e-5."""
+_FEWEST_ITERATIONS, _USUAL_ITERATIONS = 4, 20
+"""Of RAFT with published weights: in our recipes for a CPU, and in the published ones."""
 
 
 def risks(params: Params) -> Iterator[tuple[str, Settings]]:
@@ -24,6 +27,14 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
         )
     if params.flow_datasets:
         yield from _risks_of_augmentation(params)
+        flow = params.flow
+        is_other_raft = flow.model in FLOW_CHECKPOINTS and flow.checkpoint != "embedded"
+        if is_other_raft and flow.iterations < _FEWEST_ITERATIONS:
+            yield (
+                f"flow.iterations is {flow.iterations}, which suits the embedded weights, but is "
+                "too few for RAFT's published ones",
+                {"flow.iterations": _USUAL_ITERATIONS},
+            )
     has_start = train.start.file and not train.start.is_embedded
     if has_start and "base.backbone" not in train.start_without:
         return
