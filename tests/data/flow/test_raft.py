@@ -6,8 +6,9 @@ import torch
 from fixtures.pretend_gpu import pretend_gpu
 from fixtures.tiny_training import TINY_FLOW
 from frame_folder import textured
-from safetensors.torch import load_file, save_file
+from safetensors.torch import load_file, save_file, save_model
 
+from losh.data.flow.checkpoints import load_weights
 from losh.data.flow.raft import EMBEDDED, FlowEstimator, load_network, new_network, run_network
 from losh.errors import UserError
 
@@ -136,3 +137,25 @@ def test_a_wrong_checkpoint_is_one_clear_line(tmp_path, monkeypatch, checkpoint)
         load_network("raft_small", checkpoint, 1)
     assert checkpoint in str(caught.value)
     assert "\n" not in str(caught.value)
+
+
+def test_other_layouts_of_weights_load_and_misfits_are_named(tmp_path):
+    network = new_network("raft", 1)  # its norms have two names each
+    state = {key: x.add_(1) for key, x in network.state_dict().items()}
+    torch.save({"model": state, "epoch": 3}, tmp_path / "a.pth")
+    save_model(network, str(tmp_path / "b.safetensors"))
+    for name in ("a.pth", "b.safetensors"):
+        loaded = load_network("raft", str(tmp_path / name), 1).state_dict()
+        assert all(torch.equal(x, loaded[key]) for key, x in state.items())
+    state["head"] = state["cnet.conv1.weight"] = state.pop("fnet.conv1.bias")
+    torch.save(state, tmp_path / "c.pth")
+    words = "1 missing: fnet.conv1.bias; 1 unknown: head; 1 of another shape: cnet.conv1.weight"
+    with pytest.raises(UserError, match=words):
+        load_weights(network, "raft", str(tmp_path / "c.pth"))
+
+
+def test_a_checkpoint_brings_the_length_that_scales_memflows_attention(tmp_path):
+    network, settings = torch.nn.Identity(), {"train_avg_length": 9720}
+    torch.save({"state_dict": {}, "hyper_parameters": settings}, tmp_path / "a.ckpt")
+    load_weights(network, "memflow", str(tmp_path / "a.ckpt"))
+    assert network.train_avg_length == 9720

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import io
+import re
 import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING
-
-import torch
+from typing import TYPE_CHECKING, Any
 
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo, sha256_of
@@ -44,13 +43,15 @@ def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settin
 
     Args:
         checkpoint: a name that ptlflow publishes for the model, or a path (.safetensors, or a torch
-            file that holds a state dict, alone or under `state_dict`); a path has a slash or a
-            suffix.
+            file that holds a state dict, alone or under `state_dict` or `model`); a path has a
+            slash or a suffix.
         fixes: of the error for another network's weights.
 
     Raises:
         UserError: the checkpoint cannot be read, or is for another network.
     """
+    import torch  # not above: see raft.py
+
     source = _local_path(checkpoint) or network.pretrained_checkpoints[checkpoint]
     try:
         if isinstance(source, Path):
@@ -64,23 +65,54 @@ def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settin
             f"flow.checkpoint: {source} cannot be read as weights ({reason_of(error)})",
             "Give the path of a .safetensors file or of a torch state dict",
         ) from None
+    state = _tensors_in(stored)
     try:
         # Before the weights: MatchFlow builds its encoder anew for a training size.
         settings = stored.get("hyper_parameters") or {}
-        if size := settings.get("train_size"):
-            network.train_size = size
+        for name in ("train_size", "train_avg_length"):
+            if value := settings.get(name):
+                setattr(network, name, value)
         for name, value in (settings.get("extra_params") or {}).items():
             network.add_extra_param(name, value)
-        state = stored.get("state_dict", stored)
-        # RAFT's authors saved a DataParallel.
-        network.load_state_dict({key.removeprefix("module."): x for key, x in state.items()})
-    except (RuntimeError, AttributeError):
+        # safetensors stores a tensor that has several names under only one of them.
+        own = network.state_dict(keep_vars=True)
+        given = {id(own[key]): x for key, x in state.items() if key in own}
+        state = {key: given[id(x)] for key, x in own.items() if id(x) in given} | state
+        network.load_state_dict(state)
+    except (RuntimeError, AttributeError) as error:
+        why = _misfits(state, network.state_dict()) or reason_of(error)
         raise UserError(
-            f"flow.checkpoint: {source} does not hold the weights of ptlflow's {model}",
+            f"flow.checkpoint: {source} does not hold the weights of ptlflow's {model} ({why})",
             "Give a file of ptlflow or of RAFT's authors, with the flow.model that it was made "
             "for. torchvision's layout is not read",
             *fixes,
         ) from None
+
+
+def _tensors_in(stored: Any) -> dict[str, Any]:
+    """Return a file's state dict, without the prefixes of DataParallel and torch.compile."""
+    if not isinstance(stored, dict):
+        return {}
+    for key in ("state_dict", "model", "model_state_dict"):
+        if isinstance(stored.get(key), dict):
+            return _tensors_in(stored[key])
+    return {re.sub(r"^(module\.|_orig_mod\.)+", "", str(key)): x for key, x in stored.items()}
+
+
+def _misfits(state: dict[str, Any], own: dict[str, Any]) -> str:
+    """Count the keys in which a file's tensors differ from a network's, and name the first."""
+    kinds = {
+        "missing": [key for key in own if key not in state],
+        "unknown": [key for key in state if key not in own],
+        "of another shape": [
+            key for key in own if key in state and getattr(state[key], "shape", 0) != own[key].shape
+        ],
+    }
+    return "; ".join(
+        f"{len(keys)} {kind}: {', '.join(keys[:2])}{', ...' if keys[2:] else ''}"
+        for kind, keys in kinds.items()
+        if keys
+    )
 
 
 def checkpoint_digest(checkpoint: str) -> str:
