@@ -82,7 +82,8 @@ def test_a_dask_worker_gives_the_same_bytes(tmp_path, monkeypatch):
 
 
 @pytest.mark.integration
-def test_opencvs_methods_import_neither_torch_nor_ptlflow(tmp_path):
+def test_opencv_and_the_starter_of_workers_import_no_torch_or_ptlflow(tmp_path, monkeypatch):
+    monkeypatch.setenv("LOSH_DEVICE", "cpu")
     write_frames(tmp_path / "toy", VIDEOS)
     code = f"""
 import sys
@@ -92,6 +93,10 @@ from losh.data.flow import compute, quality
 for model in {OF_OPENCV}:
     params = FlowParams(**{TINY_FLOW.model_dump()} | dict(model=model))
     assert compute.compute_flow(Path("toy"), Path("flow"), params, Path("scratch"))["videos"]
+for model in ("raft", "pwcnet"):
+    compute._recipe(params.model_copy(update=dict(model=model, checkpoint="things")))
+with compute.map_parts(list, [1], compute.REQUIREMENTS):
+    pass
 assert sys.modules.keys().isdisjoint(["torch", "ptlflow"])
 """
     subprocess.run([sys.executable, "-c", code], cwd=tmp_path, check=True)

@@ -9,6 +9,7 @@ import multiprocessing
 import os
 import pickle
 import platform
+import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import CancelledError, ProcessPoolExecutor
@@ -25,8 +26,10 @@ from typing import Any, TypeVar
 import cv2
 
 from losh.core.runtime.files import content_digest
+from losh.core.runtime.gpus import nvidia_driver
 from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.machine import (
+    asked_device,
     core_count,
     keep_freed_memory,
     limit_threads,
@@ -147,7 +150,7 @@ def _on_machine(items: int, needs: WorkerRequirements) -> Iterator[Callable[...,
 
 def _visible_gpus() -> list[str]:
     """Return the visible GPUs, as CUDA_VISIBLE_DEVICES names them."""
-    device = pick_device().type
+    device = pick_device().type if "torch" in sys.modules or _may_have_gpu() else "cpu"
     if device != "cuda":
         return ["0"] if device == "mps" else []
     import torch
@@ -155,6 +158,15 @@ def _visible_gpus() -> list[str]:
     count = torch.cuda.device_count()
     visible = os.environ.get("CUDA_VISIBLE_DEVICES", "").strip()
     return (visible.split(",") if visible else [str(i) for i in range(count)])[:count]
+
+
+def _may_have_gpu() -> bool:
+    """Whether it is worth the seconds of importing torch to ask for GPUs."""
+    if asked := asked_device():
+        return asked != "cpu"
+    # The devices of NVIDIA's and AMD's drivers, and of WSL. nvidia-smi may not be installed.
+    devices = (Path("/dev").glob(name) for name in ("nvidia*", "nvhost*", "nvgpu", "kfd", "dxg"))
+    return any(chain.from_iterable(devices)) or bool(nvidia_driver())
 
 
 def _begin_worker(free_gpus: Any, threads: int) -> None:

@@ -7,7 +7,6 @@ import importlib.metadata
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import torch
 
 from losh.core.params import FlowParams
 from losh.core.params.flow import WITHOUT_WEIGHTS, is_checkpoint_name
@@ -16,6 +15,7 @@ from losh.data.flow.method import FlowMethod
 from losh.errors import UserError, first_line, is_out_of_memory
 
 if TYPE_CHECKING:
+    import torch  # functions import it: see raft.py
     from ptlflow.models.base_model.base_model import BaseModel
 
 _TRIED_SIDES = (128, 192, 256)
@@ -89,9 +89,10 @@ class PtlflowNetwork(FlowMethod):
             "Take another flow.checkpoint or flow.model",
         )
 
-    @torch.no_grad()
     def _between(self, pair: np.ndarray) -> np.ndarray:
         """uint8 [2, H, W, 3] RGB -> float32 [2, H, W]."""
+        import torch
+
         network, device = self.network, torch.device(self.device)
         height, width = pair.shape[1:3]
         # ptlflow takes BGR in 0 to 1.
@@ -102,7 +103,8 @@ class PtlflowNetwork(FlowMethod):
             network.use_tile_input = columns <= width and rows <= max(height, network.tile_height)
         try:
             # Every pair starts anew: DIP draws random numbers, and MemFlow has a memory.
-            with quietly(), torch.random.fork_rng([device] if device.type == "cuda" else []):
+            gpus = [device] if device.type == "cuda" else []
+            with torch.no_grad(), quietly(), torch.random.fork_rng(gpus):
                 torch.manual_seed(0)
                 flows = network({"images": images[None], "meta": {"is_seq_start": True}})["flows"]
             return flows.reshape(2, height, width).float().cpu().numpy()
@@ -149,6 +151,8 @@ def require_names(params: FlowParams) -> None:
 
 
 def _new_network(model: str) -> BaseModel:
+    import torch
+
     try:
         with quietly(), torch.random.fork_rng([]):
             torch.default_generator.manual_seed(0)  # so that `check` always tries the same network

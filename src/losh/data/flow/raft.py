@@ -1,6 +1,7 @@
 """RAFT through ptlflow: load a checkpoint and estimate flow.
 
-ptlflow takes 8 s to import, so that is left to `new_network`.
+torch and ptlflow take seconds to import, so the functions do that: a process that only starts the
+workers needs no more than `FlowEstimator.identity`.
 """
 
 from __future__ import annotations
@@ -11,16 +12,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
-import torch
-from torch import Tensor
-from torch.nn import functional
 
 from losh.core.params import FlowParams
 from losh.data.flow.checkpoints import checkpoint_digest, import_ptlflow, load_weights
 from losh.data.flow.method import FlowMethod
 
 if TYPE_CHECKING:
+    import torch
     from ptlflow.models.base_model.base_model import BaseModel
+    from torch import Tensor
 
 EMBEDDED = {"raft_small": Path(__file__).parent / "weights" / "raft_small" / "model.safetensors"}
 SMALLEST_SIDE = 128  # px: 4 pyramid levels of 1/8 cells, and the sampler divides by (cells - 1)
@@ -74,6 +74,8 @@ def pad_images(images: Tensor) -> tuple[Tensor, tuple[int, int, int, int]]:
         [B, 3, H', W'] and the padding (left, right, top, bottom). RAFT's sampler gives NaN for
         smaller images.
     """
+    from torch.nn import functional
+
     rows, columns = (
         max(SMALLEST_SIDE, -(-side // STRIDE) * STRIDE) - side for side in images.shape[-2:]
     )
@@ -90,6 +92,8 @@ def run_network(network: BaseModel, first: Tensor, second: Tensor) -> list[Tenso
     Returns:
         Fields [B, 2, H, W] in pixels: of every refinement in train mode, of the last in eval mode.
     """
+    import torch
+
     images, padding = pad_images(torch.cat([first, second]))
     images = images.flip(1)  # ptlflow's convention is OpenCV's: BGR
     outputs = network({"images": torch.stack(images.chunk(2), dim=1).contiguous()})
@@ -120,6 +124,8 @@ class FlowEstimator(FlowMethod):
     device: torch.device
 
     def __init__(self, params: FlowParams, device: torch.device | str = "cpu") -> None:
+        import torch
+
         super().__init__(params, torch.device(device))
         network = load_network(params.model, params.checkpoint, params.iterations)
         self.network = network.to(self.device)
@@ -143,25 +149,29 @@ class FlowEstimator(FlowMethod):
         both = self._flow(frames, [way for a, b in pairs for way in ((a, b), (b, a))])
         return both[::2], both[1::2]
 
-    @torch.inference_mode()
     def _flow(self, frames: np.ndarray, pairs: Sequence[tuple[int, int]]) -> np.ndarray:
         """Return the flow [P, 2, H, W] of P pairs (source, target) of indices in `frames`."""
-        encoded = {t: self._encode(frames[t]) for t in sorted({t for pair in pairs for t in pair})}
-        rows, columns = encoded[pairs[0][0]].features.shape[-2:]
-        height, width = frames.shape[1:3]
-        top, left = (STRIDE * rows - height) // 2, (STRIDE * columns - width) // 2
-        # On a CPU a larger batch is slower, and its size would change a pair's last bits.
-        size = 2 if self.device.type == "cpu" else max(1, _MOST_CELLS // (rows * columns))
-        fields = []
-        for start in range(0, len(pairs), size):
-            batch = pairs[start : start + size]
-            flow = self._refine(
-                torch.cat([encoded[a].features for a, _ in batch]),
-                torch.cat([encoded[b].features for _, b in batch]),
-                torch.cat([encoded[a].context for a, _ in batch]),
-            )
-            fields.append(flow[..., top : top + height, left : left + width])
-        return torch.cat(fields).cpu().numpy()
+        import torch
+
+        with torch.inference_mode():
+            encoded = {
+                t: self._encode(frames[t]) for t in sorted({t for pair in pairs for t in pair})
+            }
+            rows, columns = encoded[pairs[0][0]].features.shape[-2:]
+            height, width = frames.shape[1:3]
+            top, left = (STRIDE * rows - height) // 2, (STRIDE * columns - width) // 2
+            # On a CPU a larger batch is slower, and its size would change a pair's last bits.
+            size = 2 if self.device.type == "cpu" else max(1, _MOST_CELLS // (rows * columns))
+            fields = []
+            for start in range(0, len(pairs), size):
+                batch = pairs[start : start + size]
+                flow = self._refine(
+                    torch.cat([encoded[a].features for a, _ in batch]),
+                    torch.cat([encoded[b].features for _, b in batch]),
+                    torch.cat([encoded[a].context for a, _ in batch]),
+                )
+                fields.append(flow[..., top : top + height, left : left + width])
+            return torch.cat(fields).cpu().numpy()
 
     def _encode(self, frame: np.ndarray) -> _Encoded:
         """Encode a uint8 [H, W, 3] frame. The last one is kept: the next batch begins with it."""
@@ -173,6 +183,7 @@ class FlowEstimator(FlowMethod):
 
     def _refine(self, source: Tensor, target: Tensor, context: Tensor) -> Tensor:
         """Run RAFT's iterations (section 3.3) on [B, C, h, w] each -> flow [B, 2, 8 h, 8 w]."""
+        import torch
         from ptlflow.models.raft.corr import CorrBlock
         from ptlflow.models.raft.utils import coords_grid, upflow8
 
@@ -194,5 +205,7 @@ class FlowEstimator(FlowMethod):
 
     def _tensor(self, frames: np.ndarray) -> Tensor:
         """uint8 [B, H, W, 3] -> float [B, 3, H, W] in 0 to 1, on the device."""
+        import torch
+
         images = torch.from_numpy(np.ascontiguousarray(frames)).to(self.device)
         return images.permute(0, 3, 1, 2).float() / 255
