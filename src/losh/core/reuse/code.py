@@ -67,6 +67,8 @@ class Imports:
     def follow_stage(self, script: Path, base_names: Collection[str]) -> "Imports":
         """Add the code that a stage's script runs with these base pipelines."""
         self.follow([PACKAGE / "__init__.py"])
+        if TOOL in base_names or script.stem not in OF_A_BASE:  # `model_kinds` imports it by name
+            self.follow([PACKAGE / "video_tool" / "stages" / script.name])
         if script.stem not in OF_A_BASE:
             return self.follow([script])
         for name in filter(None, base_names):

@@ -24,11 +24,14 @@ ADVICE = (
 )
 
 
-def write_stored(path: Path, model: nn.Module, config: dict[str, Any]) -> None:
+def write_stored(
+    path: Path, model: nn.Module, config: dict[str, Any], weights: dict[str, Tensor] | None = None
+) -> None:
     """Write the weights and a configuration of JSON values; equal ones give equal bytes."""
     # One metadata key: safetensors writes several in random order.
     metadata = {METADATA: json.dumps(config | {"format": FORMAT}, sort_keys=True)}
-    state = {name: value.detach().cpu().contiguous() for name, value in model.state_dict().items()}
+    weights = model.state_dict() if weights is None else weights
+    state = {name: value.detach().cpu().contiguous() for name, value in weights.items()}
     with atomic_write(path) as part:
         save_file(state, part, metadata)
 
