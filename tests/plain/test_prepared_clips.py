@@ -29,7 +29,7 @@ def test_the_scores_are_the_stages(base, protocol, copied_data, tmp_path):
     index = copied_data / "frames/tiny/index.json"
     index.write_text(json.dumps(json.loads(index.read_text()) | {"protocol": protocol}))
     scoring = {"rule": "mean", "short_side": 64, "pictures": 0, "batch_size": 1}
-    params = tiny_params(model__base=base, **{f"evaluate.{k}": x for k, x in scoring.items()})
+    params = tiny_params(model__base=base, **{f"evaluate__{k}": x for k, x in scoring.items()})
     torch.manual_seed(0)
     network = losh.build_network(params)
     network.base.backbone.eval()

@@ -67,7 +67,7 @@ def test_added_layers_are_reported_and_no_weights_are_lost(network, file):
 
 def test_a_loaded_network_is_fine_tuned_under_the_given_parameters(network, tmp_path):
     losh.save_network(network, file := tmp_path / "z.pt")
-    changes = {"train.short_side": 64, "sgmg.losses.dice": 50.0, "train.backbone_frozen_stages": 1}
+    changes = {"train__short_side": 64, "sgmg.losses.dice": 50, "train__backbone_frozen_stages": 1}
     params = tiny_params(model__base="sgmg", train__text_encoder_learning_rate=1e-4, **changes)
     with one_line_error("sgmg.losses.dice is 50", "load_network(path, params)"):
         losh.build_criterion(params, losh.load_network(file))

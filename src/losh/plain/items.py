@@ -84,7 +84,7 @@ class ClipSource:
         return TrainingBatch.of(make_batch(clips, _CPU, self._format), self._texts)
 
 
-def checked(clip: LoadedClip) -> LoadedClip:
+def checked(clip: object) -> LoadedClip:
     """Return a clip that its user may have edited, with masks of 0 and 255 as bool.
 
     Raises:

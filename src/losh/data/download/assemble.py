@@ -63,7 +63,7 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
     if found.source.resolve().is_relative_to(folder.resolve()):
         if found.root is None:
             raise UserError(f"{found.source} lies in {folder}, which download fills", "Move it out")
-        _say_origins(found, found, [])
+        _say_origins(kind, found, found, [])
         return found.root, found
     stores = {one.path: store_of(one.path, found.source, folder) for one in found.archives}
     versions = {path: _version(path, found.source) for path in stores}
@@ -89,7 +89,7 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
         refusals=[error for inner in unpacked for error in inner.refusals],
     )
     whole.require_usable()
-    _say_origins(found, whole, opened)
+    _say_origins(kind, found, whole, opened)
     _link(folder, {} if found.root else _tree(whole))
     for store in leftovers(folder, [inner.source for inner in unpacked]):
         print(
@@ -99,9 +99,12 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
     return found.root or folder, whole
 
 
-def _say_origins(found: Survey, whole: Survey, opened: list[tuple[Path, Survey]]) -> None:
+def _say_origins(
+    kind: str, found: Survey, whole: Survey, opened: list[tuple[Path, Survey]]
+) -> None:
     lines = origins(found, whole, opened)
-    if not whole.missing():  # else nothing is read yet
+    is_own_folder = kind == "folder" and found.root == found.source  # nothing was chosen
+    if not (whole.missing() or is_own_folder):  # with a missing part, nothing is read yet
         print(*lines, sep="\n")
 
 
