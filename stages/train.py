@@ -6,7 +6,6 @@ of all processes.
 """
 
 import sys
-from functools import partial
 from pathlib import Path
 
 # The package next to this file: an experiment in another folder runs its own code.
@@ -16,21 +15,9 @@ from losh.core.runtime.startup import prepare_process
 
 prepare_process()  # before the imports that take seconds
 
-from losh.core.params import Params
-from losh.core.runtime.distributed import launch, processes_wanted
-from losh.core.runtime.stage import running_stage, scratch_of
-
-
-def run(params: Params) -> None:
-    """Train in one of the processes. The one that only starts them imports no network."""
-    from losh.train.training import train
-
-    train(params, Path("data/model"), Path("metrics"), scratch=scratch_of(params))
-
+from losh.core.runtime.stage import running_stage
+from losh.train.launching import launch_training
 
 if __name__ == "__main__":
     with running_stage() as params:
-        # On two cores two processes of one thread train faster than one of two threads: small
-        # operations do not divide well.
-        processes = processes_wanted(on_cpu=2, batch_size=params.train.batch_size)
-        launch(partial(run, params), processes)
+        launch_training(params)
