@@ -52,8 +52,10 @@ class Task:
 
 def _with_weights(recipe: dict[str, Any], params: FlowParams) -> dict[str, Any]:
     """Add the digest of the file `flow.checkpoint`, unless the method's `identity` has it."""
+    if not (recipe and params.has_weights):
+        return recipe
     path = resolve_in_repo(Path(name := params.checkpoint))
-    if not (recipe and params.has_weights and path.is_file()) or is_checkpoint_name(name):
+    if is_checkpoint_name(name) or not path.is_file():
         return recipe
     digest = sha256_of(path)
     return recipe if digest in recipe.values() else recipe | {"the file of weights": digest}
