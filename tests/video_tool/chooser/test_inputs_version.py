@@ -15,9 +15,8 @@ from losh.video_tool.chooser.files import load_chooser, save_chooser
 from losh.video_tool.chooser.inputs import VERSION
 
 READERS = {
-    "short_text": (
-        "classes colours negation openings scope shorten sides subject tags things wording words"
-    ),
+    "short_text": "colours negation openings shorten sides subject tags words",
+    "video_tool/words": "classes scope things wording",
     "video_tool/chooser": "appearance geometry inputs kinds words",
 }
 DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "8b5aa0efe8ef"}
@@ -52,6 +51,7 @@ def test_a_moved_word_and_swapped_thresholds_count_and_a_docstring_does_not(befo
 def test_no_word_list_or_threshold_changes_unnoticed():
     package = Path(losh.__file__).parent
     paths = [package / folder / f"{n}.py" for folder in READERS for n in READERS[folder].split()]
+    paths.sort(key=lambda path: (path.parent.name == "chooser", path.name))  # the digests' order
     found = [literals(path.read_text(encoding="utf-8")) for path in paths]
     digest = hashlib.sha256(json.dumps(found).encode()).hexdigest()[:12]
     assert DIGESTS.get(VERSION) == digest, (
