@@ -10,6 +10,8 @@ RETIRED = {"/checkpoints/", "/data/*", "scratch/", "/scratch/", "*.egg-info/"}
 """Lines of earlier versions' .gitignore and .dvcignore, which hide files from `dvc add`."""
 _OURS = re.compile(r"data/(inputs|code)/|data/raw/\$\{key\}/")
 """Deps that earlier versions listed."""
+_LISTED_ZERO_SHOT = ("find_candidates", "train_data", "evaluate", "report")
+"""Stages whose params had that section up to 0.11.0."""
 
 
 def merged(name: str, theirs: bytes, ours: bytes) -> tuple[bytes, str] | None:
@@ -35,7 +37,8 @@ def _graph(theirs: str, ours: str) -> str:
     yaml.preserve_quotes, yaml.width = True, 100
     graph, new = yaml.load(theirs), yaml.load(ours)
     for name, stage in new["stages"].items():
-        _keep_additions(graph["stages"].get(name, {}), stage)
+        retired = ["zero_shot"] if name in _LISTED_ZERO_SHOT else []
+        _keep_additions(graph["stages"].get(name, {}), stage, retired)
         _update(graph["stages"], name, stage)
     plots = graph.setdefault("plots", [])
     place = len(plots)  # a new plot follows the one that it follows in our file
@@ -52,12 +55,12 @@ def _graph(theirs: str, ours: str) -> str:
     return text.getvalue()
 
 
-def _keep_additions(theirs: Any, ours: Any) -> None:
+def _keep_additions(theirs: Any, ours: Any, retired: list[str]) -> None:
     """Add the user's own deps and params of one of our stages to its new version."""
     theirs, ours = theirs.get("do", theirs), ours.get("do", ours)
     for kind in ("deps", "params"):
         for item in theirs.get(kind, []):
-            if item not in ours.get(kind, []) and not _OURS.match(str(item)):
+            if item not in (*ours.get(kind, []), *retired) and not _OURS.match(str(item)):
                 ours.setdefault(kind, []).append(item)
 
 
