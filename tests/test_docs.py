@@ -131,25 +131,20 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         return (ROOT / "metrics" / name).read_text("utf-8")
 
     text = " ".join(README.read_text("utf-8").split())
-    runs = list(csv.DictReader(recorded("ablation.csv").splitlines()))
     scores = json.loads(git("show", ":./metrics/eval/moving_shapes.json"))
     row = "{mean_iou:.3f} {overall_iou:.3f}".format_map
     for name, part in {"after training": scores, "before training": scores["untrained"]}.items():
         assert f"{name} {row(part)} {part['map_all_queries']:.3f}" in text
     assert f"named colour {row(scores['trivial']['random_object_of_named_colour'])}" in text
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
-    rates = {run["changes"] for run in runs if run["row"] == "base"}
-    tuned = max(mean(column("ablation.csv", "mean_iou", row="base", changes=r)) for r in rates)
-    changes = "sgmg.losses.encoder_reference_streams=long train.losses.ambiguous_short=released"
-    paper, losh = (column("ablation.csv", "mean_iou", row="all", changes=c) for c in (changes, ""))
-    assert len(paper) == len(losh) == 3
-    paper, losh = mean(paper), mean(losh)
-    assert "Every column has our encoder loss" in text
-    assert f"favour LoSh: mean IoU | {tuned:.3f} | {paper:.3f} | {losh:.3f} |" in text
-    gains = f"gains {losh - tuned:.2f} over .*?, and LoSh .*? target {paper - tuned:.2f}"
-    assert re.search(gains, text) and re.search(
-        gains, (ROOT / "docs/results.md").read_text("utf-8")
-    )
+    other = json.loads(recorded("default.json"))["other_clips"]
+    assert other["seeds"] == [201, 202, 203]
+    base, losh = mean(other["base"]), mean(other["losh"])
+    assert f"favour LoSh: mean IoU | {base:.3f} | {losh:.3f} |" in text
+    interval = "{low:.2f} to {high:.2f}".format_map(other["over_runs"])
+    assert f"gains {losh - base:.2f} (paired 95 % interval: {interval})" in text
+    effect = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]["sgmg"]
+    assert f"the base scores {mean(effect['tuned']['base']):.3f}" in text
     for key, label in {
         "mean_iou": "JHMDB: mean IoU",
         "right_same_action": "the same action: accuracy",
@@ -157,7 +152,7 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     }.items():
         file = "real_video/losh_jhmdb_dinov2.csv"
         base, losh = (mean(column(file, key, row=row)) for row in ("base", "all"))
-        assert f"{label} | {base:.3f} | not run | {losh:.3f} |" in text
+        assert f"{label} | {base:.3f} | {losh:.3f} |" in text
     text = " ".join((ROOT / "docs/video_tool/README.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
     absent, there = (

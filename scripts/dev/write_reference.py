@@ -25,7 +25,6 @@ from losh.data.datasets import published
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
 BASES = {"sgmg": "SgMg", "mttr": "MTTR"}
-PAPERS_PARTS = "sgmg.losses.encoder_reference_streams=long train.losses.ambiguous_short=released"
 JHMDB = {
     "mean_iou": "clips: mean IoU",
     "overall_iou": "overall IoU",
@@ -242,25 +241,52 @@ def jhmdb_gain() -> str:
     return table("LoSh minus its base, on DINOv2 | difference | 95 % interval | p over seeds", rows)
 
 
+def headline() -> str:
+    """Compare LoSh with its tuned base on the clips that guided no choice."""
+    runs = recorded("default.json")["other_clips"]
+    names = {"base": "the tuned base", "losh": "**LoSh**"}
+    rows = ([name, *runs[key], mean(runs[key])] for key, name in names.items())
+    seeds = " | ".join(f"seed {seed}" for seed in runs["seeds"])
+    between = "{low:.2f} to {high:.2f}".format_map
+    return (
+        f"{table(f'mean IoU | {seeds} | mean', rows)}\n\n"
+        f"LoSh gains {mean(runs['losh']) - mean(runs['base']):.2f}. The paired 95 % interval is "
+        f"{between(runs['over_runs'])} by Student's t over the runs, and "
+        f"{between(runs['over_clips'])} by a bootstrap over their clips alone."
+    )
+
+
+def rates() -> str:
+    """Show the base alone at each learning rate."""
+    both = "train.learning_rate={0} train.backbone_learning_rate={0}".format
+    runs = {"5e-4, as LoSh": ""} | {x: both(float(x)) for x in ("1.5e-4", "5e-5", "1.5e-5")}
+    scores = {x: column("ablation.csv", "mean_iou", row="base", changes=runs[x]) for x in runs}
+    rows = ([rate, *each, mean(each)] for rate, each in scores.items())
+    return table("the base's rate | mean IoU: seed 0 | seed 1 | seed 2 | mean", rows)
+
+
 def default() -> str:
     """Show the default's ablation."""
-    rates = "train.learning_rate={} train.backbone_learning_rate={}".format
     runs = {
         "**LoSh**": ("all", ""),
         "without cross-attention": ("-cross_attention", ""),
         "without the intersection loss": ("-intersection", ""),
+        "with it at weight 10": ("all", "train.losses.intersection=10.0"),
         "without the consistency loss": ("-consistency", ""),
-        "the base with the short stream": ("short", ""),
-        "**LoSh with the authors' target**": ("all", PAPERS_PARTS),
-        "the base alone": ("base", ""),
-        "the base at a rate of 1.5e-4": ("base", rates(1.5e-4, 1.5e-4)),
-        "**the tuned base,** at 5e-5": ("base", rates(5e-5, 5e-5)),
+        "with it at weight 40": ("all", "train.losses.consistency=40.0"),
+        "without all three": ("short", ""),
     }
     rows = []
-    for name, (row, changes) in runs.items():
-        scores = column("ablation.csv", "mean_iou", row=row, changes=changes)
-        rows.append([name, *scores, mean(scores)])
-    return table("mean IoU | seed 0 | seed 1 | seed 2 | mean", rows)
+    for name, (row, weights) in runs.items():
+        where = {"row": row, "changes": "", "weights": weights}
+        iou, stability = (
+            mean(column("ablation.csv", x, **where)) for x in ("mean_iou", "stability")
+        )
+        more = recorded("default.json")["rows"][weights or row]
+        inside = mean(more["inside"]) if "inside" in more else ""
+        rows.append([name, iou, more.get("mean_iou", ""), inside, stability])
+    head = "means of three seeds | mean IoU | minus LoSh (95 % interval over clips, p over seeds)"
+    return table(f"{head} | long mask inside the short | stability", rows)
 
 
 def cross_attention() -> str:
