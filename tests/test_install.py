@@ -52,4 +52,5 @@ def test_pip_takes_over_and_uv_is_not_tried_again(install, capsys):
     code, calls = install(failing="uv")
     assert code == 0 and [command[0] for command, _ in calls] == ["uv", "pip"]
     assert "uv failed" in capsys.readouterr().out
-    assert install(failing="pip") == (1, [(["pip", "install", "wanted"], None)])
+    assert install() == (0, [(["pip", "install", "wanted"], None)])
+    assert install(failing="pip")[0] == 1
