@@ -16,7 +16,7 @@ from losh.core.reuse.program import code_digest
 from losh.errors import UserError
 from losh.train import building, optimizers, trainer, training
 from losh.train.clip_training import ClipTraining
-from losh.train.stopped import Run
+from losh.train.stopped import Run, recently_stopped
 from losh.train.trainer import Trainer
 
 pytestmark = pytest.mark.integration
@@ -133,6 +133,25 @@ def test_an_edited_loss_starts_over_unless_the_user_goes_on(
     monkeypatch.setenv("LOSH_REUSE", "0")
     summary, steps = run(stopped, tiny_data)
     assert steps == [1, 2, 3] and "code_changes" not in summary
+
+
+def test_an_abandoned_training_stays_so_when_its_successor_is_removed(
+    stopped, tiny_data, edit, monkeypatch, capsys
+):
+    edit(LOSS)
+    run(stopped, tiny_data)
+    (successor,) = stopped.glob("scratch/train/*/last.safetensors")
+    shutil.rmtree(successor.parent)  # as after four more trainings
+    capsys.readouterr()
+    edit("train/consistency.py")
+    monkeypatch.setenv("SLURM_JOB_ID", "8")  # which refuses to pass over a recent stop
+    assert run(stopped, tiny_data)[1] == [1, 2, 3]
+    assert "LOSH_RESUME" not in capsys.readouterr().out
+    edit()
+    with stopped_at(3):  # its user goes back to it
+        run(stopped, tiny_data)
+    assert "resuming at step 2" in capsys.readouterr().out
+    assert len(recently_stopped([*map(Run.read, stopped.glob("scratch/train/[!.]*"))])) == 1
 
 
 @pytest.mark.parametrize("ending", [nullcontext, partial(stopped_at, 3)])

@@ -129,6 +129,7 @@ class RunFolder:
         """Link the best, the last and the kept model files into `out`."""
         link(self.last if state.best_epoch == state.epoch else self.best, out / "model.safetensors")
         link(self.last, out / LAST)
+        self._run.mark_abandoned()
         for stale in out.glob("epoch_*.safetensors"):  # a Slurm job runs without DVC's removal
             stale.unlink()
         lacking = []

@@ -23,6 +23,8 @@ LAST = "last.safetensors"
 INPUTS = "inputs.json"
 MICRO_BATCH = "micro_batch.json"
 _RECORD = "run.json"
+_ABANDONED = "abandoned"
+"""An empty file in a stopped training's folder, from the time when a similar one finished."""
 SHOWN = 5
 """Differences that a note names."""
 _LIBRARIES = "versions of libraries"
@@ -60,9 +62,7 @@ class Run:
     @property
     def saved(self) -> float:
         """The time at which its state was saved; 0 without one."""
-        with suppress(OSError):
-            return (self.folder / STATE).stat().st_mtime
-        return 0.0
+        return _modified(self.folder / STATE)
 
     @property
     def is_finished(self) -> bool:
@@ -77,6 +77,16 @@ class Run:
     def similar(self) -> list["Run"]:
         """Return those `others` that differ only in code, libraries, length and milestones."""
         return [run for run in self.others() if self._is_similar(run)]
+
+    def mark_abandoned(self) -> None:
+        """Mark the similar trainings that were stopped before this finished one.
+
+        Otherwise they would count as recent again, once this one's folder is removed.
+        """
+        for other in self.similar():
+            if not other.is_finished and other.saved < self.saved:
+                with suppress(OSError):
+                    (other.folder / _ABANDONED).touch()
 
     def _is_similar(self, other: "Run") -> bool:
         if not other.inputs or self._changed_parts(other):
@@ -148,10 +158,17 @@ def _read(path: Path) -> dict[str, Any]:
     return {}
 
 
+def _modified(path: Path) -> float:
+    with suppress(OSError):
+        return path.stat().st_mtime
+    return 0.0
+
+
 def recently_stopped(runs: list[Run]) -> list[Run]:
-    """Return those that were stopped since the last of them finished."""
+    """Return those that were stopped since the last of them finished, and not abandoned."""
     finished = max((run.saved for run in runs if run.is_finished), default=0.0)
-    return [run for run in runs if run.saved > finished and _is_free(run.folder)]
+    recent = (run for run in runs if run.saved > max(finished, _modified(run.folder / _ABANDONED)))
+    return [run for run in recent if _is_free(run.folder)]
 
 
 def _is_free(folder: Path) -> bool:
