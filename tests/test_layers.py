@@ -14,6 +14,7 @@ import pytest
 
 PACKAGE = Path(__file__).parents[1] / "src" / "losh"
 LAYERS = [
+    "nn",
     *("errors", "core", "short_text", "networks", "model_kinds", "data", "bases", "inference"),
     *("train", "evaluate", "checks", "plain", "experiments", "commands", "video_tool", "cli"),
 ]

@@ -1,6 +1,7 @@
 """LoSh: long-short referring video object segmentation as a workflow of DVC stages.
 
-To train in your own loop: `build_network`, `TrainingClips` and `build_criterion`
+To put LoSh on your own network: `losh.nn` and `shorten`.
+To train ours in your own loop: `build_network`, `TrainingClips` and `build_criterion`
 (docs/reference/python.md). To mask a video: `losh.load(FILE).segment(frames, "the red car")`.
 What these need is imported when it is first asked for, so that `import losh` takes no time.
 """
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from losh.plain.own_clips import ClipMaker
     from losh.plain.prepared import TrainingClips
     from losh.plain.scoring import predict_masks, score
+    from losh.plain.texts import shorten
     from losh.train.criterion import Criterion
     from losh.train.step import TrainingBatch, TrainingStep
     from losh.video_tool.predict.masked import Instance, MaskedFrame
@@ -64,6 +66,7 @@ __all__ = [
     "predict_masks",
     "save_network",
     "score",
+    "shorten",
 ]
 
 _PLACES = {
@@ -78,6 +81,7 @@ _PLACES = {
     "ClipMaker": "losh.plain.own_clips",
     "predict_masks": "losh.plain.scoring",
     "score": "losh.plain.scoring",
+    "shorten": "losh.plain.texts",
     "build_criterion": "losh.plain.networks",
     "build_network": "losh.plain.networks",
     "load_network": "losh.plain.networks",
@@ -95,6 +99,8 @@ keep_old_paths()
 
 
 def __getattr__(name: str) -> Any:
+    if name == "nn":
+        return import_module(f"{__name__}.{name}")
     if name not in _PLACES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(import_module(_PLACES[name]), name)

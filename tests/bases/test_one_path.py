@@ -78,7 +78,7 @@ def edits_of(layers):
         for name in dir(type(layer)):
             owner = next(one for one in type(layer).__mro__ if name in vars(one))
             method = getattr(owner, name)
-            if owner.__module__.startswith(("losh.bases", "losh.networks")):
+            if owner.__module__.startswith(("losh.bases", "losh.networks", "losh.nn")):
                 returned = inspect.isfunction(method) and method.__annotations__.get("return")
                 is_computing = any(
                     x in str(returned) for x in ("Tensor", "Feats", "Tokens", "Pred")

@@ -11,12 +11,12 @@ from itertools import product
 from typing import Any, cast
 
 import torch
-import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
 from losh.core.params import PipelineParams
 from losh.networks.losh.structures import Tokens
+from losh.nn import Attention as PlainAttention
 
 
 def recompute(blocks: Iterable[nn.Module]) -> None:
@@ -95,52 +95,13 @@ def xavier_matrices(module: nn.Module) -> None:
             nn.init.xavier_uniform_(parameter)
 
 
-class Attention(nn.Module):
-    """Scaled dot-product attention in `heads` heads (batch-major).
+class Attention(PlainAttention):
+    """`losh.nn.Attention`, which here needs less memory for dropout on a CPU."""
 
-    Not nn.MultiheadAttention, which leaves the fused kernel when queries, keys and values differ.
-    Here they differ by the position code.
-    """
-
-    def __init__(self, width: int, heads: int, dropout: float = 0.0) -> None:
-        super().__init__()
-        self.heads = heads
-        self.dropout = dropout
-        self.in_proj_weight = nn.Parameter(torch.empty(3 * width, width))
-        self.in_proj_bias = nn.Parameter(torch.zeros(3 * width))
-        self.out_proj = nn.Linear(width, width)
-        nn.init.xavier_uniform_(self.in_proj_weight)
-        nn.init.zeros_(self.out_proj.bias)
-
-    def forward(
-        self, query: Tensor, key: Tensor, value: Tensor, pad: Tensor | None = None
-    ) -> Tensor:
-        """Attend from query [M, N, C] to key and value [M, S, C] -> [M, N, C].
-
-        `pad` [M, S] bool marks keys to ignore. A row whose keys are all padding (a frame that is
-        all padding) attends to all of them, so that the result is finite; it reaches no output.
-        """
-        weights = self.in_proj_weight.chunk(3)
-        biases = self.in_proj_bias.chunk(3)
-        q, k, v = (
-            self._heads(F.linear(x, w, b))
-            for x, w, b in zip((query, key, value), weights, biases, strict=True)
-        )
-        mask = None
-        if pad is not None:
-            usable = ~pad | pad.all(1, keepdim=True)
-            mask = usable[:, None, None, :]  # [M, S] -> [M, 1, 1, S]
-        p = self.dropout if self.training else 0.0
+    def _attend(self, q: Tensor, k: Tensor, v: Tensor, mask: Tensor | None, p: float) -> Tensor:
         if 0 < p < 1 and q.is_cpu and q.shape[:3].numel() * k.shape[2] > _MANY_SCORES:
-            out = _attention_with_dropout(q, k, v, mask, p)
-        else:
-            out = F.scaled_dot_product_attention(q, k, v, attn_mask=mask, dropout_p=p)
-        # [M, heads, N, C / heads] -> [M, N, C]
-        return self.out_proj(out.transpose(1, 2).flatten(2))
-
-    def _heads(self, x: Tensor) -> Tensor:
-        """[M, S, C] -> [M, heads, S, C / heads]."""
-        return x.unflatten(2, (self.heads, -1)).transpose(1, 2)
+            return _attention_with_dropout(q, k, v, mask, p)
+        return super()._attend(q, k, v, mask, p)
 
 
 _MANY_SCORES, _SCORES_AT_ONCE = 2**24, 2**20

@@ -15,14 +15,13 @@ import torch.nn.functional as F
 from torch import Tensor
 from torchvision.ops import sigmoid_focal_loss
 
+from losh import nn
 from losh.networks.losh.structures import Indices, Targets
 
 ALPHA, GAMMA = 0.25, 2.0
 """Parameters of every focal loss (arXiv 1708.02002); published for all bases."""
 EMPTY_CELL = 0.2
 """Weight of an encoder cell without the referred object (ours)."""
-GATE = 0.5
-"""Mask probabilities up to here are zero in the hard form of the intersection."""
 _CHUNK = 2**23
 """Mask logits that the matching enlarges at once, unless one frame has more."""
 Form = Literal["hard", "soft"]
@@ -110,33 +109,19 @@ def dice_loss(logits: Tensor, masks: Tensor) -> Tensor:
 
 
 def intersection_coefficient(long: Tensor, short: Tensor, form: Form) -> Tensor:
-    """Return how much of the long mask lies inside the short one (LoSh, released behaviour).
-
-    (sum(a b) + 1) / (sum(a) + 1) with mask probabilities a and b.
-
-    Args:
-        long, short: logits [..., H, W].
-        form: `hard` zeroes probabilities at or under 0.5, which therefore get no gradient; `soft`
-            (ours) keeps all.
-
-    Returns:
-        [...] in 0 to 1.
-    """
-    a, b = long.sigmoid(), short.sigmoid()
-    if form == "hard":
-        a, b = F.threshold(a, GATE, 0.0), F.threshold(b, GATE, 0.0)
-    return ((a * b).sum((-2, -1)) + 1) / (a.sum((-2, -1)) + 1)
+    """Return how much of the long mask lies inside the short one: logits [..., H, W] -> [...]."""
+    return 1 - nn.intersection_loss(*torch.broadcast_tensors(long, short), "none", form=form)
 
 
 def intersection_loss(
     long: Tensor, short: Tensor, form: Form, counted: Tensor | None = None
 ) -> Tensor:
-    """Sum of 1 - coefficient over matched pairs: logits [P, H, W] twice -> scalar.
+    """Sum `losh.nn.intersection_loss` over matched pairs: logits [P, H, W] twice -> scalar.
 
     Divided by the number of pairs it is the released loss. An empty long mask costs nothing.
     `counted` (bool [P]) says which pairs count; None: all.
     """
-    outside = 1 - intersection_coefficient(long, short, form)
+    outside = nn.intersection_loss(*torch.broadcast_tensors(long, short), "none", form=form)
     return outside.sum() if counted is None else (outside * counted).sum()
 
 
