@@ -37,6 +37,9 @@ def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) ->
     start = params.train.model_dump(
         include={"start_from", "start_without", "backbone_frozen_stages"}
     )
+    start |= {key: bool(rate) for key, rate in params.train if key.endswith("learning_rate")}
+    if params.model.has_own_base and params.train.losses.consistency:
+        start["levels"] = params.train.consistency.levels
     sections = params.model.model_dump(), params.pipeline.model_dump(), start
     return _once(partial(_build_model, params), codes["train"], sections, weights)
 
@@ -70,15 +73,21 @@ def _try_flow(params: Params) -> list[str]:
 
 
 def _build_model(params: Params) -> list[str]:
+    from losh.networks.backbones.weights import NAMED_BACKBONES
     from losh.networks.losh.checkpoint import build_model, without_backbone_weights
-    from losh.train.start_weights import start_from
+    from losh.train.building import model_config, prepare_network
+    from losh.train.own_base import reloaded
 
-    sections = params.model
-    if sections.backbone.checkpoint in ("torchvision", "timm"):  # see `fetch_from_libraries`
+    sections, weights = params.model, params.model.backbone.checkpoint
+    if weights in ("torchvision", "timm"):  # see `fetch_from_libraries`
         sections = without_backbone_weights(sections)
     model = build_model(sections, params.pipeline)
-    notes = start_from(model, params)
-    model.base.backbone.freeze_stages(params.train.backbone_frozen_stages)
+    if sections != params.model and isinstance(model.base.backbone, NAMED_BACKBONES):
+        model.base.backbone.origin = weights
+    notes = prepare_network(model, params)
+    if sections.has_own_base:  # train also runs it: its layers may need a GPU
+        config = model_config(params, params.frames.window)
+        reloaded(model, config, resolve_in_repo(SCRATCH / "check"))
     if model.text_encoder.origin:  # SigLIP has none, and pads every sentence to one length
         model.text_encoder.require_masked_padding()
     return notes

@@ -17,7 +17,7 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import PREFIX
 from losh.errors import UserError
 from losh.model_kinds import kind_of
-from losh.networks.losh.header import CHOOSES_FOR, TOKENIZER, config_of
+from losh.networks.losh.header import CHOOSES_FOR, TEXT_CONFIG, TOKENIZER, config_of
 
 
 @dataclass(frozen=True)
@@ -134,7 +134,8 @@ def models_named_in(config: dict[str, Any], key: str, stage: str) -> Iterator[Na
     for inner, name in frozen.items():
         yield NamedModel(f"{key}: {inner}", name, stage)
     name = config.get("model", {}).get("text_encoder")
-    if name and name not in frozen.values() and TOKENIZER not in config:
+    is_own = config.get(TEXT_CONFIG, {}) is None
+    if name and not is_own and name not in frozen.values() and TOKENIZER not in config:
         yield NamedModel(f"{key}: model.text_encoder", name, stage, CHOOSES_FOR in config)
 
 

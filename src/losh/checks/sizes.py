@@ -330,6 +330,7 @@ def _text_weights(params: Params) -> tuple[float, int]:
             path = resolve_in_repo(Path(name))
             folder = path if path.is_dir() else snapshot(name)
     config = read_config(folder) if folder else {}
-    width = config.get("hidden_size", 0)
-    layers = 12 * width * config.get("num_hidden_layers", 0)
+    config = config.get("text_config") or config  # CLIP; T5 has the second names
+    width = config.get("hidden_size", config.get("d_model", 0))
+    layers = 12 * width * config.get("num_hidden_layers", config.get("num_layers", 0))
     return width * (config.get("vocab_size", 0) + layers), width

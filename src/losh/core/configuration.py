@@ -15,6 +15,7 @@ from pydantic_core import to_jsonable_python
 from ruamel.yaml import YAML, YAMLError
 
 from losh.core.params import Params, PipelineParams
+from losh.core.params.model import TransformerParams
 from losh.core.params.section import Section, refusal
 from losh.core.params.start import Start
 from losh.errors import UserError
@@ -188,10 +189,13 @@ def _no_pipeline(base: Any, where: str) -> UserError:
     if base in known:
         return UserError(
             f"{where}: model.base is {base}, but there is no section {base}",
-            "Add that of the shipped params.yaml with `losh upgrade`",
+            "Add that of the shipped params.yaml with `losh upgrade`, or write your own base's",
         )
     return UserError(
-        f"{where}: model.base: {base!r} is not a base pipeline", f"Take one of {', '.join(known)}"
+        f"{where}: model.base: {base!r} is not a base pipeline",
+        f"Take one of {', '.join(known)}. For your own, clone LoSh's repository, and add the folder "
+        f"src/losh/bases/{base} with __init__.py, parameters.py and network.py. A project of "
+        "`losh init` cannot have one (docs/design.md#add-a-base-pipeline)",
     )
 
 
@@ -207,6 +211,8 @@ def add_defaults(values: dict[str, Any]) -> None:
 
 def _add_defaults(values: Any, section: type[Section]) -> None:
     for name, field in section.model_fields.items() if isinstance(values, dict) else ():
+        if issubclass(section, PipelineParams) and name in TransformerParams.__annotations__:
+            continue  # a base that leaves such a size out would get a key without effect
         if name not in values and not field.is_required():
             values[name] = to_jsonable_python(field.get_default(call_default_factory=True))
         elif isinstance(field.annotation, type) and issubclass(field.annotation, Section):

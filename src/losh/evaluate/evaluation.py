@@ -29,6 +29,7 @@ from losh.evaluate.setup import DatasetSetup, Result
 from losh.evaluate.shards import resumable
 from losh.evaluate.subset import mark_trial
 from losh.evaluate.untrained import score_untrained
+from losh.inference.cached import open_features
 from losh.inference.segmenter import Segmenter
 from losh.model_kinds import kind_of
 from losh.networks.losh.checkpoint import read_model_file
@@ -112,8 +113,14 @@ def score_network(data: DatasetSetup, request: Request) -> Scored:
             make = partial(_start_segmenter, data, request, request.start)
             settings = request.settings.model_dump() if request.settings else None
             identity = content_digest(request.start), settings
-            before = score_untrained(setup, protocol, expressions, make, identity, request.scratch)
-            before.add_to(result)
+            try:
+                before = score_untrained(
+                    setup, protocol, expressions, make, identity, request.scratch
+                )
+                before.add_to(result)
+            except _UnfitStart as error:
+                if data.processes.is_main:
+                    print(f"note: there are no scores before training, since {error}")
     return setup, result
 
 
@@ -133,11 +140,20 @@ def score_given_masks(data: DatasetSetup, request: Request) -> Scored:
     return setup, result
 
 
+class _UnfitStart(Exception):
+    """The start has other layers or frozen encoders, as `train.start_without` allows."""
+
+
 def _start_segmenter(data: DatasetSetup, request: Request, file: Path) -> Segmenter:
     """Load the weights before training, for the windows that the training gave them."""
-    segmenter = request.segmenter(data, file)
-    if segmenter.network:
-        segmenter.network.config["window"] = request.config["window"]
+    try:
+        segmenter = request.segmenter(data, file)
+        if segmenter.network:
+            segmenter.network.config["window"] = request.config["window"]
+            predictor = segmenter.network.predictor
+            open_features(predictor.model, predictor.input_size, data.root, [request.name])
+    except UserError as error:
+        raise _UnfitStart(error.what) from None
     return segmenter
 
 

@@ -11,7 +11,7 @@ from losh.data.clips.samples import Sample
 from losh.inference.predictor import Predictor, Rule
 from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 from losh.inference.tracker import WholeVideoTracker
-from losh.networks.losh.header import CHOOSES_FOR
+from losh.networks.losh.header import CHOOSES_FOR, TEXT_CONFIG
 from losh.networks.losh.structures import FrameSizes, size_of
 
 JOINT: Rule = "mean"
@@ -107,5 +107,7 @@ def describe_training(config: dict[str, Any]) -> str:
         return f"chooses the object for {config[CHOOSES_FOR]}; trained on {', '.join(kinds)}"
     size = f"{config['window']} frames of {config['short_side']} px"
     parts = f"{model['base']}, {model['backbone']['name']}, {model['text_encoder'].split('@')[0]}"
+    if config.get(TEXT_CONFIG, {}) is None:  # the base has its own encoders
+        parts = model["base"]
     data = f"trained on {', '.join(kinds)}" if kinds else "the file does not name its training data"
     return f"{parts}, windows of {size}; {data}"

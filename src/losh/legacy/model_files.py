@@ -55,6 +55,7 @@ def match_cross_blocks(model: LoSh, weights: Collection[str]) -> None:
     The names decide, not the format: a fine-tuned copy of an earlier file keeps its blocks.
     """
     for i, block in enumerate(list(model.cross_blocks)):
-        if any(name.startswith(f"cross_blocks.{i}.short_layer.") for name in weights):
+        is_earlier = any(name.startswith(f"cross_blocks.{i}.short_layer.") for name in weights)
+        if is_earlier and not isinstance(block, EncoderLayerCrossBlock):
             layer = model.base.encoder_layers[0]
             model.cross_blocks[i] = EncoderLayerCrossBlock(cast(CrossBlock, block), layer)

@@ -100,6 +100,10 @@ def build_network(params: Params) -> LoSh:
     Raises:
         UserError: the stage check would refuse the parameters, or the weights do not fit.
     """
+    return _built(params)
+
+
+def _built(params: Params, keeps_fitting: bool = False) -> LoSh:
     require_trainable(params)
     if (source := params.train.start.source) and not source.exists():
         raise UserError(
@@ -107,7 +111,7 @@ def build_network(params: Params) -> LoSh:
             "Paths count from the working folder: change into the project, or give a full path",
         )
     import_released(params)
-    network, notes = initial_network(params)
+    network, notes = initial_network(params, keeps_fitting)
     for note in [*notes, *(f"warning: {risk}" for risk in risk_notes(params))]:
         print(note)
     return _described(network.train(), model_config(params, params.frames.window), has_params=True)
@@ -118,7 +122,9 @@ def load_network(path: str | Path, params: Params | None = None) -> LoSh:
 
     Args:
         params: those of a fine-tuning. The result is then that of `build_network` with this file
-            as `train.start_from`. Without them, the network is as it was saved, in eval mode.
+            as `train.start_from`, but `train.start_without` leaves out only parts that do not fit:
+            published recipes list their heads there, for their own start. Without `params`, the
+            network is as it was saved, in eval mode.
 
     Raises:
         UserError: the file is missing, holds no network that reads frames, or does not fit.
@@ -126,7 +132,7 @@ def load_network(path: str | Path, params: Params | None = None) -> LoSh:
     file = model_file(Path(path))
     if params is None:
         return _described(*load_model(file), has_params=False)
-    return build_network(_with_train(params, start_from=str(file.absolute()), start_without=[]))
+    return _built(_with_train(params, start_from=str(file.absolute())), keeps_fitting=True)
 
 
 def build_criterion(params: Params, network: nn.Module) -> Criterion:

@@ -17,8 +17,10 @@ from losh.data.clips.samples import Sample, without_copies
 from losh.networks.losh.checkpoint import build_model
 from losh.networks.losh.header import FINE_TUNED, SHORT_TEXT_MODE
 from losh.networks.losh.losh import LoSh
+from losh.train.frozen_layers import frozen_warnings
 from losh.train.inputs import load_train_samples, load_validation, without_held_out
-from losh.train.start_weights import start_file, start_from
+from losh.train.own_base import own_encoder_notes, require_fitting_sizes
+from losh.train.start_weights import load_start, start_file
 
 
 @dataclass(frozen=True)
@@ -56,15 +58,23 @@ def clips_class(params: TrainParams) -> Callable[..., AugmentedClips]:
     return PairedClips if params.augmentation.pairs.probability else AugmentedClips
 
 
-def initial_network(params: Params) -> tuple[LoSh, list[str]]:
+def initial_network(params: Params, keeps_fitting: bool = False) -> tuple[LoSh, list[str]]:
     """Return the network before its first step, and notes on the pretrained weights that it got."""
     network = build_model(params.model, params.pipeline)
-    notes = start_from(network, params)
+    return network, prepare_network(network, params, keeps_fitting)
+
+
+def prepare_network(network: LoSh, params: Params, keeps_fitting: bool = False) -> list[str]:
+    """Do `load_start`, and freeze what does not train; return the notes and warnings."""
+    notes, fresh = load_start(network, params, keeps_fitting)
+    if params.model.has_own_base:
+        require_fitting_sizes(network, params)
+        notes += own_encoder_notes(network, params.model.base)
     if params.train.checkpoint_blocks:
         network.checkpoint_blocks()
     network.base.backbone.freeze_stages(params.train.backbone_frozen_stages)
     network.text_encoder.frozen = params.train.text_encoder_learning_rate == 0
-    return network, notes
+    return notes + frozen_warnings(network, params, fresh)
 
 
 def model_config(params: Params, window: int) -> dict[str, Any]:

@@ -11,6 +11,7 @@ from losh.core.params import Params
 from losh.core.runtime.distributed import Processes, stall_limit
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
+from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import Sample, group_samples, read_expressions
 from losh.data.validation import valid_videos
 from losh.inference.cached import open_features
@@ -24,6 +25,7 @@ from losh.train.inputs import (
     read_sentences,
     text_cache,
 )
+from losh.train.own_base import try_saved_model
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
@@ -72,6 +74,9 @@ class ClipTraining(ClipTask, TrainingTask):
         cached = open_features(model, self.size, root, options.datasets)
         samples = self.samples + self.held_out
         self.texts = read_sentences(model, params, samples, root, work, processes)
+        if params.model.has_own_base:
+            (clip,) = readable([ClipDataset(root, groups[:1], self.size, features=cached)[0]])
+            try_saved_model(model.to(processes.device), params, self.config, clip, work)
         has_flow = options.losses.consistency > 0
         return self.make_clips(
             root, groups, self.size, options.flip, options.augmentation, has_flow, cached

@@ -47,19 +47,15 @@ def make_optimizer(model: TwoStreams, params: TrainParams) -> Optimizer:
     Groups without a rate of their own have `learning_rate`. Of those, Muon takes the wide linear
     layers' weights where `muon_learning_rate` is set.
     """
-    rates = {
-        "backbone": params.backbone_learning_rate,
-        "text_encoder": params.text_encoder_learning_rate,
-    }
     layers = (one for one in model.modules() if isinstance(one, nn.Linear))
     wide = {one.weight for one in layers if min(one.weight.shape) >= WIDE}
     members, matrices = [], list[nn.Parameter]()
     for name, parameters in model.parameter_groups().items():
-        rate = rates.get(name, params.learning_rate)
+        rate = group_rate(name, params)
         for parameter in parameters:
             parameter.requires_grad_(rate > 0 and parameter.requires_grad)
         trained = [parameter for parameter in parameters if parameter.requires_grad]
-        if params.muon_learning_rate and name not in rates:
+        if params.muon_learning_rate and name not in ("backbone", "text_encoder"):
             matrices += [parameter for parameter in trained if parameter in wide]
             trained = [parameter for parameter in trained if parameter not in wide]
         if trained:
@@ -70,6 +66,15 @@ def make_optimizer(model: TwoStreams, params: TrainParams) -> Optimizer:
     group = _group("muon", matrices, params.muon_learning_rate)
     muon = Muon([group], weight_decay=params.weight_decay, adjust_lr_fn="match_rms_adamw")
     return Joined(adam, muon)
+
+
+def group_rate(name: str, params: TrainParams) -> float:
+    """Return the learning rate of a group of `parameter_groups`."""
+    rates = {
+        "backbone": params.backbone_learning_rate,
+        "text_encoder": params.text_encoder_learning_rate,
+    }
+    return rates.get(name, params.learning_rate)
 
 
 def _group(name: str, parameters: list[nn.Parameter], rate: float) -> dict[str, Any]:

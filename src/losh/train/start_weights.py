@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -18,11 +19,13 @@ from losh.legacy.model_files import match_cross_blocks
 from losh.networks.backbones.weights import checkpoint_identity
 from losh.networks.losh.checkpoint import (
     read_model_file,
-    require_same_encoders,
 )
-from losh.networks.losh.header import ORIGINS, TOKENIZER
+from losh.networks.losh.files import FROZEN
+from losh.networks.losh.header import ORIGINS, TOKENIZER, require_base_code
 from losh.networks.losh.losh import LoSh
+from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
 from losh.networks.losh.text_encoder import TextEncoder
+from losh.networks.pretrained.frozen.named import identities
 from losh.networks.pretrained.weights import is_at_hand
 
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
@@ -79,18 +82,33 @@ def _without_other_encoders(params: Params, changed: Collection[str]) -> Params:
         without.append(_BACKBONE)
     if _ENCODER in changed:
         without.append(_TEXT)
+    return _starting_without(params, without)
+
+
+def _starting_without(params: Params, without: list[str]) -> Params:
     train = params.train.model_copy(update={"start_without": without})
     return params.model_copy(update={"train": train})
 
 
 def start_from(model: LoSh, params: Params) -> list[str]:
+    """Do `load_start`, and return only its lines."""
+    return load_start(model, params)[0]
+
+
+def load_start(
+    model: LoSh, params: Params, keeps_fitting: bool = False
+) -> tuple[list[str], set[str]]:
     """Load the weights of `train.start_from` into `model`, without `train.start_without`.
 
     This includes backbone and text encoder, which a pretraining may have changed (published).
     Where parameters differ from an embedded start's, it gives the weights that still fit.
 
+    Args:
+        keeps_fitting: leave out only those parts of `start_without` that do not fit.
+
     Returns:
-        Lines that say which weights were loaded, which were left out, and which start afresh.
+        Lines that say which weights were loaded, which were left out, and which start afresh; and
+        the names of the last.
 
     Raises:
         UserError: the file cannot be read or is of another base; it would replace pretrained
@@ -98,34 +116,37 @@ def start_from(model: LoSh, params: Params) -> list[str]:
             `start_without` does not name it; or a name there is of no part.
     """
     resized = _embedded_changes(params)
+    fresh = _sources_of_the_rest(model, set(model.state_dict()), params)[1]
     if misfit := embedded_misfit(params):
+        if params.model.has_own_base:
+            return [f"note: the embedded start has {misfit}, so it is not used"], fresh
         options = as_options({key: here for key, (_, here) in resized.items()})
         return [
             f"note: the embedded start has {misfit}, so this model trains without it. That takes "
             "more clips and steps than the quick default has: `losh recipe moving_shapes`, then "
             f"`dvc exp run {options}`"
-        ]
+        ], fresh
     if (path := params.train.start.file) is None:
-        return []
+        return [], fresh
     config, state = read_model_file(path)
+    require_base_code(path, config)
+    if isinstance(model.base.backbone, OwnBackbone) and "model" in config:  # it reads no parameter
+        config["model"]["backbone"] = params.model.backbone.model_dump()
     params = _without_other_encoders(params, resized)
-    _require_fitting_parameters(path, config, params)
-    _require_same_text_encoder(path, config, state, model.text_encoder, params)
-    without = params.train.start_without
-    wanted = {name for name in state if not _is_of(name, without)}
-    match_cross_blocks(model, wanted)
-    current = model.state_dict()
-    changes = _changes(config, params)
-    sizes = "; ".join(_said(k, *changes[k]) for k in changes if k not in (_CHECKPOINT, _ENCODER))
-    if resized:
-        without = without + [
-            x for parts in _misfits(state, current, without).values() for x in parts
-        ]
-        wanted = {name for name in wanted if not _is_of(name, without)}
-    _require_fitting_weights(path, state, current, without, sizes)
-    taken = {name: state[name] for name in wanted & current.keys()}
+    fitting = partial(_fitting_weights, model, path, config, state, bool(resized))
+    listed = params.train.start_without
+    if keeps_fitting:
+        names = state.keys() | model.state_dict().keys()
+        params = _starting_without(params, [part for part in listed if _has(names, part)])
+        for part in listed:
+            fewer = _starting_without(params, [x for x in params.train.start_without if x != part])
+            with suppress(UserError):
+                fitting(fewer)
+                params = fewer
+    taken, without, sizes = fitting(params)
     model.load_state_dict(taken, strict=False)
-    if not _is_of(_BACKBONE, without):
+    rest, fresh = _sources_of_the_rest(model, model.state_dict().keys() - taken.keys(), params)
+    if not (_is_of(_BACKBONE, without) or isinstance(model.base.backbone, OwnBackbone)):
         model.base.backbone.origin = _backbone_origin(config)
 
     recipe = EMBEDDED_RECIPES.get(str(params.train.start.name))
@@ -136,25 +157,74 @@ def start_from(model: LoSh, params: Params) -> list[str]:
         notes.append(f"train: it was trained with {sizes}")
     if left_out := state.keys() - taken.keys():
         notes.append(f"train: left out of it: {_summary(left_out)}")
-    return notes + _notes_on_the_rest(current.keys() - taken.keys(), params)
+    if ignored := [part for part in listed if part not in without]:
+        notes.append(
+            f"note: train.start_without is ignored for {', '.join(ignored)}, since the file fits "
+            "there. To leave them out, name it in train.start_from, and call losh.build_network"
+        )
+    new = [f"train: newly initialised: {_summary(fresh)}"] if fresh else []
+    return notes + rest + new, fresh
 
 
-def _notes_on_the_rest(names: set[str], params: Params) -> list[str]:
-    """Say where the weights come from that the start does not give."""
-    notes, backbone = [], params.model.backbone
+def _fitting_weights(
+    model: LoSh,
+    path: Path,
+    config: dict[str, Any],
+    state: Mapping[str, Tensor],
+    is_resized: bool,
+    params: Params,
+) -> tuple[dict[str, Tensor], list[str], str]:
+    """Return the file's weights to load, the parts to leave out, and the sizes that differ.
+
+    Args:
+        is_resized: leave out what does not fit, instead of raising the UserError of `load_start`.
+    """
+    _require_fitting_parameters(path, config, params, isinstance(model.base.backbone, OwnBackbone))
+    _require_same_text_encoder(path, config, state, model.text_encoder, params)
+    without = params.train.start_without
+    match_cross_blocks(model, [name for name in state if not _is_of(name, without)])
+    current = model.state_dict(keep_vars=True)
+    changes = _changes(config, params)
+    sizes = "; ".join(_said(k, *changes[k]) for k in changes if k not in (_CHECKPOINT, _ENCODER))
+    if is_resized:
+        without = without + [
+            x for parts in _misfits(state, current, without).values() for x in parts
+        ]
+    # A weight that is left out must not come back under its other name.
+    others = _other_names(model, without)
+    state, current = (
+        {k: x for k, x in weights.items() if _is_of(k, without) or not _is_of(k, others)}
+        for weights in (state, current)
+    )
+    _require_fitting_weights(path, state, current, without, sizes)
+    taken = {name: x for name, x in state.items() if name in current and not _is_of(name, without)}
+    return taken, without, sizes
+
+
+def _other_names(model: LoSh, parts: list[str]) -> list[str]:
+    """Return the names that the layers and weights of these parts have elsewhere in the model."""
+    named = dict(model.named_modules(remove_duplicate=False)) | model.state_dict(keep_vars=True)
+    inside = {id(x) for name, x in named.items() if _is_of(name, parts)}
+    return [name for name, x in named.items() if id(x) in inside and not _is_of(name, parts)]
+
+
+def _sources_of_the_rest(
+    model: LoSh, names: set[str], params: Params
+) -> tuple[list[str], set[str]]:
+    """Say which of these weights come from a named encoder; also return the others."""
+    notes, is_named = [], not isinstance(model.text_encoder, OwnTextEncoder)
     for part, key, source in (
-        (_BACKBONE, _CHECKPOINT, None if backbone.is_frozen else backbone.checkpoint),
-        (_TEXT, _ENCODER, params.model.text_encoder),
+        (_BACKBONE, _CHECKPOINT, model.base.backbone.origin and params.model.backbone.checkpoint),
+        (_TEXT, _ENCODER, is_named and params.model.text_encoder),
     ):
         own = {name for name in names if _is_of(name, [part])}
         if source != "embedded":  # published backbones have no motion branch
             own = {name for name in own if not _is_of(name, PARTS_OF_LOSH)}
         if source and own:
             notes.append(f"train: from {key} {source}: {_summary(own)}")
-            names = names - own
-    if names:
-        notes.append(f"train: newly initialised: {_summary(names)}")
-    return notes
+            others = _other_names(model, [part])
+            names = {name for name in names - own if not _is_of(name, others)}
+    return notes, names
 
 
 def _changes(config: dict[str, Any], params: Params) -> dict[str, tuple[Any, Any]]:
@@ -200,7 +270,9 @@ def _said(key: str, there: Any, here: Any) -> str:
     return f"{key} {there}, and params.yaml has {here}"
 
 
-def _require_fitting_parameters(path: Path, config: dict[str, Any], params: Params) -> None:
+def _require_fitting_parameters(
+    path: Path, config: dict[str, Any], params: Params, has_own_backbone: bool
+) -> None:
     """Refuse differences that the weights' shapes would not show."""
     try:
         changes = _changes(config, params)
@@ -217,9 +289,17 @@ def _require_fitting_parameters(path: Path, config: dict[str, Any], params: Para
             raise UserError(
                 f"train.start_from: {path} was trained with {_said(key, *values)}", advice, *fixes
             )
-    require_same_encoders(config, params.model)
+    for key, identity in config.get(FROZEN, {}).items():
+        part = _TEXT if key == _ENCODER else _BACKBONE
+        is_taken = not _is_of(part, params.train.start_without)
+        if is_taken and identities(params.model).get(key) != identity:
+            raise UserError(
+                f"{key} is not the frozen encoder that {path} was trained on ({identity})",
+                f"Restore that encoder. To take the rest, add {part} to train.start_without",
+                _leaving_out(params, part),
+            )
     backbone = params.model.backbone
-    if backbone.is_frozen or _is_of(_BACKBONE, params.train.start_without):
+    if has_own_backbone or backbone.is_frozen or _is_of(_BACKBONE, params.train.start_without):
         return
     if checkpoint_identity(backbone.checkpoint) not in (None, _backbone_origin(config)):
         raise UserError(
@@ -310,7 +390,7 @@ def _require_fitting_weights(
     """
     names = state.keys() | current.keys()
     for part in without:
-        if not any(_is_of(name, [part]) for name in names):
+        if not _has(names, part):
             raise UserError(
                 f"train.start_without names {part!r}, and neither {path} nor this model has such "
                 "weights",
@@ -347,11 +427,11 @@ def _misfits(
     return {
         kind: parts
         for kind, found in kinds.items()
-        if (parts := _largest_parts((n for n in found if not _is_of(n, without)), fitting))
+        if (parts := largest_parts((n for n in found if not _is_of(n, without)), fitting))
     }
 
 
-def _largest_parts(names: Iterable[str], kept: Collection[str]) -> list[str]:
+def largest_parts(names: Iterable[str], kept: Collection[str]) -> list[str]:
     """Return the shortest prefixes that cover `names` and none of `kept`."""
 
     def prefixes(name: str) -> list[str]:
@@ -359,6 +439,11 @@ def _largest_parts(names: Iterable[str], kept: Collection[str]) -> list[str]:
 
     needed = {prefix for name in kept for prefix in prefixes(name)}
     return sorted({next((p for p in prefixes(name) if p not in needed), name) for name in names})
+
+
+def _has(names: Iterable[str], part: str) -> bool:
+    """Whether a part exists among these weights. A frozen text encoder has none."""
+    return part == _TEXT or any(_is_of(name, [part]) for name in names)
 
 
 def _is_of(name: str, parts: Iterable[str]) -> bool:

@@ -4,7 +4,8 @@ from typing import Literal
 
 from pydantic import Field
 
-from losh.core.params import Fraction, NotNegative, PipelineParams, Section
+from losh.core.params import Fraction, NotNegative, Section
+from losh.core.params.model import TransformerParams
 
 
 class Losses(Section):
@@ -27,7 +28,7 @@ class Losses(Section):
     """Masks are compared at 1/stride of the input's size; larger is faster (ours). Published: 1"""
 
 
-class Parameters(PipelineParams):
+class Parameters(TransformerParams):
     """MTTR; read only if model.base is mttr."""
 
     kernel_dim: int = Field(ge=1, le=1024)

@@ -6,8 +6,6 @@ DistributedDataParallel's prefix `module.`. Files written with transformers befo
 integer buffer more.
 """
 
-import argparse
-from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
@@ -20,22 +18,21 @@ from losh.core.reuse.program import code_digest
 from losh.core.runtime.files import (
     UNREADABLE,
     atomic_write,
-    load_tensors,
     reason_of,
     sha256_of,
 )
+from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
+from losh.core.runtime.state_dicts import PLAIN as PLAIN
 from losh.errors import UserError
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
 from losh.networks.backbones.weights import misfits
 from losh.networks.losh.checkpoint import load_model, model_from, read_model_file, save_model
+from losh.networks.losh.files import OWN_WEIGHTS
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import encoder_config
 
 POSITION_IDS = "embeddings.position_ids"
 TABLE, INDEX = "relative_position_bias_table", "relative_position_index"
-PLAIN: list[Callable[..., Any] | tuple[Callable[..., Any], str]] = [argparse.Namespace]
-"""Classes that a released file may hold besides tensors and plain values: its options. Loading them
-runs no code."""
 
 
 def read_released(path: Path) -> dict[str, Tensor]:
@@ -46,33 +43,20 @@ def read_released(path: Path) -> dict[str, Tensor]:
             values and options is unpickled.
     """
     try:
-        with torch.serialization.safe_globals(PLAIN):
-            content = load_tensors(path, mmap=True)
+        content = read_checkpoint(path)
     except FileNotFoundError:
         raise UserError(f"{path} is missing") from None
     except UNREADABLE as error:
         what = f"{path} is not a checkpoint that can be read safely ({reason_of(error)})"
-        raise UserError(what, "Use a file of the released code") from None
+        raise UserError(what, CONVERSION) from None
     return extract_weights(content, str(path))
 
 
 def extract_weights(content: Any, where: str = "the checkpoint") -> dict[str, Tensor]:
-    """Return the weights in a checkpoint's content, without the prefix `module.`.
-
-    They are under `model_state_dict` or `model`, or are the content itself.
-    """
-    keys = sorted({form.weights_key for form in FORMATS.values()})
-    state = content
-    for key in keys:
-        if isinstance(content, dict) and isinstance(content.get(key), dict):
-            state = content[key]
-    tensors = isinstance(state, dict) and all(isinstance(v, Tensor) for v in state.values())
-    if not tensors or not state:
-        raise UserError(
-            f"{where} holds no state dict",
-            f"Use a file with {' or '.join(f'`{key}`' for key in keys)}, or the weights alone",
-        )
-    return {name.removeprefix("module."): value for name, value in state.items()}
+    """Return the weights in a checkpoint's content, see `state_dict_in`; a UserError if none."""
+    if not (state := state_dict_in(content)):
+        raise UserError(f"{where} holds no state dict", CONVERSION)
+    return state
 
 
 def import_released(
@@ -94,7 +78,7 @@ def import_released(
         marks = ", ".join(f"{form.mark} ({form.title})" for form in FORMATS.values())
         raise UserError(
             f"the checkpoint has no weight that tells its format: {marks}",
-            "Give a file of the released code",
+            f"Only files of the released codes are converted. {OWN_WEIGHTS}",
         )
     state.pop(form.text + POSITION_IDS, None)
     config = infer_config(Shapes(state, form), text_config)

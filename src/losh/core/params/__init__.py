@@ -270,6 +270,8 @@ class Params(Section):
     @model_validator(mode="after")
     def levels_exist(self) -> Params:
         levels = self.model.backbone.levels(self.pipeline)
+        if self.model.has_own_base:  # only its built backbone can tell
+            levels = max(*self.train.consistency.levels, self.train.backbone_frozen_stages) + 1
         for level in self.train.consistency.levels:
             if level >= levels:
                 raise Conflict(

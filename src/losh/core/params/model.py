@@ -126,6 +126,11 @@ class ModelParams(Section):
     Blocks that train.start_from holds keep their weights."""
 
     @property
+    def has_own_base(self) -> bool:
+        """Whether a user has added the base, which may ignore `backbone` and `text_encoder`."""
+        return self.base not in ("mttr", "referformer", "sgmg", "light", "objects")
+
+    @property
     def blocks_inside(self) -> int:
         """Cross-attention blocks between encoder layers; 0 where they are off or after it."""
         crosses = self.short_stream and self.cross_attention
@@ -137,7 +142,7 @@ class PipelineParams(Section):
     """What every base pipeline's own section of params.yaml has; each pipeline adds to it.
 
     The section has the pipeline's name, and its class is `Parameters` in
-    losh/bases/<name>/parameters.py.
+    losh/bases/<name>/parameters.py. Only the keys that LoSh's cross blocks need are required.
     """
 
     backbone_stages: ClassVar[int] = 3
@@ -149,16 +154,16 @@ class PipelineParams(Section):
     """Channels of the transformer, a multiple of num_heads. Published: 256"""
     num_heads: Heads
     """Attention heads. Published: 8"""
-    ffn_dim: int = Field(ge=1, le=65536)
-    """Hidden channels of feed-forward layers. Published: 2048"""
-    dropout: Fraction
-    """Dropout rate. Published: 0.1"""
+    ffn_dim: int = Field(default=2048, ge=1, le=65536)
+    """Hidden channels of feed-forward layers, if the base reads it."""
+    dropout: Fraction = 0.0
+    """Dropout rate of the cross blocks, and of the base if it reads it."""
     encoder_layers: int = Field(ge=1, le=64)
     """Encoder layers, shared by both streams. Published: 3"""
-    decoder_layers: int = Field(ge=1, le=64)
-    """Decoder layers. Published: 3"""
-    num_queries: int = Field(ge=1, le=10000)
-    """Object queries. Published: 50"""
+    decoder_layers: int = Field(default=1, ge=1, le=64)
+    """Decoder layers, if the base reads it."""
+    num_queries: int = Field(default=1, ge=1, le=10000)
+    """Object queries, if the base reads it."""
     epochs: Epochs | None = None
     """Number of epochs, used if train.epochs is null."""
 
@@ -193,6 +198,19 @@ class PipelineParams(Section):
         return self
 
 
+class TransformerParams(PipelineParams):
+    """The section of a pipeline that reads all of these sizes, and so must have them."""
+
+    ffn_dim: int = Field(ge=1, le=65536)
+    """Hidden channels of feed-forward layers. Published: 2048"""
+    dropout: Fraction
+    """Dropout rate. Published: 0.1"""
+    decoder_layers: int = Field(ge=1, le=64)
+    """Decoder layers. Published: 3"""
+    num_queries: int = Field(ge=1, le=10000)
+    """Object queries. Published: 50"""
+
+
 class OneObjectLosses(Section):
     """Weights of one stream's losses in pipelines that look for one object; 0 switches one off."""
 
@@ -213,7 +231,7 @@ class OneObjectLosses(Section):
     target."""
 
 
-class DeformableParams(PipelineParams):
+class DeformableParams(TransformerParams):
     """What the sections of pipelines with a deformable encoder also have."""
 
     backbone_stages: ClassVar[int] = 4

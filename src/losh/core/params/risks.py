@@ -36,7 +36,7 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
                 {"flow.iterations": _USUAL_ITERATIONS},
             )
     has_start = train.start.file and not train.start.is_embedded
-    if has_start and "base.backbone" not in train.start_without:
+    if model.has_own_base or (has_start and "base.backbone" not in train.start_without):
         return
     if model.backbone.checkpoint is None or model.backbone.is_frozen:
         part = "backbone's adapter" if model.backbone.is_frozen else "backbone"

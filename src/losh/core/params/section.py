@@ -106,6 +106,12 @@ def explain(error: ValidationError, section: str = "") -> str:
     if fault["type"] == "extra_forbidden":
         return f"{name} is not a parameter. {_nearest(str(keys[-1]))}"
     if fault["type"] == "missing":
+        places = [one["loc"] for one in error.errors() if one["type"] == "missing"]
+        if more := [".".join(map(str, _keys_of(place, section))) for place in places[1:]]:
+            return (
+                f"{name} is missing, and also {', '.join(more)}. Add them "
+                "(docs/reference/parameters.md says what they take)"
+            )
         return f"{name} is missing. Add it (docs/reference/parameters.md says what it takes)"
     if fault["loc"][:1] == ("datasets",) and len(fault["loc"]) == 2:
         return _no_kind(name, fault["input"])

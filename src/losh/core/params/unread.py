@@ -219,7 +219,7 @@ def _of_a_network(params: Params) -> Iterator[_Rule]:
     if not model.short_stream:
         keys = _keys("short_text", "mode prefer_published overrides")
         yield ("evaluate.rule", *keys), "model.short_stream is false"
-    if params.pipeline.decoder_layers == 1:
+    if params.pipeline.decoder_layers == 1 and not model.has_own_base:
         yield ("train.losses.auxiliary",), f"{model.base}.decoder_layers is 1"
     if train.validation_fraction == 0:
         yield ("train.validation_every",), "train.validation_fraction is 0"

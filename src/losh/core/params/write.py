@@ -18,6 +18,7 @@ from losh.core.configuration import check_params, read_text, read_yaml
 from losh.core.params import FolderParams, PairsParams, Params, PublishedParams, Section
 from losh.core.params.order import sort_sections
 from losh.core.runtime.layout import ROOT
+from losh.errors import friendly
 
 PARAMS = Path("params.yaml")
 COPY = Path("recipes/moving_shapes.yaml")
@@ -209,5 +210,5 @@ def _cell(text: str) -> str:
 
 
 if __name__ == "__main__":
-    for path, text in generated(PARAMS.read_text(encoding="utf-8")).items():
+    for path, text in friendly(generated)(PARAMS.read_text(encoding="utf-8")).items():
         path.write_text(text, encoding="utf-8")

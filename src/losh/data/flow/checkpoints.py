@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import re
 import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
@@ -12,7 +11,8 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from losh.core.params.flow import is_checkpoint_name
-from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo, sha256_of
+from losh.core.runtime.files import UNREADABLE, reason_of, resolve_in_repo, sha256_of
+from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
 from losh.errors import Settings, UserError
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settin
 
     Args:
         checkpoint: a name that ptlflow publishes for the model, or a path (.safetensors, or a torch
-            file that holds a state dict, alone or under `state_dict` or `model`); a path has a
+            file that holds a state dict, see `state_dict_in`); a path has a
             slash or a suffix.
         fixes: of the error for another network's weights.
 
@@ -55,7 +55,7 @@ def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settin
     source = _local_path(checkpoint) or network.pretrained_checkpoints[checkpoint]
     try:
         if isinstance(source, Path):
-            stored = load_tensors(source)
+            stored = read_checkpoint(source)
         else:
             stored = torch.hub.load_state_dict_from_url(
                 source, map_location="cpu", check_hash=True, weights_only=True
@@ -63,9 +63,9 @@ def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settin
     except UNREADABLE as error:
         raise UserError(
             f"flow.checkpoint: {source} cannot be read as weights ({reason_of(error)})",
-            "Give the path of a .safetensors file or of a torch state dict",
+            CONVERSION,
         ) from None
-    state = _tensors_in(stored)
+    state = state_dict_in(stored, network.state_dict())
     try:
         # Before the weights: MatchFlow builds its encoder anew for a training size.
         settings = stored.get("hyper_parameters") or {}
@@ -87,16 +87,6 @@ def load_weights(network: BaseModel, model: str, checkpoint: str, *fixes: Settin
             "for. torchvision's layout is not read",
             *fixes,
         ) from None
-
-
-def _tensors_in(stored: Any) -> dict[str, Any]:
-    """Return a file's state dict, without the prefixes of DataParallel and torch.compile."""
-    if not isinstance(stored, dict):
-        return {}
-    for key in ("state_dict", "model", "model_state_dict"):
-        if isinstance(stored.get(key), dict):
-            return _tensors_in(stored[key])
-    return {re.sub(r"^(module\.|_orig_mod\.)+", "", str(key)): x for key, x in stored.items()}
 
 
 def _misfits(state: dict[str, Any], own: dict[str, Any]) -> str:

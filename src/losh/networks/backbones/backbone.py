@@ -2,6 +2,7 @@
 
 import difflib
 from contextlib import ExitStack
+from functools import partial
 from typing import Any, cast
 
 import torch
@@ -42,12 +43,11 @@ class Backbone(nn.Module):
         raise NotImplementedError
 
     def stage_modules(self) -> list[list[nn.Module]]:
-        """Return the modules of each stage; the first one includes the stem."""
-        raise NotImplementedError
+        """Return the modules of each stage; the first one includes the stem. By default one."""
+        return [[self]]
 
     def checkpoint_blocks(self) -> None:
-        """Make all blocks run again in the backward pass, see `recompute`."""
-        raise NotImplementedError
+        """Make all blocks run again in the backward pass, see `recompute`; by default none."""
 
     def freeze_stages(self, count: int) -> None:
         """Stop training the first `count` stages, so that no gradient is computed in them.
@@ -57,7 +57,7 @@ class Backbone(nn.Module):
         Raises:
             UserError: the backbone has fewer stages.
         """
-        stages, levels = self.stage_modules(), len(self.channels)
+        stages, levels = self.stage_modules(), len(self.strides)
         if count > levels:
             raise UserError(
                 f"train.backbone_frozen_stages is {count}, and this backbone has {levels}",
@@ -146,21 +146,32 @@ class TimmBackbone(Backbone):
                 f"model.backbone.name: timm has no model {architecture}",
                 f"Did you mean {' or '.join(close)}?" if close else "See timm.list_models()",
             )
+        # A Swin has one input size, unless it computes its windows' masks in each call.
+        self.options: dict[str, Any] = {"strict_img_size": False} if "swin" in architecture else {}
+        build = partial(timm.create_model, name, features_only=True, **self.options)
         # Where the levels of stride 4 begin is known only of a built model.
         try:
-            net: Any = timm.create_model(name, features_only=True)
+            net: Any = build()
             strides = net.feature_info.reduction()
             levels = [i for i, stride in enumerate(strides) if stride >= 4][:stages]
-            net = timm.create_model(
-                name, features_only=True, pretrained=pretrained, out_indices=levels
-            )
+            try:
+                net = build(pretrained=pretrained, out_indices=levels)
+            except UNUSABLE as error:
+                if not pretrained:
+                    raise
+                raise UserError(
+                    f"model.backbone.checkpoint: timm cannot fetch {name} ({first_line(error)})",
+                    "Download its weights elsewhere and give that file's path, or set it to null",
+                ) from None
             with torch.no_grad():
                 net.eval()(torch.zeros(1, 3, 64, 96))  # some take frames of one size alone
             net.train()
         except UNUSABLE as error:
             raise UserError(
                 f"model.backbone.name: timm cannot use {name} here ({first_line(error)})",
-                "Take a model of timm that gives feature maps of frames of any size",
+                "Take one that gives feature maps of frames of any size, like a ResNet, ConvNeXt "
+                "or Swin. For a ViT take dinov2, or wrap yours in an OwnBackbone "
+                "(docs/design.md#add-a-base-pipeline)",
             ) from None
         info = net.feature_info
         self.channels, self.strides = list(info.channels()), list(info.reduction())
@@ -181,7 +192,11 @@ class TimmBackbone(Backbone):
     def forward(self, frames: Tensor) -> list[Tensor]:
         if self.runs_by_level:
             return super().forward(frames)
-        levels = self.net(frames.flatten(0, 1) * self.scale + self.shift)
+        images = frames.flatten(0, 1) * self.scale + self.shift
+        if self.options:  # a Swin takes only whole patches
+            below, right = (-side % self.strides[0] for side in images.shape[2:])
+            images = F.pad(images, (0, right, 0, below))
+        levels = self.net(images)
         if self.channels_last:
             levels = [level.permute(0, 3, 1, 2) for level in levels]
         return [level.unflatten(0, frames.shape[:2]) for level in levels]

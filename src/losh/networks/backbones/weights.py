@@ -15,7 +15,8 @@ from torchvision.models import ResNet50_Weights, ResNet101_Weights
 from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_T_Weights
 
 from losh.core.params import BackboneParams
-from losh.core.runtime.files import UNREADABLE, load_tensors, reason_of, resolve_in_repo, sha256_of
+from losh.core.runtime.files import UNREADABLE, reason_of, resolve_in_repo, sha256_of
+from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
 from losh.errors import UserError
 from losh.networks.backbones.backbone import RESNETS, UNUSABLE, Backbone, ResNet, TimmBackbone
 from losh.networks.backbones.frozen import FrozenBackbone
@@ -32,6 +33,8 @@ TORCHVISION = {
 }
 EMBEDDED = Path(__file__).parent / "embedded" / "model.safetensors"
 """Our small Video-Swin for MovingShapes, made by scripts/train_backbone.py."""
+NAMED_BACKBONES = ResNet, TimmBackbone, VideoSwin
+"""Those that load `model.backbone.checkpoint`."""
 
 RENAMES: list[tuple[str, str | Callable[[re.Match], str]]] = [
     (r"^backbone\.", ""),
@@ -127,10 +130,10 @@ def torchvision_weights(name: str) -> Weights:
 
 
 def read_weights(path: str | Path) -> Weights:
-    """Read a .safetensors file or a PyTorch file (a state dict, or a dict with `state_dict`).
+    """Read the state dict of a .safetensors file or a PyTorch file, see `state_dict_in`.
 
     Raises:
-        UserError: the file is missing, is of another format, or holds anything but tensors.
+        UserError: the file is missing, is of another format, or holds no state dict.
     """
     path = resolve_in_repo(Path(path))
     if not path.is_file():
@@ -139,19 +142,12 @@ def read_weights(path: str | Path) -> Weights:
             'Give a file\'s path, "torchvision" or null',
         )
     try:
-        weights = load_tensors(path)
+        weights = state_dict_in(read_checkpoint(path))
     except UNREADABLE as error:
-        raise UserError(
-            f"{path} cannot be read as weights ({reason_of(error)})",
-            "It must be a .safetensors file or a PyTorch state dict",
-        ) from None
-    if isinstance(weights, Mapping) and isinstance(weights.get("state_dict"), Mapping):
-        weights = weights["state_dict"]
-    if not isinstance(weights, Mapping) or not all(isinstance(x, Tensor) for x in weights.values()):
-        raise UserError(
-            f"{path} does not hold a state dict",
-            "It must map names to tensors, or have such a dict under `state_dict`",
-        )
+        what = f"{path} cannot be read as weights ({reason_of(error)})"
+        raise UserError(what, CONVERSION) from None
+    if not weights:
+        raise UserError(f"{path} does not hold a state dict", CONVERSION)
     return weights
 
 
@@ -216,7 +212,9 @@ def load_timm(model: TimmBackbone, name: str, weights: Weights, source: str) -> 
     except (*UNUSABLE, KeyError) as error:
         raise UserError(
             f"{source} does not fit timm's {name} ({textwrap.shorten(str(error), 300)})",
-            "Choose the model.backbone.name that it was made for",
+            f"Its names begin with {next(iter(weights), 'nothing')}, and timm's with "
+            f"{next(iter(own))}. Choose the model.backbone.name that it was made for, or save the "
+            "backbone's weights alone, under timm's names",
             _RANDOM,
         ) from None
     load_strictly(model.net, {k: v for k, v in cut.state_dict().items() if k in own}, source)

@@ -30,13 +30,14 @@ from losh.networks.losh.files import (
 from losh.networks.losh.files import FORMAT as FORMAT
 from losh.networks.losh.files import sections_of as sections_of
 from losh.networks.losh.frozen_text import FrozenText
-from losh.networks.losh.header import CHOOSES_FOR, ORIGINS, TOKENIZER
+from losh.networks.losh.header import CHOOSES_FOR, ORIGINS, TOKENIZER, require_base_code
 from losh.networks.losh.header import METADATA as METADATA
+from losh.networks.losh.header import TEXT_CONFIG as TEXT_CONFIG
 from losh.networks.losh.losh import LoSh
+from losh.networks.losh.own_encoders import OwnTextEncoder
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.named import identities
 
-TEXT_CONFIG = "text_encoder_config"
 COMPILED = "_orig_mod"
 """Where `torch.compile` keeps a module. Files of 0.11.0 may have it in their weights' names."""
 
@@ -67,7 +68,9 @@ def model_from(config: dict[str, Any]) -> LoSh:
     """
     params, pipeline = sections_of(config)
     require_same_encoders(config, params)
-    text_encoder = pipeline_class(params.base).make_text_encoder(params, config[TEXT_CONFIG])
+    text_encoder = None
+    if config[TEXT_CONFIG] is not None:
+        text_encoder = pipeline_class(params.base).make_text_encoder(params, config[TEXT_CONFIG])
     # The weights come from the file; what the backbone started from may be gone.
     return build_model(without_backbone_weights(params), pipeline, text_encoder)
 
@@ -144,6 +147,7 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
             f"{path} chooses among the candidates of {config[CHOOSES_FOR]}, and reads no frames",
             "Name it in zero_shot.chooser, or load it by losh.load",
         )
+    require_base_code(path, config)
     try:  # only the reading: an error in a network's own code keeps its traceback
         _ = sections_of(config), config[TEXT_CONFIG]
     except ValidationError as error:
@@ -160,12 +164,14 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
             "If the network's code has changed, use the code that trained it, or fine-tune it by "
             "train.start_from and train.start_without. Otherwise restore the file",
         )
-    model.load_state_dict({k: x.to(built[k].dtype) for k, x in state.items()}, assign=True)
+    # Assigning spares a copy, but would untie a weight that two layers share.
+    assign = len({*map(id, model.state_dict(keep_vars=True).values())}) == len(built)
+    model.load_state_dict({k: x.to(built[k].dtype) for k, x in state.items()}, assign=assign)
     encoder, origins = model.text_encoder, config.get(ORIGINS, {})
     model.base.backbone.origin = origins.get("backbone")
     encoder.origin = origins.get("text_encoder")
     encoder.tokenizer_files = config.pop(TOKENIZER, None)  # megabytes, which nobody wants printed
-    if tokenizer and not isinstance(encoder, FrozenText):
+    if tokenizer and not isinstance(encoder, FrozenText | OwnTextEncoder):
         _load_tokenizer(path, encoder, config["model"]["text_encoder"])
     return model.eval(), config
 
@@ -187,11 +193,13 @@ def _load_tokenizer(path: Path, encoder: TextEncoder, name: str) -> None:
         ) from None
 
 
-def text_config(encoder: TextEncoder) -> dict[str, Any]:
-    """Return Hugging Face's configuration of a text encoder.
+def text_config(encoder: TextEncoder) -> dict[str, Any] | None:
+    """Return Hugging Face's configuration of a text encoder, see `TEXT_CONFIG`.
 
     Keys that depend on the machine or the library's version are left out.
     """
+    if isinstance(encoder, OwnTextEncoder):
+        return None
     if isinstance(encoder, FrozenText):
         return {}
     config = encoder.model.config.to_diff_dict()

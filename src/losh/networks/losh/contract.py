@@ -3,15 +3,15 @@
 A base has three parts: the network (`RVOSPipeline`), its targets and losses (`Objective`), and the
 way from mask logits to masks of the original size (`MaskRule`; both published rules are here). LoSh
 doubles the batch between `select_frames` and `fuse` (long stream first) and runs the layers of the
-encoder, with its own between them.
+encoder, with its own between them. Only `fuse` and `decode` have no default; examples/own_base
+wraps an existing network.
 """
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self, cast
 
-import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
@@ -22,14 +22,14 @@ from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.backbones.weights import build_backbone
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.layers import recompute
-from losh.networks.losh.losses import Loss, resized
+from losh.networks.losh.losses import Loss as Loss
+from losh.networks.losh.losses import resized
+from losh.networks.losh.objective import Objective as Objective
 from losh.networks.losh.structures import (
     IMAGENET,
     FrameSizes,
-    Indices,
     InputFormat,
     LayerPred,
-    Targets,
     TextFeats,
     Tokens,
     VideoFeats,
@@ -37,67 +37,6 @@ from losh.networks.losh.structures import (
 )
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.weights import text_weights
-
-
-class Objective(ABC):
-    """Targets, matching costs and losses of one stream. It has no weights.
-
-    In all methods there is one target per expression, and `size` is (H, W) of the padded network
-    input. Only `match_cost`, `losses` and `intersects` take prepared targets.
-    """
-
-    @abstractmethod
-    def count(self, targets: list[Targets]) -> dict[str, float]:
-        """Count what the losses of a (micro-)batch are divided by.
-
-        Counts of devices and parts add up. One is `pairs`, which divides the intersection loss.
-        """
-
-    @abstractmethod
-    def prepare_targets(self, targets: list[Targets], size: tuple[int, int]) -> list[Targets]:
-        """Turn the data's targets into the pipeline's: which instances, boxes, the masks' grid."""
-
-    @abstractmethod
-    def comparison_size(self, size: tuple[int, int]) -> tuple[int, int]:
-        """Return the (height, width) at which two streams' masks are compared."""
-
-    def intersects(self, target: Targets) -> Tensor:
-        """Return the frames in which the two streams' masks are compared, bool [K].
-
-        They count in the matching and in the intersection loss. All frames by default (released).
-        """
-        return torch.ones_like(target.visible)
-
-    @abstractmethod
-    def match_cost(
-        self, pred: LayerPred, targets: list[Targets], size: tuple[int, int]
-    ) -> list[Tensor]:
-        """Compute one stream's share of the matching cost: [N, n] per expression."""
-
-    @abstractmethod
-    def losses(
-        self,
-        pred: LayerPred,
-        masks: Tensor,
-        targets: list[Targets],
-        indices: list[Indices],
-        size: tuple[int, int],
-    ) -> dict[str, Loss]:
-        """Compute one stream's losses in one decoder layer.
-
-        `masks` are refined logits of the matched queries [P, K, h, w], in the order of `indices`.
-        """
-
-    def encoder_losses(
-        self, outputs: list[tuple[Tensor, ...]], targets: list[Targets], strides: list[int]
-    ) -> dict[str, Loss]:
-        """Compute losses on the encoder's output; none by default.
-
-        Args:
-            outputs: `encoder_outputs` of the long and, where it runs, of the short stream.
-            strides: of the visual encoder's levels.
-        """
-        return {}
 
 
 class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
@@ -110,6 +49,7 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
         params: the pipeline's section of params.yaml, of its class `Parameters`.
         model: the section `model`.
         text_encoder: used as it is; None: `make_text_encoder` of `model`.
+        backbone: used as it is; None: `make_backbone` of `model`.
 
     Raises:
         UserError: weights that are named but cannot be found or do not fit.
@@ -123,13 +63,24 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
     """The smallest side of an input that it takes, in pixels."""
 
     def __init__(
-        self, params: PipelineParams, model: ModelParams, text_encoder: TextEncoder | None = None
+        self,
+        params: PipelineParams,
+        model: ModelParams,
+        text_encoder: TextEncoder | None = None,
+        backbone: Backbone | None = None,
     ) -> None:
         super().__init__()
         self.params = params
         self.d_model = params.d_model
         self.text_encoder = text_encoder or self.make_text_encoder(model)
-        self.backbone = self.make_backbone(model)
+        self.backbone = backbone or self.make_backbone(model)
+
+    def train(self, mode: bool = True) -> Self:
+        """Set the mode. A frozen text encoder stays in eval mode, even inside a wrapped network."""
+        super().train(mode)
+        if getattr(self.text_encoder, "frozen", False):
+            self.text_encoder.eval()
+        return self
 
     @classmethod
     def variant(cls, params: Any) -> type[RVOSPipeline]:
@@ -165,9 +116,11 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
         `train.learning_rate`.
         """
         groups: dict[str, list[nn.Parameter]] = {"main": [], "backbone": [], "text_encoder": []}
-        for name, parameter in self.named_parameters():
-            part = name.partition(".")[0]
-            groups[part if part in groups else "main"].append(parameter)
+        # By identity: a wrapped network has the same weights under other names.
+        parts = {id(x): "text_encoder" for x in self.text_encoder.parameters()}
+        parts |= {id(x): "backbone" for x in self.backbone.parameters()}
+        for parameter in self.parameters():
+            groups[parts.get(id(parameter), "main")].append(parameter)
         return groups
 
     @staticmethod
@@ -230,22 +183,32 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
         """Do what is done once per frame [B, K, ...], not per expression; nothing by default."""
         return video
 
-    @abstractmethod
     def encode_text(self, text: TextFeats) -> TextFeats:
-        """Project the text encoder's features to the width d_model."""
+        """Project the text encoder's features to the width d_model; nothing by default."""
+        return text
 
     @abstractmethod
     def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
         """Make the encoder's input, from K frames per expression."""
 
     @property
-    @abstractmethod
     def encoder_layers(self) -> nn.ModuleList:
         """The transformer encoder's layers, in order.
 
-        Each takes x [M, S, D] and the `Tokens` of `fuse`, and returns the next x, at last the
-        memory.
+        Override this, or assign a ModuleList to it. By default they are identities, for a network
+        without an encoder: cross-attention then acts on the result of `fuse`.
         """
+        if "encoder_layers" in self._modules:
+            return cast(nn.ModuleList, self._modules["encoder_layers"])
+        return nn.ModuleList(nn.Identity() for _ in range(self.params.encoder_layers))
+
+    def call_encoder_layer(self, layer: nn.Module, x: Tensor, tokens: Tokens) -> Tensor:
+        """Run a layer on x [M, S, D], with the `Tokens` of `fuse`; the last gives the memory."""
+        if type(layer).forward is nn.TransformerEncoderLayer.forward:
+            if cast(Any, layer).self_attn.batch_first:
+                return layer(x, src_key_padding_mask=tokens.pad)
+            return layer(x.transpose(0, 1), src_key_padding_mask=tokens.pad).transpose(0, 1)
+        return x if type(layer) is nn.Identity else layer(x, tokens)
 
     def encoder_outputs(self, memory: Tensor, tokens: Tokens, clips: int) -> tuple[Tensor, ...]:
         """Return the inputs of the objective's `encoder_losses`, each [B, ...] with B = `clips`."""
@@ -273,17 +236,19 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
         """
         return pred.masks[rows, :, queries]
 
-    @abstractmethod
     def referred_prob(self, pred: LayerPred) -> Tensor:
         """Return the probability that a query is the referred object, [B, K, N]."""
+        if pred.scores.shape[3] != 1:
+            raise NotImplementedError("with several classes, a base must define referred_prob")
+        return pred.scores[..., 0].sigmoid()
 
-    @abstractmethod
     def objective(self) -> Objective:
         """Return the objective with the weights of the pipeline's section."""
+        return Objective()
 
-    @abstractmethod
     def mask_rule(self, protocol: str) -> MaskRule:
         """Return the published mask rule of a protocol (see `folds_text`)."""
+        return EnlargeAndCut()
 
 
 class MaskRule(ABC):

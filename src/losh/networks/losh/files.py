@@ -22,6 +22,10 @@ FROZEN = "frozen_encoders"
 ADVICE = (
     "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
 )
+OWN_WEIGHTS = (
+    "Make a model file of your own weights by losh.build_network, load_state_dict and "
+    "losh.save_network (docs/design.md#bring-your-own-weights)"
+)
 
 
 def write_stored(
@@ -32,6 +36,11 @@ def write_stored(
     metadata = {METADATA: json.dumps(config | {"format": FORMAT}, sort_keys=True)}
     weights = model.state_dict() if weights is None else weights
     state = {name: value.detach().cpu().contiguous() for name, value in weights.items()}
+    seen = set()
+    for name, value in state.items():  # safetensors refuses tensors that share memory
+        if (storage := value.untyped_storage().data_ptr()) in seen:
+            state[name] = value.clone()
+        seen.add(storage)
     with atomic_write(path) as part:
         save_file(state, part, metadata)
 
@@ -43,6 +52,8 @@ def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[
         raise UserError(f"{path} is missing", ADVICE)
     try:
         with safe_open(path, "pt") as file:
+            if METADATA not in (file.metadata() or {}):
+                raise UserError(f"{path} is not a LoSh model file (only weights)", OWN_WEIGHTS)
             config = config_in(file)
             if config.get("format", FORMAT) > FORMAT:
                 raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")

@@ -7,6 +7,7 @@ from typing import Any
 
 from safetensors import SafetensorError, safe_open
 
+from losh.bases import names
 from losh.errors import UserError
 
 METADATA = "losh"
@@ -24,6 +25,8 @@ TOKENIZER = "tokenizer"
 """`TextEncoder.tokenizer_files`. Files of earlier releases lack it, and only name a tokenizer."""
 GIVEN_MASKS = "given_masks"
 """Only a file without weights has it: the masks' path, and whether whole videos are scored."""
+TEXT_CONFIG = "text_encoder_config"
+"""Hugging Face's configuration of the text encoder; empty for SigLIP, and None for a base's own."""
 ORIGINS = "origins"
 """The `origin` of `backbone` and `text_encoder`, where it is known."""
 
@@ -68,8 +71,19 @@ def require_window(config: dict[str, Any], window: int) -> None:
     raise UserError(f"frames.window is {window}, but {what}", advice, {"frames.window": own})
 
 
+def require_base_code(path: Path | None, config: dict[str, Any]) -> None:
+    """Refuse, by a UserError, a model file whose base is not in this package."""
+    base = model.get("base") if isinstance(model := config.get("model"), dict) else None
+    if isinstance(base, str) and base not in names():
+        raise UserError(
+            f"{path} is a model of the base {base}, whose code is missing",
+            f"Use a clone that has the folder src/losh/bases/{base}",
+        )
+
+
 def require_base(path: Path | None, config: dict[str, Any], base: str) -> None:
     """Refuse, by a UserError, to score the file of `train.start_from` under another base's name."""
+    require_base_code(path, config)
     if (own := config["model"].get("base", base)) != base:
         raise UserError(
             f"train.start_from: {path} is a model of {own}, and model.base is {base}",

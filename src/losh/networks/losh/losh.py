@@ -1,5 +1,6 @@
 """LoSh: a base pipeline run on the long and the short expression at once (arXiv 2306.08736)."""
 
+from functools import partial
 from typing import Any, NamedTuple
 
 from torch import Tensor, nn
@@ -148,7 +149,8 @@ class LoSh(TwoStreams):
     def _encode(self, video: VideoFeats, text: TextFeats) -> tuple[Tensor, Tokens]:
         """Encode one stream, or both as a doubled batch -> memory [M, S, D], encoder input."""
         tokens = self.base.fuse(video, text)
-        return self.encode(self.base.encoder_layers, tokens), tokens
+        layers = [partial(self.base.call_encoder_layer, one) for one in self.base.encoder_layers]
+        return self.encode(layers, tokens), tokens
 
     def _decode(
         self, memory: Tensor, tokens: Tokens, video: VideoFeats, text: TextFeats, last_only: bool

@@ -110,7 +110,8 @@ def dice_loss(logits: Tensor, masks: Tensor) -> Tensor:
 
 def intersection_coefficient(long: Tensor, short: Tensor, form: Form) -> Tensor:
     """Return how much of the long mask lies inside the short one: logits [..., H, W] -> [...]."""
-    return 1 - nn.intersection_loss(*torch.broadcast_tensors(long, short), "none", form=form)
+    long, short = torch.broadcast_tensors(long, short)
+    return 1 - nn.intersection_loss(long, short, "none", form=form)
 
 
 def intersection_loss(
@@ -121,7 +122,8 @@ def intersection_loss(
     Divided by the number of pairs it is the released loss. An empty long mask costs nothing.
     `counted` (bool [P]) says which pairs count; None: all.
     """
-    outside = nn.intersection_loss(*torch.broadcast_tensors(long, short), "none", form=form)
+    long, short = torch.broadcast_tensors(long, short)
+    outside = nn.intersection_loss(long, short, "none", form=form)
     return outside.sum() if counted is None else (outside * counted).sum()
 
 

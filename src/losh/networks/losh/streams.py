@@ -1,5 +1,7 @@
 """What LoSh is on any base: two streams through one encoder, with cross-attention between them."""
 
+from collections.abc import Callable, Iterable
+
 import torch
 from torch import Tensor, nn
 
@@ -37,7 +39,7 @@ class TwoStreams(nn.Module):
         """Return all parameters by group; each group has its learning rate."""
         return {"main": list(self.parameters())}
 
-    def encode(self, layers: nn.ModuleList, tokens: Tokens) -> Tensor:
+    def encode(self, layers: Iterable[Callable[..., Tensor]], tokens: Tokens) -> Tensor:
         """Encode one stream, or both as a doubled batch with the long rows first: [M, S, D]."""
         x = tokens.x
         for i, layer in enumerate(layers):

@@ -157,6 +157,10 @@ class TextFeats(Tensors):
     sentence: Tensor | None = None
     """[B, D] for pipelines that use a sentence vector, else None."""
 
+    def per_frame(self, video: VideoFeats) -> TextFeats:
+        """Repeat each sentence for its K frames, [B, ...] -> [M, ...], in the order of `Tokens`."""
+        return self.each(lambda x: x.repeat_interleave(video.pad.shape[1], 0))
+
     @staticmethod
     def join(first: TextFeats, second: TextFeats) -> TextFeats:
         """Join two batches, [B1, S1, D] and [B2, S2, D] -> [B1 + B2, max(S1, S2), D].
@@ -190,6 +194,12 @@ class Tokens(Tensors):
     extra: tuple[Tensor, ...] = ()
     """More inputs of the pipeline's own layers, each [M, ...] (valid ratios, for instance)."""
 
+    @staticmethod
+    def of_map(x: Tensor, video: VideoFeats) -> Tokens:
+        """Make a token of each cell of a map [M, D, h, w], with padding and no position code."""
+        tokens, pad = x.flatten(2).transpose(1, 2), resize_pad(video.pad, x.shape[2:]).flatten(0, 1)
+        return Tokens(tokens, torch.zeros_like(tokens), pad.flatten(1), [size_of(x.shape[2:])])
+
     def maps(self, x: Tensor) -> list[Tensor]:
         """Return the visual ones of tokens [M, S, C] as maps, [M, C, h, w] of each level."""
         parts = x[:, : self.n_visual].split([h * w for h, w in self.shapes], 1)
@@ -219,6 +229,20 @@ class LayerPred(Tensors):
     """More inputs of the pipeline's `refine`, each [B, K, N, ...]."""
     queries: Tensor | None = field(default=None, kw_only=True)
     """[B, K, N, D] the object queries that leave this layer, for losses; None: not given."""
+
+    @staticmethod
+    def of_frames(masks: Tensor, scores: Tensor | None, video: VideoFeats) -> LayerPred:
+        """Make it of logits by frame: masks [M, N, h, w], and scores [M, N] or [M, N, classes].
+
+        A network with one mask needs no scores. Other shapes raise a ValueError.
+        """
+        scores = masks.new_zeros(len(masks), 1) if scores is None else scores
+        if masks.ndim != 4 or scores.ndim > 3 or scores.shape[:2] != masks.shape[:2]:
+            found = f"{list(masks.shape)} and {list(scores.shape)}"
+            raise ValueError(f"masks and scores must be [M, N, h, w] and [M, N], not {found}")
+        parts = torch.atleast_3d(scores), masks
+        scores, masks = (x.float().unflatten(0, video.pad.shape[:2]) for x in parts)
+        return LayerPred(scores, masks)
 
 
 @dataclass(frozen=True)

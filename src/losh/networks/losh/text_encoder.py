@@ -36,6 +36,12 @@ _TOKENIZER_FILES = (
     "added_tokens.json",
 )
 """Those of any tokenizer; its class names further ones."""
+_T5 = ("t5", "mt5", "umt5")
+"""Types of models whose encoder is taken without their decoder."""
+_OTHERS = (
+    "Use one like roberta-base, CLIP or T5, or wrap yours in an OwnTextEncoder "
+    "(docs/design.md#add-a-base-pipeline)"
+)
 
 
 @dataclass(frozen=True)
@@ -84,7 +90,7 @@ class TextEncoder(nn.Module):
         Raises:
             UserError: it cannot be loaded or is not an encoder.
         """
-        from transformers import AutoConfig, AutoModel
+        from transformers import AutoConfig
 
         super().__init__()
         self.tokenizer: PreTrainedTokenizerBase | None = None
@@ -99,7 +105,7 @@ class TextEncoder(nn.Module):
                 )
         else:
             config = AutoConfig.for_model(**source) if isinstance(source, dict) else source
-            model = with_pooler(pooled, AutoModel.from_config, config)
+            model = with_pooler(pooled, _model_class(config).from_config, config)
         self.model = model
         self.pooled = pooled
         self.width: int = model.config.hidden_size
@@ -159,7 +165,8 @@ class TextEncoder(nn.Module):
         # RoBERTa's kind counts positions from its padding id + 1, and marks that row of its table.
         table = getattr(getattr(self.model, "embeddings", None), "position_embeddings", None)
         unused = getattr(table, "padding_idx", None)
-        positions = config.max_position_embeddings - (0 if unused is None else unused + 1)
+        positions = getattr(config, "max_position_embeddings", 512)  # T5's are relative
+        positions -= 0 if unused is None else unused + 1
         longest = min(self.tokenizer.model_max_length, positions)
         encoded = self.tokenizer(list(sentences), truncation=True, max_length=longest)
         # Not the tokenizer's own padding, which may be on the left, or have no token.
@@ -174,11 +181,11 @@ class TextEncoder(nn.Module):
             alone, padded = (self.features(batch)[0].words for batch in (sentences[:1], sentences))
         except (AttributeError, TypeError, ValueError) as error:
             what = f"model.text_encoder cannot encode a sentence ({first_line(error)})"
-            raise UserError(what, "Use one like roberta-base") from None
+            raise UserError(what, _OTHERS) from None
         if (alone - padded).norm() > 1e-3 * alone.norm():
             raise UserError(
                 "model.text_encoder reads padding, so a sentence's features depend on its batch",
-                "Use one like roberta-base",
+                _OTHERS,
             )
 
     def cuts(self, sentence: str) -> bool:
@@ -213,12 +220,11 @@ class TextEncoder(nn.Module):
             ids, mask = self.tokenize(sentences[start : start + batch_size])
             batch = self(ids.to(device), mask.to(device))
             pooled = None if batch.sentence is None else batch.sentence.float().cpu()
-            for i, (words, length) in enumerate(
-                zip(batch.words.float().cpu(), mask.sum(1).tolist(), strict=True)
-            ):
-                # Clones: views would keep the whole padded batch in memory.
+            words, pad = batch.words.float().cpu(), batch.pad.cpu()
+            for i in range(len(words)):
+                # Copies: views would keep the whole padded batch in memory.
                 sentence = None if pooled is None else pooled[i].clone()
-                features.append(SentenceFeatures(words[:length].clone(), sentence))
+                features.append(SentenceFeatures(words[i, ~pad[i]], sentence))
         self.train(mode)
         return features
 
@@ -241,14 +247,20 @@ def load_encoder(name_or_path: str, pooled: bool = False) -> PreTrainedModel:
     Raises:
         UserError: it cannot be loaded, is not an encoder, or lacks weights.
     """
-    from transformers import AutoModel
-
     config, files = encoder_config(name_or_path), _files(name_or_path, with_network=True)
-    return with_pooler(pooled, files.network, AutoModel, optional="pooler", config=config)
+    return with_pooler(
+        pooled, files.network, _model_class(config), optional="pooler", config=config
+    )
+
+
+def _model_class(config: PretrainedConfig) -> Any:
+    from transformers import AutoModel, AutoModelForTextEncoding
+
+    return AutoModelForTextEncoding if config.model_type in _T5 else AutoModel
 
 
 def encoder_config(name_or_path: str) -> PretrainedConfig:
-    """Load the encoder's configuration.
+    """Load the encoder's configuration; of a whole CLIP, its text tower's.
 
     Raises:
         UserError: it cannot be loaded, or is not an encoder's.
@@ -256,10 +268,13 @@ def encoder_config(name_or_path: str) -> PretrainedConfig:
     from transformers import AutoConfig
 
     config = _files(name_or_path).load(AutoConfig)
-    if config.is_encoder_decoder or not hasattr(config, "hidden_size"):
+    if config.model_type == "clip":
+        return config.text_config
+    has_decoder = config.is_encoder_decoder and config.model_type not in _T5
+    if has_decoder or not hasattr(config, "hidden_size"):
         raise UserError(
             f"model.text_encoder: {name_or_path} is not a plain text encoder",
-            "Use one like roberta-base",
+            _OTHERS,
         )
     return config
 

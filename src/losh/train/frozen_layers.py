@@ -1,0 +1,56 @@
+"""Find the layers that a training would leave at their random initial weights."""
+
+from collections.abc import Collection
+
+import torch
+
+from losh.core.params import Params
+from losh.networks.losh.checkpoint import build_model, without_backbone_weights
+from losh.networks.losh.losh import LoSh
+from losh.train.optimizers import group_rate
+from losh.train.start_weights import largest_parts
+
+
+def frozen_warnings(model: LoSh, params: Params, fresh: Collection[str]) -> list[str]:
+    """Return a line for each parameter group with layers that are random and frozen.
+
+    Args:
+        fresh: the weights that neither `train.start_from` nor a named encoder gave.
+    """
+    groups = {id(x): name for name, group in model.parameter_groups().items() for x in group}
+    weights = dict(model.named_parameters())
+    frozen = {
+        name
+        for name, x in weights.items()
+        if name in fresh
+        and not (x.requires_grad and id(x) in groups and group_rate(groups[id(x)], params.train))
+    }
+    backbone = {name for name, x in weights.items() if groups.get(id(x)) == "backbone"}
+    if not params.model.has_own_base and backbone.issubset(fresh):
+        frozen -= backbone  # the parameters alone tell that, so `risks` has said it
+    random = frozen
+    if frozen and params.model.has_own_base:
+        # Its code may load pretrained weights, which come out the same in a second build.
+        with torch.random.fork_rng(devices=[]):
+            again = build_model(without_backbone_weights(params.model), params.pipeline)
+        other = again.state_dict()
+        random = {name for name in frozen if not torch.equal(weights[name], other[name])}
+    # A norm's ones are not random, but need not split its block's name either.
+    others = weights.keys() - random - {name for name in frozen if weights[name].ndim < 2}
+    lines = []
+    for group in dict.fromkeys([*groups.values(), None]):
+        if names := [name for name in random if groups.get(id(weights[name])) == group]:
+            parts = ", ".join(largest_parts(names, others))
+            lines.append(f"warning: frozen at random weights: {parts}. {_advice(group, params)}")
+    return lines
+
+
+def _advice(group: str | None, params: Params) -> str:
+    if group is None:
+        return "Put them into one of `parameter_groups`"
+    if not group_rate(group, params.train):
+        key = f"{group}_" if group in ("backbone", "text_encoder") else ""
+        return f"Raise train.{key}learning_rate above 0, or load pretrained weights"
+    if group == "backbone" and params.train.backbone_frozen_stages:
+        return "Use `-S train.backbone_frozen_stages=0`, or load pretrained weights"
+    return "The network's own code freezes them"

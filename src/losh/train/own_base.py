@@ -1,0 +1,126 @@
+"""Try a user's base before its training, for what would otherwise fail only afterwards."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from losh.core.media.resizing import InputSize
+from losh.core.params import Params
+from losh.data.clips.batches import make_batch
+from losh.data.clips.dataset import LoadedClip
+from losh.errors import UserError, first_line, is_out_of_memory
+from losh.inference.predictor import Predictor
+from losh.inference.text_cache import TextCache
+from losh.networks.losh.checkpoint import load_model, save_model
+from losh.networks.losh.losh import LoSh
+from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
+from losh.networks.losh.structures import FrameSizes, VideoFeats, size_of
+
+_WHOLE_VIDEOS = {"refer_davis17", "refer_youtube_vos", "mevis", "long_rvos"}
+"""Kinds of datasets that are scored on many frames at once."""
+
+
+def require_fitting_sizes(model: LoSh, params: Params) -> None:
+    """Refuse, by a UserError, a level or a layer that the built network does not have."""
+    base, levels = params.model.base, len(model.base.backbone.strides)
+    is_read = params.train.losses.consistency and isinstance(model.base.backbone, OwnBackbone)
+    if is_read and max(params.train.consistency.levels) >= levels:
+        raise UserError(
+            f"train.consistency.levels: the backbone of {base} has only levels 0 to {levels - 1}",
+            "Name these",
+            {"train.consistency.levels": [levels - 1]},
+        )
+    if (layers := len(model.base.encoder_layers)) < len(model.cross_blocks):
+        raise UserError(
+            f"model.cross_attention_blocks is {len(model.cross_blocks)}, but {base} has built "
+            f"{layers} encoder layer(s)",
+            "Lower it",
+            {"model.cross_attention_blocks": layers},
+        )
+
+
+def own_encoder_notes(model: LoSh, base: str) -> Iterator[str]:
+    """Name the parameters that a base's own encoders ignore."""
+    if isinstance(model.base.backbone, OwnBackbone):
+        yield f"note: no effect of model.backbone here: {base} has its own"
+    if isinstance(model.text_encoder, OwnTextEncoder):
+        yield f"note: no effect of model.text_encoder here: {base} has its own"
+
+
+def reloaded(model: LoSh, config: dict[str, Any], folder: Path) -> LoSh:
+    """Write a model file below `folder`, and return the network that it loads as."""
+    folder.mkdir(parents=True, exist_ok=True)
+    with TemporaryDirectory(dir=folder, ignore_cleanup_errors=True) as temporary:
+        save_model(path := Path(temporary, "model.safetensors"), model, config)
+        return load_model(path)[0]
+
+
+def try_saved_model(
+    model: LoSh, params: Params, config: dict[str, Any], clip: LoadedClip, folder: Path
+) -> None:
+    """Save and load a network, and mask a clip with both, on the network's device.
+
+    An error in the base's own code keeps its traceback.
+
+    Raises:
+        UserError: the two differ, or the backbone has other strides than it declares.
+    """
+    device, base = next(model.parameters()).device, params.model.base
+    with torch.random.fork_rng([device] if device.type == "cuda" else []):
+        loaded = reloaded(model, config, folder).to(device)
+        ours, theirs = _predict(model, clip), _predict(loaded, clip)
+        if any((a - b).norm() > 1e-3 * a.norm() for a, b in zip(ours, theirs, strict=True)):
+            raise UserError(
+                f"{base} predicts other masks after it is saved and loaded",
+                "Make all its layers attributes of the pipeline, and its random tensors persistent "
+                "buffers. Keep its vocabulary fixed",
+            )
+        loaded.text_encoder.cuts(clip.samples[0].long)  # `losh predict` asks
+        try:
+            _predict(loaded, clip, every_frame=True)
+        except Exception as error:
+            is_needed = any(one.kind in _WHOLE_VIDEOS for one in params.datasets.values())
+            if is_needed and not is_out_of_memory(error):
+                raise
+            print(
+                f"warning: {base} cannot mask several frames at once ({first_line(error)}). "
+                "Whole videos and `losh predict` need that"
+            )
+
+
+def _predict(model: LoSh, clip: LoadedClip, every_frame: bool = False) -> list[Tensor]:
+    """Go from a clip to its masks; return the last sentence's scores and logits."""
+    device, size = next(model.parameters()).device, size_of(clip.frames.shape[1:3])
+    texts = TextCache(model.text_encoder, device)
+    predictor = Predictor(model, texts, InputSize(min(size), max(size)), torch.float32)
+    batch = make_batch([clip], device, model.base.window_format())
+    clips = batch.clips
+    if every_frame:
+        clips = replace(clips, annotated=torch.arange(len(clip.frames), device=device)[None])
+    torch.manual_seed(0)  # for a network that draws random numbers at inference
+    output = predictor.run(clips, batch.long, batch.short)
+    if isinstance(model.base.backbone, OwnBackbone):
+        _require_strides(output.video)
+    found, sizes = predictor.predictions(output)[-1], FrameSizes(output.video.size, size, size)
+    predictor.masks(found, clips.annotated.shape[1] - 1, sizes, "a2d")
+    return [found.scores, *found.logits]
+
+
+def _require_strides(video: VideoFeats) -> None:
+    """Refuse wrong strides, by which the consistency loss would warp to wrong places."""
+    width, cells = video.size[1], [level.shape[-1] for level in video.levels]
+    fits = len(cells) == len(video.strides) and all(
+        abs(count - width / stride) <= max(1, count / 4)
+        for count, stride in zip(cells, video.strides, strict=True)
+    )
+    if not fits:
+        found = [round(width / count) for count in cells]
+        raise UserError(
+            f"the backbone declares the strides {video.strides}, but its maps have {found}",
+            "Declare one for each map [M, C, h, w] that it returns",
+        )
