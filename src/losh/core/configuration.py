@@ -193,7 +193,7 @@ def _no_pipeline(base: Any, where: str) -> UserError:
         )
     return UserError(
         f"{where}: model.base: {base!r} is not a base pipeline",
-        f"Take one of {', '.join(known)}. For your own, clone LoSh's repository, and add the folder "
+        f"Take one of {', '.join(known)}. For your own, clone LoSh's repository, and add "
         f"src/losh/bases/{base} with __init__.py, parameters.py and network.py. A project of "
         "`losh init` cannot have one (docs/design.md#add-a-base-pipeline)",
     )

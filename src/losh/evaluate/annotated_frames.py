@@ -14,6 +14,7 @@ from losh.core.media.overlap import a2d_scores, areas_of, iou
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import average_precision, queries_of
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
+from losh.evaluate.mask_metrics import measure_mask
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
 from losh.evaluate.setup import (
     ExpressionRow,
@@ -84,6 +85,7 @@ def _score_sample(
         missing_masks=1 if setup.given and t in setup.given.gaps(sample) else None,
         sources=" ".join(map(quote, sample.sources)) or None,
         shown=ShownMask(t, codes[best], streams, sample),
+        metrics=measure_mask(masks[MODEL], truth),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)
 

@@ -15,6 +15,7 @@ import pandas as pd
 
 from losh.core.media.overlap import iou
 from losh.core.runtime.spreadsheets import unescaped
+from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.oracles import GROUPS, OUTCOMES
 
 DRAWS = 10_000
@@ -23,7 +24,7 @@ CONFIDENCE = 0.95
 DRAWN_AT_ONCE = 2_000_000  # clips: the tables of a step stay under 50 MB
 SAMPLE = ["video", "expression_set", "expression_id", "frame"]
 """Columns of expressions.csv that identify a sample."""
-MEANS = ["j", "f", "j_and_f", "right_object", "stability"]
+MEANS = ["j", "f", "j_and_f", "right_object", "stability", *MASK_METRICS]
 """Columns whose mean is the score of the same name."""
 MEASURED = ["iou", "intersection", "union", "box_iou", *MEANS]
 

@@ -3,6 +3,8 @@
 from collections.abc import Iterable
 from typing import Any
 
+from losh.evaluate.mask_metrics import MASK_METRICS
+
 BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box_accuracy")
 """In the order of preference."""
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
@@ -27,9 +29,9 @@ def marks_of(scores: dict[str, Any]) -> list[str]:
 
 
 def main_keys(rows: Iterable[dict[str, Any]]) -> list[str]:
-    """Return the first three scores of BRIEF that any of the rows has."""
+    """Return the first three scores of BRIEF that any of the rows has, and `MASK_METRICS`."""
     present = {key for row in rows for key in row}
-    return [key for key in BRIEF if key in present][:3]
+    return [key for key in BRIEF if key in present][:3] + [x for x in MASK_METRICS if x in present]
 
 
 def parts_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:

@@ -9,6 +9,7 @@ import pandas as pd
 
 from losh.data.clips.samples import build_samples
 from losh.evaluate.annotated_frames import evaluate_samples
+from losh.evaluate.mask_metrics import mean_metrics
 from losh.evaluate.setup import ModelSetup, Result
 from losh.evaluate.videos import evaluate_davis, evaluate_own_videos, evaluate_youtube_vos
 from losh.networks.losh.header import require_window
@@ -31,12 +32,12 @@ class Protocol(ABC):
             return Result()
         splits = held_out.groupby("split", sort=False)
         if not (self.by_split or (self.own_data and splits.ngroups > 1)):
-            return self.score(setup, held_out, name)
+            return _with_mask_metrics(self.score(setup, held_out, name))
         parts = {split: self.score(setup, rows, f"{name} {split}") for split, rows in splits}
         for split, part in parts.items():
             part.rows = [replace(row, split=split) for row in part.rows]
         metrics = {split: part.metrics for split, part in parts.items() if part.metrics}
-        return Result.joined(parts.values(), metrics)
+        return _with_mask_metrics(Result.joined(parts.values(), metrics))
 
     @abstractmethod
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
@@ -103,6 +104,16 @@ def protocol_of(index: dict[str, Any], whole_videos: bool = False) -> Protocol:
     if isinstance(protocol, WholeVideos) or whole_videos:
         protocol = WholeVideos(evaluate_own_videos)
     return replace(protocol, own_data=True)
+
+
+def _with_mask_metrics(result: Result) -> Result:
+    """Add the means of `MASK_METRICS` beside the other scores: by split, where those are."""
+    splits = {row.split for row in result.rows} & result.metrics.keys()
+    for split in splits:
+        result.metrics[split] |= mean_metrics([x.metrics for x in result.rows if x.split == split])
+    if not splits:
+        result.metrics |= mean_metrics([row.metrics for row in result.rows])
+    return result
 
 
 def _say(setup: ModelSetup, text: str) -> None:

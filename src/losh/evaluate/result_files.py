@@ -23,6 +23,7 @@ from losh.evaluate.main_scores import (
     main_scores,
     marks_of,
 )
+from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
 from losh.evaluate.subset import subset_mark
 from losh.inference.cached import UncachedSize
@@ -112,9 +113,10 @@ def write_rows(path: Path, rows: Iterable[ExpressionRow]) -> None:
     columns += [name for name in optional if any(getattr(row, name) is not None for row in rows)]
     table = [
         [_cell(getattr(row, name)) for name in columns]
+        + [_cell(row.metrics.get(name)) for name in MASK_METRICS]
         for row in sorted(rows, key=lambda row: row.key)
     ]
-    write_table(path, table, columns)
+    write_table(path, table, [*columns, *MASK_METRICS])
 
 
 def write_plots(folder: Path, overlaps: Sequence[float]) -> None:

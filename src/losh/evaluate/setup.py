@@ -106,6 +106,8 @@ class ExpressionRow:
     """The masks that the report shows."""
     telling: ShownMask | None = None
     """The masks that explain `kind`: the first outline if that failed, else the worst frame."""
+    metrics: dict[str, float] = field(default_factory=dict, kw_only=True, hash=False)
+    """Of `MASK_METRICS`, which the table has as its last columns."""
 
     @property
     def overlap(self) -> float | None:

@@ -18,6 +18,7 @@ from losh.evaluate.finished import Part
 from losh.evaluate.given_masks import MOST_PROPOSALS
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
+from losh.evaluate.mask_metrics import mean_metrics, measure_mask
 from losh.evaluate.setup import (
     ExpressionRow,
     ModelSetup,
@@ -72,6 +73,7 @@ class _Track:
     """J and F in each annotated frame."""
     moments: list[tuple[bool, bool]] = field(default_factory=list)
     """In each annotated frame: (the object is visible, a mask is predicted)."""
+    metrics: list[dict[str, float]] = field(default_factory=list)
     shown: ShownMask | None = None
     outlines: Outlines | None = None
     first: ShownMask | None = None
@@ -222,6 +224,7 @@ class _OneVideo:
             true, void, annotated = truth.mask(row.instance), truth.void, index["annotated"]
             predicted = found.mask(size_of(void.shape))
             track.jfs.append(j_and_f(predicted, true, void))
+            track.metrics.append(measure_mask(predicted, true, void))
             track.moments.append((bool(true.any()), bool(predicted.any())))
             members = index.get("unions", {}).get(row.instance, [row.instance])
             self.instances.add(row.text, found, truth.stored, members)
@@ -268,6 +271,7 @@ def _row_of(video: str, track: _Track) -> ExpressionRow:
         found=any(seen for _, seen in track.moments),
         t_iou=sum(map(all, track.moments)) / either if either else 1.0,
         v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,
+        metrics=mean_metrics(track.metrics),
         shown=track.shown,
         telling=track.worst if kind in ("good", "lost") else track.first or track.worst,
     )

@@ -20,6 +20,7 @@ from losh.core.runtime.git import git
 from losh.errors import UserError
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.main_scores import GIVEN, marks_of
+from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
 from losh.evaluate.report.provenance import Provenance, changed_code
 from losh.evaluate.report.scores import (
@@ -48,6 +49,7 @@ SCORES = {
     "j_and_f": "J&F",
     "per_expression.mean.j_and_f": "J&F",
     "davis_unsupervised.mean.j_and_f": "DAVIS J&F",
+    **{name: name for name in MASK_METRICS},
 }
 """Score -> its heading; what no experiment has is left out."""
 PAIRED = ("j_and_f", "per_expression.mean.j_and_f", "mean_iou")
@@ -153,7 +155,10 @@ def _differences(experiments: list[Experiment]) -> Iterator[list[str]]:
             theirs = table_of(dataset, start.rev)
             if theirs is None or (ours := sample_table(dataset, entry.rev)) is None:
                 continue
-            keys = [key, *(one for one in _CHOICES if one in now and one in before)]
+            keys = [
+                key,
+                *(one for one in (*_CHOICES, *MASK_METRICS) if one in now and one in before),
+            ]
             named = {f"{split}.{one}".lstrip("."): one for one in keys}
             for name, (low, high) in paired_intervals(ours, theirs, named).items():
                 key = named[name]

@@ -10,6 +10,7 @@ from typing import Any
 import pandas as pd
 
 from losh.errors import UserError
+from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.report.control import MAIN_SCORES as MAIN_SCORES
 from losh.evaluate.report.control import SET_BY_ROWS, params_digest
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
@@ -39,6 +40,7 @@ SCORES = [
     *("overall_iou", "precision_at_50", "map_all_queries", "map_best_query", "j", "f", "j_and_f"),
     "per_expression.mean.j_and_f",
     "davis_unsupervised.mean.j_and_f",
+    *MASK_METRICS,
     *(f"{key}_interval.{end}" for key in ("mean_iou", "j_and_f") for end in ("low", "high")),
 ]
 """Columns of the CSV after those, as far as a run has them."""
