@@ -116,7 +116,7 @@ $(VENV)/.installed: requirements.lock pyproject.toml $(MOVED)
 	@command -v $(PYTHON) >/dev/null || { echo "error: $(PYTHON) is not installed. Install Python 3.11 to 3.13, or name one: make PYTHON=python3.12" >&2; exit 1; }
 	@$(PYTHON) -c 'import sys; sys.exit(None if (3, 11) <= sys.version_info < (3, 14) else "error: Python 3.11 to 3.13 is needed, not " + sys.version.split()[0])'
 	$(PYTHON) -m venv $(VENV)
-	@rm -f $(VENV)/.without-uv
+	@rm -f $@ $(VENV)/.without-uv
 	$(VENV)/bin/python -m pip install --quiet$(if $(MOVED), --force-reinstall) --upgrade pip
 	$(INSTALL_LOCKED) requirements.lock
 	$(INSTALL) --no-deps -e .

@@ -4,7 +4,9 @@ Usage: .venv/bin/python scripts/install.py OPTIONS_OF_PIP_INSTALL
 """
 
 import ast
+import csv
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +15,8 @@ _VENV = Path(sys.prefix)
 _PIP = [sys.executable, "-m", "pip"]
 _UV_FAILED = _VENV / ".without-uv"
 """Later calls do not wait for uv again. `make install` removes it when it starts."""
+_UNFINISHED = _VENV / ".installing"
+"""It is there from the start of an attempt until one succeeds."""
 _VARIABLES = {
     "index-url": ["UV_DEFAULT_INDEX"],
     "extra-index-url": ["UV_INDEX"],
@@ -26,7 +30,8 @@ _VARIABLES = {
 
 def _pip_settings() -> dict[str, str]:
     """Return what `pip install` takes from its files and variables, by the options' names."""
-    lines = subprocess.check_output([*_PIP, "config", "list"], text=True).splitlines()
+    aloud = os.environ | {"PIP_QUIET": "0"}  # the setting quiet would silence the list
+    lines = subprocess.check_output([*_PIP, "config", "list"], text=True, env=aloud).splitlines()
     found = {}
     for section in ("global.", "install.", ":env:."):
         for key, _, value in (line.partition("=") for line in lines if line.startswith(section)):
@@ -72,16 +77,44 @@ def _install_by_uv(arguments: list[str]) -> None:
     )
 
 
+def _begin_attempt() -> None:
+    """Clear up after an unfinished one. Both installers take a package's metadata for all of it."""
+    for folder in [*_VENV.glob(".tmp*"), *_VENV.glob("pip-*")]:  # unpacked wheels
+        shutil.rmtree(folder, ignore_errors=True)
+    for info in _VENV.glob("lib/*/site-packages/*.dist-info") if _UNFINISHED.exists() else ():
+        if not _is_whole(info):
+            print(f"note: {info.stem} was left incomplete, and is installed again", flush=True)
+            shutil.rmtree(info)
+    _UNFINISHED.touch()
+
+
+def _is_whole(info: Path) -> bool:
+    """Whether a package has its listed files, and INSTALLER, which is written after its scripts."""
+    if not (info / "RECORD").is_file():
+        return False
+    rows = csv.reader((info / "RECORD").read_text(encoding="utf-8").splitlines())
+    files = [info.parent / row[0] for row in rows if row and not row[0].endswith(".pyc")]
+    return bool(files) and all(map(os.path.exists, [info / "INSTALLER", *files]))
+
+
 def main(arguments: list[str]) -> int:
     """Install into this Python's environment; return the exit code."""
     os.environ["TMPDIR"] = str(_VENV)  # both keep gigabytes there, and /tmp is often small
+    if not (code := _install(arguments)):
+        _UNFINISHED.unlink()
+    return code
+
+
+def _install(arguments: list[str]) -> int:
     if not _UV_FAILED.exists():
+        _begin_attempt()
         try:
             _install_by_uv(arguments)
             return 0
         except (subprocess.CalledProcessError, OSError, SyntaxError, ValueError):
             print("note: uv failed, so pip installs the packages, which takes longer", flush=True)
             _UV_FAILED.touch()
+    _begin_attempt()
     return subprocess.run([*_PIP, "install", *arguments], check=False).returncode
 
 

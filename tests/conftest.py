@@ -33,9 +33,14 @@ from fixtures.repository import WHOLE_PARAMS
 TESTS = Path(__file__).parent
 QUICK = (
     *("networks", "bases", "train", "plain", "inference", "evaluate", "short_text"),
-    *("data/datasets", "data/flow"),
+    *("data/datasets", "data/flow", "data/clips", "data/frames"),
+    *(
+        "data/download/test_real_sources.py",
+        "core/media/test_overlap.py",
+        "core/media/test_masks.py",
+    ),
 )
-"""The folders whose unmarked tests are `make test`. A test in workflow/ may mark itself quick."""
+"""Their unmarked tests are `make test`. A test in workflow/ may mark itself quick."""
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 WORKER_MEMORY = 4e9
 """Bytes for a test process with its fork server and a stage."""

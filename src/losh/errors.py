@@ -60,6 +60,10 @@ class UserError(Exception):
         self.what, self.fixes = what, fixes
 
 
+class NotFinite(UserError):
+    """A network gave NaN or infinity. That is no fault of a video, so nothing may skip it."""
+
+
 def first_line(error: BaseException) -> str:
     """Return an error's text in one line, or its class where it says nothing."""
     text = str(error)

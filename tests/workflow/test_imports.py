@@ -157,7 +157,7 @@ ALLOWED = {
         *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
         "core/media/overlap.py",  # the validation's scores
         "data/sampling.py",  # chooses the held-out videos
-        *(f"inference/{n}.py" for n in ("cached", "predictor", "text_cache")),
+        *(f"inference/{n}.py" for n in ("cached", "finite", "predictor", "text_cache")),
         *("networks/backbones/", "networks/losh/", "nn.py"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
         *(f"short_text/{name}.py" for name in ("colours", "sides", "words")),

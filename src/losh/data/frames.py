@@ -4,7 +4,7 @@ import hashlib
 import json
 import zipfile
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -19,6 +19,7 @@ from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
 from losh.core.reuse.cache_key import say_reused
 from losh.core.reuse.items import (
+    AddedFiles,
     gather_output,
     link_item,
     note_settings,
@@ -74,9 +75,11 @@ def _extract(
     rows: dict[str, dict[str, Any]] = {}
     skipped: list[tuple[str, str]] = []
     clamped: list[tuple[str, str]] = []
-    settings, kept = settings_mark("extract_frames", params, reader.name), set(items.iterdir())
+    settings = settings_mark("extract_frames", params, reader.name)
+    added = AddedFiles(out, items, settings)
+    kept = set(items.iterdir())
     note_settings(items, params, is_reused=any(settings in path.name for path in kept))
-    work = partial(_pack_or_explain, raw, items, params, settings)
+    work = partial(_pack_or_explain, raw, items, params, settings, added.after_item)
     versions = video_versions(reader.root, videos, scratch)
     with map_items(work, [(video, versions[video.video]) for video in videos]) as results:
         bar = Progress(results, f"frames {reader.name}", len(videos), unit="video")
@@ -108,7 +111,7 @@ def _extract(
     packed = {video: items / row.pop("scratch") for video, row in rows.items()}
     if reused := sum(_row_of(path) in kept for path in packed.values()):
         say_reused(f"extract_frames@{reader.name}", f"{reused} of {len(packed)} videos")
-    for stale in out.glob("*.zip"):  # a Slurm job runs without DVC's removal
+    for stale in {*out.absolute().glob("*.zip")} - added.note():  # Slurm lacks DVC's removal
         stale.unlink()
     for name, path in packed.items():
         link_item(path, out / f"{quoted(name)}.zip")
@@ -164,7 +167,12 @@ def _notes(reader: DatasetReader, what: str, faults: list[tuple[str, str]]) -> l
 
 
 def _pack_or_explain(
-    raw: Path, items: Path, params: FramesParams, settings: str, task: tuple[Video, str]
+    raw: Path,
+    items: Path,
+    params: FramesParams,
+    settings: str,
+    done: Callable[[], object],
+    task: tuple[Video, str],
 ) -> tuple[dict[str, Any], str]:
     """Return (index row, fault); faults are returned, since this runs in a worker process."""
     reader, (video, version) = open_reader(raw), task
@@ -177,6 +185,7 @@ def _pack_or_explain(
         target = items / f"{quoted(video.video)}.{settings}.{mark}.zip"
         if not (target.exists() and _row_of(target).exists()):
             row = pack_video(reader, video, params, target) | {"scratch": target.name}
+            done()
             write_json(_row_of(target), row | {"root": root})
         row = json.loads(_row_of(target).read_text(encoding="utf-8"))
         packed_in = row.pop("root")

@@ -20,7 +20,7 @@ from losh.core.runtime.layout import PARAMS
 from losh.core.runtime.locks import keep_newest
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample
-from losh.errors import UserError
+from losh.errors import NotFinite, UserError
 from losh.evaluate.finished import Part, finished_parts
 from losh.evaluate.identity import code_identity, input_identity
 from losh.evaluate.mask_files import MaskNames, mask_png
@@ -145,7 +145,7 @@ class VideoShard:
                     if (part := finished.read(key)) is None:
                         finished.write(key, part := score(video, rows))
                 except UserError as error:
-                    if self._setup.params.on_error != "skip":
+                    if self._setup.params.on_error != "skip" or isinstance(error, NotFinite):
                         raise
                     self._skipped += [
                         f"{video}, expression {expression_set} {row.expression_id}: {error}"

@@ -76,7 +76,9 @@ def score_untrained(
     """
     store, processes = setup.store, setup.processes
     params = setup.params.model_copy(update=_PLAIN)
-    data = sha256_of(store.root / "index.json"), expressions.to_csv()
+    folders = store.root, setup.root / "features" / store.root.name
+    indices = filter(Path.is_file, (folder / "index.json" for folder in folders))
+    data = *map(sha256_of, indices), expressions.to_csv()
     trained = network.config.get("model", {}) if (network := setup.model.network) else {}
     key = cache_key("evaluate", store.root.name, other_bases=[trained.get("base", ""), TOOL])
     mark = key.digest(identity, params.model_dump(), data, processes.device.type)

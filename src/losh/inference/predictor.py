@@ -23,6 +23,7 @@ from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples
 from losh.errors import UserError, is_out_of_memory
 from losh.inference.cached import open_features
+from losh.inference.finite import require_finite
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule
 from losh.networks.losh.losh import LoSh
@@ -119,6 +120,9 @@ class Predictor:
             best_only: refine the best query alone, which needs N times less memory and time.
             query: refine this one alone.
             mixed: refine in mixed precision, as whole videos need: SgMg's refiner is a network.
+
+        Raises:
+            NotFinite: of scores or logits. Every mask of a trained network comes through here.
         """
         scores = self.scores(output)
         device = scores.device
@@ -136,6 +140,9 @@ class Predictor:
                 .float()
                 for layer in self._last_layers(output)
             ]
+        # A sigmoid hides an infinite score. The lowest may be -inf, for a query that is ruled out.
+        highest = [layer.scores.amax((2, 3)) for layer in self._last_layers(output)]
+        require_finite([scores, *highest, *logits], self.model, self.dtype)
         return [Prediction(scores[e], [x[e] for x in logits]) for e in range(len(scores))]
 
     def batches(self, samples: list[Sample]) -> list[list[Sample]]:

@@ -12,7 +12,7 @@ import numpy as np
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import Size, StoredVideo
 from losh.data.clips.samples import Sample
-from losh.errors import UserError
+from losh.errors import NotFinite, UserError
 from losh.inference.interface import Tracker
 from losh.inference.predictor import Predictor
 
@@ -111,7 +111,7 @@ class Segmenter:
             try:
                 predictions = list(self._track(wanted, samples))
             except UserError as error:
-                if wanted.skipped is None:
+                if wanted.skipped is None or isinstance(error, NotFinite):
                     raise
                 wanted.skipped += [f"{sample.sample_id}: {error}" for sample in samples]
             else:

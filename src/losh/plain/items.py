@@ -61,6 +61,9 @@ class ClipSource:
         self._format = network.base.input_format(training=True)
         # Tokens, so that a loader's workers never run the network. SigLIP's tower is no part of it.
         encoder = network.text_encoder
+        if isinstance(shared := encoder, FrozenText):  # `score` may move that tower to a GPU
+            encoder = FrozenText(shared.tower.weights)
+            encoder.known = shared.known
         self._texts = TextCache(encoder, _CPU, isinstance(encoder, FrozenText), folds)
 
     def _request(self, index: int) -> ClipRequest | int:

@@ -2,11 +2,11 @@
 
 import random
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sized
 from contextlib import contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch
@@ -76,7 +76,12 @@ def score(
 
 
 def _score_items(predictor: Predictor, clips: Any) -> dict[str, float]:
-    items = clips if isinstance(clips, Iterable) else (clips[i] for i in range(len(clips)))
+    if not isinstance(clips, Iterable | Sized):
+        what = f"the clips to score are a single {type(clips).__name__}"
+        raise UserError(what, "Give a list of clips, such as [clip], or a Dataset")
+    items = (
+        clips if isinstance(clips, Iterable) else (cast(Any, clips)[i] for i in range(len(clips)))
+    )
     areas = []
     for item in map(_scorable, items):
         if item.truths is None:

@@ -1,8 +1,12 @@
 """The training of bases that read frames: samples, model, clips, validation, model file."""
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
+from typing import TypeVar
+
+import torch
 
 from losh.bases.task import HeldOut, TrainingTask
 from losh.core.media.overlap import Overlap
@@ -14,6 +18,7 @@ from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import Sample, group_samples, read_expressions
 from losh.data.validation import valid_videos
+from losh.errors import NotFinite
 from losh.inference.cached import open_features
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import save_model
@@ -29,6 +34,7 @@ from losh.train.own_base import try_saved_model
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
+_Result = TypeVar("_Result")
 
 
 class ClipTraining(ClipTask, TrainingTask):
@@ -83,7 +89,22 @@ class ClipTraining(ClipTask, TrainingTask):
         )
 
     def validate(self, processes: Processes) -> dict[str, float]:
-        return validate(self.predictor, self.held_out, self.root, processes)
+        try:
+            return self.without_overflow(lambda x: validate(x, self.held_out, self.root, processes))
+        except NotFinite as error:  # raising would lose the steps since the last checkpoint
+            if processes.is_main:
+                print(f"warning: this epoch has no validation scores: {error.what}", flush=True)
+            return {}
+
+    def without_overflow(self, run: Callable[[Predictor], _Result]) -> _Result:
+        """Run a validation, and again in float32 if half precision is not finite."""
+        try:
+            return run(predictor := self.predictor)
+        except NotFinite as error:
+            if predictor.dtype == torch.float32:
+                raise
+            print(f"warning: the validation is repeated in fp32: {error.what}", flush=True)
+        return run(replace(predictor, dtype=torch.float32))
 
     def save(self, path: Path) -> None:
         save_model(path, self.model, self.config)
@@ -95,10 +116,33 @@ def validate(
     """Return mean and overall IoU and the precisions of the best query on held-out samples.
 
     A sample counts once per annotated frame that shows its instance.
+
+    Raises:
+        NotFinite: in all processes, if in one.
     """
+    began, share = time.monotonic(), slice(processes.rank, None, processes.world)
+    found: Overlap | NotFinite
+    try:
+        found = _overlap(predictor, samples, root, share)
+    except NotFinite as error:
+        found = error
+    total = Overlap()
+    # The shares are equal, so the others get as long again as this one took, if it got through.
+    limit = stall_limit() + time.monotonic() - began
+    if isinstance(found, NotFinite):
+        limit *= len(samples)
+    with processes.stalled_after(limit, "the validation"):
+        parts = processes.gather(found)
+    for part in parts:
+        if isinstance(part, NotFinite):
+            raise part
+        total.merge(part)
+    return total.scores()
+
+
+def _overlap(predictor: Predictor, samples: list[Sample], root: Path, share: slice) -> Overlap:
     stores = {name: FrameStore(root / "frames" / name) for name in {s.dataset for s in samples}}
-    overlap, began = Overlap(), time.monotonic()
-    share = slice(processes.rank, None, processes.world)
+    overlap = Overlap()
     for batch, predictions in predictor.windows(samples, root, best_only=True, share=share):
         padded = size_of(batch.clips.frames.shape[-2:])
         for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
@@ -110,12 +154,7 @@ def validate(
                 sizes = FrameSizes(padded, size_of(clip.frames.shape[1:3]), size_of(truth.shape))
                 mask = predictor.masks(prediction, k, sizes, store.index["protocol"])[0]
                 overlap.add(f"{sample.dataset}/{sample.sample_id}/{k}", mask, truth)
-    total = Overlap()
-    # The shares are equal, so the others get as long again as this one took.
-    with processes.stalled_after(stall_limit() + time.monotonic() - began, "the validation"):
-        for part in processes.gather(overlap):
-            total.merge(part)
-    return total.scores()
+    return overlap
 
 
 def _by_split(videos: set[tuple[str, str]], root: Path) -> HeldOut:

@@ -5,6 +5,7 @@ The new training links the files of the other, which stays as it is: each file i
 
 import os
 from contextlib import suppress
+from typing import Any
 
 from losh.core.dotted import edits, value_at
 from losh.core.params import TrainParams
@@ -13,6 +14,7 @@ from losh.core.reuse.watching import RESUME
 from losh.core.runtime.files import UNREADABLE, link, load_tensors
 from losh.core.runtime.git import text_at
 from losh.errors import UserError
+from losh.networks.backbones.weights import few_of
 from losh.train.stopped import BEST, MICRO_BATCH, SCHEDULE, STATE, Run, note_start, recently_stopped
 from losh.train.trainer import rate_factor, warmup_steps
 
@@ -88,11 +90,15 @@ def _note_missing_checkpoint(run: Run) -> None:
         )
 
 
-def _steps_done(run: Run, steps: int) -> int:
+def _progress(run: Run) -> dict[str, Any]:
     with suppress(*UNREADABLE):
-        progress = load_tensors(run.folder / STATE, mmap=True)["progress"]
-        return progress["epoch"] * steps + progress["step"]
-    return 0
+        return load_tensors(run.folder / STATE, mmap=True)["progress"]
+    return {}
+
+
+def _steps_done(run: Run, steps: int) -> int:
+    progress = _progress(run)
+    return progress.get("epoch", 0) * steps + progress.get("step", 0)
 
 
 def _obstacle(run: Run, other: Run, done: int, new: TrainParams, steps: int) -> str:
@@ -112,6 +118,8 @@ def _obstacle(run: Run, other: Run, done: int, new: TrainParams, steps: int) -> 
             return f"that training has already reached the end of epoch {new.epochs}"
         if new.schedule != "milestones":
             return f"under train.schedule {new.schedule} every rate depends on train.epochs"
+        if unsaved := _progress(other).get("unsaved"):
+            return f"its checkpoint lacks {few_of(unsaved)}, which changed during that training"
         if not other.files:  # its best epoch may be one that a longer training does not validate
             return "an earlier release trained it"
     elif other.is_finished and set(new.kept_epochs) - set(old.kept_epochs):

@@ -32,6 +32,7 @@ from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError, first_line, is_out_of_memory
 from losh.inference.predictor import TextCache
+from losh.networks.backbones.weights import few_of
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.streams import TwoStreams
 from losh.train.clip_task import ClipTask
@@ -41,6 +42,7 @@ from losh.train.monitor import Monitor, log_folder
 from losh.train.optimizers import make_optimizer
 from losh.train.step import TrainingStep
 from losh.train.stopped import MICRO_BATCH
+from losh.train.unsaved_state import ADVICE, unsaved_values
 
 SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
@@ -69,6 +71,10 @@ class TrainingState:
     """The rows that `Monitor` has logged."""
     curve: list[dict[str, float]] = field(default_factory=list)
     """Sums of the loss terms over `count` steps up to `step`; a resume does not change them."""
+    dropped: int = 0
+    """Steps of a finite loss that changed no weight, because their gradient overflowed fp16."""
+    unsaved: list[str] = field(default_factory=list)
+    """Attributes that have changed during the training, and that the checkpoint lacks."""
 
     def add_to_curve(self, terms: dict[str, float], steps: int) -> None:
         """Count the last step's losses into one of at most 100 points of an epoch of `steps`."""
@@ -164,6 +170,11 @@ class Trainer:
             self._restore(state)
             if processes.is_main and self.progress.epoch < params.epochs:
                 print(f"train: resuming at step {self._global_step} of {total}", flush=True)
+                if lost := few_of(self.progress.unsaved):
+                    print(
+                        f"warning: the checkpoint lacks {lost}, so the weights may differ from "
+                        f"those of a training without a stop. {ADVICE}"
+                    )
         if processes.world > 1:
             self.wrapped = DistributedDataParallel(
                 self.wrapped,
@@ -178,6 +189,7 @@ class Trainer:
         self._save_every = seconds("LOSH_SAVE_EVERY", SAVE_EVERY)
         self._saved = time.monotonic()
         self._unread: tuple[list[str], Callable[[], list[float]], str] | None = None
+        self._first_step, self._unsaved = self._global_step + 1, self._unsaved_values()
 
     @classmethod
     def for_task(
@@ -314,6 +326,8 @@ class Trainer:
                 if shown:
                     bar.set_postfix_str(shown, refresh=False)
                 bar.update()
+                if self._global_step == self._first_step:  # early enough to stop and mend it
+                    self._note_unsaved()
                 self._save_if_due()
         self._read_losses()
         done = progress.step - int(progress.sums.pop("skipped_steps", 0))
@@ -341,6 +355,7 @@ class Trainer:
     def save(self) -> None:
         """Save a checkpoint atomically, without the frozen weights."""
         self._read_losses()
+        self._note_unsaved()
         if self.processes.is_main:
             state = {
                 "progress": vars(self.progress),
@@ -354,6 +369,21 @@ class Trainer:
                 torch.save(state, file)
         self._saved = time.monotonic()
         self.processes.wait()  # without the stall limit: the state grows with the training
+
+    def _unsaved_values(self) -> dict[str, int]:
+        if not self.processes.is_main:
+            return {}
+        return unsaved_values(self.model, self.task.step, self.saved_too.values())
+
+    def _note_unsaved(self) -> None:
+        """Name once what has changed since the trainer was made, and would not be resumed."""
+        changed = dict(self._unsaved_values().items() - self._unsaved.items())
+        if new := sorted(changed.keys() - {*self.progress.unsaved}):
+            self.progress.unsaved += new
+            tqdm.write(
+                f"warning: training changes {few_of(new)}, which no checkpoint holds. A resumed "
+                f"training loses that, and a longer one starts over. {ADVICE}"
+            )
 
     def _save_if_due(self) -> None:
         is_due = time.monotonic() - self._saved >= self._save_every
@@ -397,8 +427,8 @@ class Trainer:
         """Do one optimiser step on this process's share.
 
         Returns:
-            The loss terms' names, a function that reads their global values and the gradient's
-            norm, and a description of the step for errors.
+            The loss terms' names, a function that reads their global values, the gradient's norm
+            and whether that overflowed, and a description of the step for errors.
         """
         # Seeded by the step, so that dropout is the same after a resume.
         torch.manual_seed(
@@ -419,12 +449,13 @@ class Trainer:
         names = sorted(totals)
         values = self.processes.sum(torch.stack([totals[name] for name in names]))
         norm = update_weights(self.optimizer, self.scaler, self.params.clip_norm, self.scaled)
+        overflowed = (~norm.isfinite()).to(norm.dtype)
         if self.scaled:  # an overflow only means a smaller scale, as long as that can help
             scale = self.scaler.scale(torch.ones_like(norm))
             norm = torch.where(scale > LEAST_SCALE, norm.nan_to_num(0.0, 0.0), norm)
         where = f"epoch {self.progress.epoch + 1}, step {self.progress.step + 1}; "
         where += self.task.describe(loaded)
-        return names, read_later(torch.cat([values, norm[None]])), where
+        return names, read_later(torch.cat([values, norm[None], overflowed[None]])), where
 
     def _read_losses(self) -> str:
         """Add the losses of the last step to the epoch's sums; return what the bar shows.
@@ -437,7 +468,7 @@ class Trainer:
         if self._unread is None:
             return ""
         (names, read, where), self._unread = self._unread, None
-        *losses, norm = read()
+        *losses, norm, overflowed = read()
         terms = dict(zip(names, losses, strict=True))
         if not math.isfinite(terms["total"] + norm):
             shown = ", ".join(f"{name} {value:.4g}" for name, value in terms.items())
@@ -450,6 +481,7 @@ class Trainer:
             self.progress.skipped += 1
             terms = {"skipped_steps": 1.0}
         else:
+            self.progress.dropped += int(overflowed)
             self.monitor.add_losses(terms)
             self.progress.add_to_curve(terms, self.batches.steps)
         for name, value in terms.items():

@@ -119,6 +119,11 @@ def _write_outputs(
     draw_curves(state.history, metrics / "train" / "curves.png", by_step)
     if folder.code_changes:
         summary["code_changes"] = folder.code_changes
+    if state.dropped > summary["steps"] / 2:
+        print(
+            f"warning: fp16 dropped {state.dropped} of {summary['steps']} steps, whose gradients "
+            "overflowed, so the weights have hardly changed. Set train.precision to bf16 or fp32"
+        )
     write_json(metrics / "train.json", summary)
     print(f"train: wrote the model of epoch {state.best_epoch} to {out}/model.safetensors")
     return summary
@@ -130,12 +135,12 @@ def _validate_and_save(
     """Validate a finished epoch, log it, and write its model file if it is the best or is kept."""
     state, options, is_main = trainer.progress, trainer.params, trainer.processes.is_main
     is_due = not task.held_out or state.epoch % options.validation_every == 0
-    scores = {}
-    if task.held_out and (is_due or state.epoch == options.epochs):
-        scores = task.validate(trainer.processes)
+    validates = task.held_out and (is_due or state.epoch == options.epochs)
+    scores = task.validate(trainer.processes) if validates else {}
     _log_epoch(trainer, losses, scores, bar)
     score = scores.get("mean_iou", -1.0)
-    if not task.held_out or score > state.best_score:  # without validation, the last is the best
+    has_no_score = not task.held_out or (validates and state.best_score < 0)
+    if has_no_score or score > state.best_score:  # without any score, the last is the best
         state.best_score, state.best_epoch = score, state.epoch
         if is_main and is_due:  # else a longer training would not validate this epoch
             task.save(folder.best)
@@ -215,6 +220,7 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
         "epochs": progress.epoch,
         "steps": progress.epoch * trainer.batches.steps,
         "skipped_steps": progress.skipped,
+        **({"fp16_dropped_steps": progress.dropped} if trainer.scaled or progress.dropped else {}),
         **library_versions("torch"),
         **(trainer.micro_batching.chosen if trainer.micro_batching else {}),
         "parameters": {

@@ -46,7 +46,10 @@ def prune_items(folder: Path, keep: set[str]) -> None:
     It notes its items for `release_items`.
     """
     if project_folder() == Path.cwd():
-        prune(folder, keep)
+        # Edited code may have written more files under an item's name.
+        stems = {name.rpartition(".")[0] for name in keep} - {""}
+        lengths, names = {*map(len, stems)}, (path.name for path in folder.glob("*"))
+        prune(folder, keep | {name for name in names if any(name[:n] in stems for n in lengths)})
         write_json(_record_of(folder), dict.fromkeys(keep))
     else:
         _note_items(folder, keep)
@@ -165,3 +168,56 @@ def settings_mark(stage: str, section: Section, dataset: str = "") -> str:
     """
     key = cache_key(stage, dataset)
     return key.digest(section.model_dump(exclude=key.exempt))
+
+
+def _nothing() -> None:
+    pass
+
+
+class AddedFiles:
+    """Notes the files that edited code writes into a stage's output while it makes items.
+
+    Reusing an item does not write them again. So the items are removed if a noted file is gone.
+
+    Args:
+        out: the output's folder, into which nothing has been linked yet.
+        mark: the part of the names that the items of this code and these settings share.
+    """
+
+    def __init__(self, out: Path, items: Path, mark: str = "") -> None:
+        self._out, self._record = (
+            out.absolute(),
+            items.absolute().with_name(f".{items.name}{mark}.added"),
+        )
+        if gone := sorted(name for name in self._noted() if not (out / name).exists()):
+            print(f"note: {out} is computed anew, because reuse would not write {gone[0]} again")
+            prune(items, keep={path.name for path in items.iterdir() if mark not in path.name})
+            self._record.unlink()
+        self._before = self._times()
+
+    def note(self) -> set[Path]:
+        """Record the files that were written since; return the absolute paths of all noted ones."""
+        if new := dict(self._times().items() - self._before.items()):
+            write_json(self._record, sorted({*self._noted(), *new}))
+        return {self._out / name for name in self._noted()}
+
+    @property
+    def after_item(self) -> Callable[[], object]:
+        """What a worker calls after each item, so that a killed run has noted the first file."""
+        # An output that nobody deletes, as under Slurm, is too slow to list for every item.
+        return _nothing if self._before else self._note_first
+
+    def _note_first(self) -> None:
+        if not self._record.exists():
+            self.note()
+
+    def _noted(self) -> list[str]:
+        return json.loads(self._record.read_bytes()) if self._record.exists() else []
+
+    def _times(self) -> dict[str, int]:
+        times = {}
+        for path in self._out.rglob("*"):
+            with suppress(FileNotFoundError):  # another worker has just renamed it
+                if not path.is_dir():
+                    times[str(path.relative_to(self._out))] = path.lstat().st_mtime_ns
+        return times

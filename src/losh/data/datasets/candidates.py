@@ -107,8 +107,13 @@ def _is_same(first: Candidate, second: Candidate) -> bool:
 
 
 def _question(first: Candidate, second: Candidate, how: str) -> UserError:
+    advice = (
+        "Move the one that is not meant out of the source, or name the other's dataset as `source`"
+    )
+    if any(part in first.path for part in ("JPEGImages/480p", "ImageSets/2017")):
+        advice += ". Of DAVIS 2017's semi-supervised zip, add only the folder Annotations"
     return UserError(
         f"the source has a part twice, as two different {first.path}: {first} and {second}"
         f"{f' ({how})' if how else ''}",
-        "Move the one that is not meant out of the source, or name the other's dataset as `source`",
+        advice,
     )

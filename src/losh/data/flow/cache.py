@@ -1,6 +1,7 @@
 """The flow that stage compute_flow keeps in scratch/, so that no frame pair is computed twice."""
 
 import io
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -101,10 +102,10 @@ class FlowCache:
         if total:
             note_settings(folder, params, bool(reused), recipe)
 
-    def link_into(self, out: Path) -> None:
+    def link_into(self, out: Path, added: Collection[Path] = ()) -> None:
         """Make the videos' files the stage's output, and remove outdated flow from scratch."""
         out.mkdir(parents=True, exist_ok=True)
-        for stale in [out / "index.json", *out.glob("*.h5")]:
+        for stale in [out / "index.json", *{*out.absolute().glob("*.h5")}.difference(added)]:
             # The index is removed first and written last: without it the folder is incomplete.
             stale.unlink(missing_ok=True)
         for task in self.tasks:

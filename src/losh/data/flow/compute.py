@@ -8,7 +8,7 @@ rounding error of at most 1/128 px is far below any method's own, and 512 px can
 from __future__ import annotations
 
 import io
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import lru_cache, partial
 from pathlib import Path
@@ -21,7 +21,9 @@ from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
 from losh.core.reuse.items import (
+    AddedFiles,
     gather_output,
+    settings_mark,
     shared_items,
 )
 from losh.core.runtime.files import (
@@ -73,10 +75,13 @@ def compute_flow(
         frames = FrameStore(frames_root)
         pairs_of = _pairs_by_video(frames, params) if wanted else {}
         recipe = _recipe(params) if pairs_of else {}
+        added = AddedFiles(out, items, settings_mark("compute_flow", params, name))
         cache = FlowCache(items, frames, pairs_of, params, recipe)
 
         # The method runs on the pairs that no earlier run has computed, in one process or several.
-        work = partial(_compute_videos, frames_root.absolute(), params, cache.version)
+        work = partial(
+            _compute_videos, frames_root.absolute(), params, cache.version, added.after_item
+        )
         uses_torch = cache.missing and method_named(params.model).uses_torch
         needs = REQUIREMENTS if uses_torch else _WITHOUT_TORCH
         count = sum(len(task.lacking) for task in cache.missing)
@@ -88,7 +93,7 @@ def compute_flow(
                 cache.rows[task.video] = row
                 bar.update(len(task.lacking))
 
-        cache.link_into(out)
+        cache.link_into(out, added.note())
         write_json(out / "index.json", index := _index(name, cache, params, recipe))
         gather_output(out, items)
     if pairs_of:
@@ -99,7 +104,11 @@ def compute_flow(
 
 
 def _compute_videos(
-    frames_root: Path, params: FlowParams, version: str, tasks: Sequence[Task]
+    frames_root: Path,
+    params: FlowParams,
+    version: str,
+    done: Callable[[], object],
+    tasks: Sequence[Task],
 ) -> list[dict[str, Any]]:
     """Write each video's flow; return its row of the index, as in `FlowCache.rows`."""
     rows = []
@@ -117,6 +126,7 @@ def _compute_videos(
                 "skipped": skipped,
                 "marks": [mark for pair, mark in task.marks.items() if pair in fields],
             }
+            done()
             write_json(task.target.with_suffix(".json"), row)
             rows.append(row)
     return rows

@@ -105,7 +105,10 @@ class PtlflowNetwork(FlowMethod):
             # Every pair starts anew: DIP draws random numbers, and MemFlow has a memory.
             gpus = [device] if device.type == "cuda" else []
             with torch.no_grad(), quietly(), torch.random.fork_rng(gpus):
-                torch.manual_seed(0)
+                torch.default_generator.manual_seed(0)  # torch.manual_seed would reset every GPU
+                if gpus:
+                    with torch.cuda.device(device):
+                        torch.cuda.manual_seed(0)
                 flows = network({"images": images[None], "meta": {"is_seq_start": True}})["flows"]
             return flows.reshape(2, height, width).float().cpu().numpy()
         except Exception as error:

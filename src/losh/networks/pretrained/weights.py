@@ -84,6 +84,9 @@ class Weights:
             )
         if absent:
             _initialise(getattr(model, optional), model.config.initializer_range)
+        for name, weight in model.named_parameters():
+            if not weight.detach().sum().isfinite():  # a detector would then find "no object"
+                raise self._error(f"has broken weights ({name} is not finite)", "Name other ones")
         return model.to(device).eval()
 
     def _error(self, what: str, advice: str) -> UserError:

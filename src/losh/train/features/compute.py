@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache, partial
 from pathlib import Path
@@ -23,7 +23,7 @@ from losh.core.media.tiles import Tiling
 from losh.core.params import BackboneParams, Params, ZeroShotParams
 from losh.core.reuse.cache_key import cache_key, say_reused
 from losh.core.reuse.code import imported_code
-from losh.core.reuse.items import gather_output, link_item, shared_items
+from losh.core.reuse.items import AddedFiles, gather_output, link_item, shared_items
 from losh.core.runtime.files import (
     atomic_write,
     fingerprint,
@@ -150,6 +150,7 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
     from losh.networks.pretrained.frozen.store import video_file
 
     size, recipe = input_size(params), VisionRecipe(params.model.backbone)
+    added = AddedFiles(out, items)
     finished, needed = set(items.iterdir()), 0
     targets, missing, scales = {}, list[Task](), _scales(frames, params)
     for video, wanted in wanted_frames(frames.index, bool(params.fallback_model)).items():
@@ -176,9 +177,12 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
             "Make room, or set train.cache_features to false; finished videos are kept",
         )
     backbone, precision = params.model.backbone.model_dump_json(), params.train.cache_precision
-    work = partial(_encode_videos, frames.root.absolute(), backbone, precision, size, scales)
+    work = partial(
+        _encode_videos, frames.root.absolute(), backbone, precision, size, scales, added.after_item
+    )
     with map_parts(work, missing, REQUIREMENTS) as done:
         list(Progress(done, f"features {out.name}", len(missing), unit="video"))
+    added.note()
     for video, target in targets.items():
         link_item(target, video_file(out, video))
     return {video: sha256_of(target) for video, target in targets.items()}
@@ -198,6 +202,7 @@ def _encode_videos(
     precision: str,
     size: InputSize,
     scales: dict[str, float],
+    done: Callable[[], object],
     tasks: Sequence[Task],
 ) -> list[None]:
     from losh.networks.pretrained.frozen.vision import normalised
@@ -211,6 +216,7 @@ def _encode_videos(
                 sheets = zip(batch, part.cpu().flatten(1, 2), strict=True)
                 tensors |= {f"{i}/{t}": x.clone() for t, x in sheets}
         _save(target, tensors)
+        done()
     return [None] * len(tasks)
 
 
@@ -229,9 +235,11 @@ def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -
     from losh.networks.pretrained.frozen.store import SENTENCES
 
     tasks = [(text, items / f"{fingerprint(text)}.safetensors") for text in sentences]
+    added = AddedFiles(out, items)
     missing = [task for task in tasks if not is_whole(task[1])]
     with map_items(partial(_encode_sentence, weights), missing, REQUIREMENTS) as done:
         list(Progress(done, f"features {out.name}", len(missing), unit="sentence"))
+    added.note()
     _save(out / SENTENCES, {str(i): load_file(task[1])["text"] for i, task in enumerate(tasks)})
     return sha256_of(out / SENTENCES)
 

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 
+from losh.inference.finite import require_finite
 from losh.video_tool.chooser.inputs import Question, collate, size_of
 from losh.video_tool.chooser.kinds import contenders
 from losh.video_tool.chooser.mirror import mirror
@@ -97,6 +98,7 @@ def answer(
         table, presence, number = (
             x.unflatten(0, (2, -1)).mean(0) for x in (table, long.present.sigmoid(), long.several)
         )
+        require_finite([table, presence, number], model, torch.float32)
         columns = table.cpu().numpy(), presence.tolist(), (number > 0).tolist(), counts
         for i, row, present, several, count in zip(part, *columns, strict=True):
             answers[i] = Answer(row[: len(questions[i].objects)], present, several, count)

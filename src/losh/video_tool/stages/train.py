@@ -55,7 +55,9 @@ class OwnClipsTraining(ClipTraining):
 
     def _compared(self) -> tuple[dict[str, Any], dict[str, float]]:
         if self._result is None:
-            self._result = self.comparison.run(replace(self.predictor, scales=self.config[SCALES]))
+            self._result = self.without_overflow(
+                lambda one: self.comparison.run(replace(one, scales=self.config[SCALES]))
+            )
         return self._result
 
 

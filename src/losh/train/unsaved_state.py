@@ -1,0 +1,86 @@
+"""Notice numbers and tensors that change during a training, and that its checkpoint lacks."""
+
+import sys
+import zlib
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping
+from numbers import Number
+from types import SimpleNamespace
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor, nn
+
+ADVICE = (
+    "Make each a persistent buffer of the network, or put it into Trainer.saved_too "
+    "(docs/research.md#a-warm-up-of-a-loss)"
+)
+_OF_TORCH = vars(nn.Module()).keys()
+"""A module's mode, hooks and registries."""
+_CACHES = ("losh.networks.pretrained.", "losh.networks.losh.frozen_text")
+"""Their classes load frozen networks and features on demand."""
+
+
+def unsaved_values(model: nn.Module, step: nn.Module, saved: Iterable[object]) -> dict[str, int]:
+    """Return a checksum of each attribute that a resumed training would not get back.
+
+    That is plain numbers, arrays and tensors, also in containers and on a class, as well as frozen
+    weights and buffers that are not persistent. Global variables are not seen.
+
+    Args:
+        step: holds the criterion.
+        saved: the further objects of the checkpoint.
+    """
+    state = model.state_dict(keep_vars=True).values()
+    kept = [x for x in state if not isinstance(x, nn.Parameter) or x.requires_grad]
+    seen, sums = {id(one) for one in (*kept, *saved)}, dict[str, int]()
+    for name, data in (one for root in (model, step) for one in _leaves("", root, seen)):
+        sums[name] = zlib.crc32(data, sums.get(name, 0))
+    return sums
+
+
+def _leaves(name: str, value: Any, seen: set[int]) -> Iterator[tuple[str, bytes]]:
+    """Yield the bytes of all that lies below a value, each by the attribute that holds it."""
+    if isinstance(value, Number):
+        yield name, repr(value).encode()
+    if value is None or isinstance(value, Number | str) or id(value) in seen:
+        return
+    seen.add(id(value))
+    if isinstance(value, Tensor):
+        if value.grad_fn is None and not value.is_meta:  # else it is an output of the last step
+            dense = value.detach().to_dense().cpu()
+            yield (
+                name,
+                (dense.float() if dense.dtype == torch.bfloat16 else dense).numpy().tobytes(),
+            )
+    elif isinstance(value, np.ndarray):
+        yield name, value.tobytes()
+    elif isinstance(value, Mapping | list | tuple | set | deque):
+        for item in value.values() if isinstance(value, Mapping) else value:
+            yield from _leaves(name, item, seen)
+    else:
+        for key, item in _attributes(value).items():
+            yield from _leaves(f"{name}.{key}".lstrip("."), item, seen)
+
+
+def _attributes(value: Any) -> dict[str, Any]:
+    """Return those of a layer, or of an object of this package or its user; not a tokenizer's."""
+    if type(value).__module__.startswith(_CACHES):
+        return {}
+    classes = [kind for kind in reversed(type(value).__mro__) if not _is_of_a_library(kind)]
+    if not (classes or isinstance(value, nn.Module | SimpleNamespace)):
+        # An objective may get its loss as a method of the object that counts.
+        return {"self": value.__self__} if hasattr(type(value), "__self__") else {}
+    found = {k: x for kind in classes for k, x in vars(kind).items() if not k.startswith("__")}
+    found |= {k: x for k, x in getattr(value, "__dict__", {}).items() if k not in _OF_TORCH}
+    if isinstance(value, nn.Module):
+        found |= dict(value.named_parameters(recurse=False)) | dict(value.named_children())
+        found |= dict(value.named_buffers(recurse=False))
+    return found
+
+
+def _is_of_a_library(kind: type) -> bool:
+    package = kind.__module__.partition(".")[0]
+    file = getattr(sys.modules.get(package), "__file__", None) or ""
+    return package != "losh" and (package in sys.stdlib_module_names or "-packages/" in file)
