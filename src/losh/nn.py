@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import math
 from contextlib import nullcontext
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import torch
 import torch.nn.functional as F
@@ -68,6 +68,7 @@ class LongShortAttention(nn.Module):
         short_pos: Tensor | None = None,
         long_pad: Tensor | None = None,
         short_pad: Tensor | None = None,
+        _layouts: tuple[Any, Any] | None = None,  # the workflow's, which also know their levels
     ) -> tuple[Tensor, Tensor]:
         """Update `long` [B, L, D] and `short` [B, S, D]; return both, in these shapes.
 
@@ -80,6 +81,7 @@ class LongShortAttention(nn.Module):
         for name, x, layout in (("long", long, for_long), ("short", short, for_short)):
             _require(f"{name}_pos", layout.pos, x.shape)
             _require(f"{name}_pad", layout.pad, x.shape[:2], is_mask=True)
+        for_long, for_short = _layouts or (for_long, for_short)
         crossed = self.long(long, short, for_long, for_short)
         return crossed, self.short(short, short, for_short, for_short)
 

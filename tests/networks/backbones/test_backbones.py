@@ -134,8 +134,8 @@ def test_levels_are_timms() -> None:
 
 
 def test_timm_models_that_do_not_fit_are_refused() -> None:
-    with pytest.raises(UserError, match="swin_tiny"):  # frames of 224 px alone
-        made("timm/swin_tiny_patch4_window7_224")
+    with pytest.raises(UserError, match=r"vit_tiny.*dinov2"):  # frames of 224 px alone
+        made("timm/vit_tiny_patch16_224")
     whole = made("timm/test_vit")  # its blocks do not end at the levels
     with pytest.raises(UserError, match=r"train\.backbone_frozen_stages"):
         whole.freeze_stages(1)

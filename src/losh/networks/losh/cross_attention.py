@@ -31,17 +31,20 @@ class ShortAttention(ResidualAttention):
         super().__init__(Attention(params.d_model, params.num_heads, params.dropout), aligned)
         self.levels = levels
 
-    def forward(
-        self, x: Tensor, short: Tensor, for_x: Tokens | Layout, for_short: Tokens | Layout
+    def forward(  # type: ignore[override]
+        self, x: Tensor, short: Tensor, for_x: Tokens, for_short: Tokens
     ) -> Tensor:
         """Update a stream [M, S, C] from the short one [M, S, C] -> [M, S, C].
 
-        `for_x` and `for_short` hold their positions and padding. A `CrossBlock` has chosen the
-        levels already, and gives a `Layout`.
+        `for_x` and `for_short` hold their positions and padding.
         """
-        used = tokens_of_levels(for_x, self.levels) if isinstance(for_x, Tokens) else slice(None)
-        layouts = _layout(for_x, used), _layout(for_short, used)
-        return _put(x, used, super().forward(_take(x, used), _take(short, used), *layouts))
+        used = tokens_of_levels(for_x, self.levels)
+        if isinstance(used, slice):
+            return super().forward(x, short, *(Layout(t.pos, t.pad) for t in (for_x, for_short)))
+        of_short, of_x = (Layout(t.pos[:, used], t.pad[:, used]) for t in (for_short, for_x))
+        values = short[:, used]
+        updated = super().forward(x[:, used], values, of_x, of_short)
+        return x.index_copy(1, used, updated.to(x.dtype))
 
 
 class CrossBlock(LongShortAttention):
@@ -61,13 +64,8 @@ class CrossBlock(LongShortAttention):
 
     def forward(self, x: Tensor, tokens: Tokens) -> Tensor:  # type: ignore[override]
         """Run the block on both streams, [2M, S, C] with long rows first -> the same shape."""
-        used = tokens_of_levels(tokens, self.long.levels)
-        long, short = _take(x, used).chunk(2)
-        pos, pad = (_take(one, used).chunk(2) for one in (tokens.pos.expand_as(x), tokens.pad))
-        streams = super().forward(
-            long, short, long_pos=pos[0], short_pos=pos[1], long_pad=pad[0], short_pad=pad[1]
-        )
-        return _put(x, used, torch.cat(streams))
+        long, short = x.chunk(2)
+        return torch.cat(super().forward(long, short, _layouts=tokens.halves()))
 
 
 def tokens_of_levels(tokens: Tokens, levels: Sequence[int] | None) -> slice | Tensor:
@@ -78,15 +76,3 @@ def tokens_of_levels(tokens: Tokens, levels: Sequence[int] | None) -> slice | Te
     parts = list(indices[: tokens.n_visual].split([h * w for h, w in tokens.shapes]))
     used = [parts[level] for level in sorted(set(levels))]
     return torch.cat([*used, indices[tokens.n_visual :]])
-
-
-def _take(x: Tensor, used: slice | Tensor) -> Tensor:
-    return x if isinstance(used, slice) else x[:, used]
-
-
-def _put(x: Tensor, used: slice | Tensor, new: Tensor) -> Tensor:
-    return new if isinstance(used, slice) else x.index_copy(1, used, new.to(x.dtype))
-
-
-def _layout(of: Tokens | Layout, used: slice | Tensor) -> Layout:
-    return of if isinstance(of, Layout) else Layout(_take(of.pos, used), _take(of.pad, used))
