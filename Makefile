@@ -33,7 +33,7 @@ in-git: # a ZIP download is no repository
 		echo "error: DVC needs a git repository. Use git clone, or run: git init && git add -A && git commit -m Start" >&2; exit 1; }
 	@[ -n "$$(git rev-list -n1 --all 2>&1)" ] || echo "note: experiments need a first commit: git add -A && git commit -m Start"
 
-test: $(VENV)/.for-quick-tests ## test the method, the training, the scores and the data; needs no network
+test: $(VENV)/.for-quick-tests ## test the method, the training, the scores, readers, frames, flow and clips; needs no network
 	$(PYTEST) -m quick
 
 test-rest: $(VENV)/.for-tests ## the slower tier: the video tool, the commands, DVC, real weights, whole runs

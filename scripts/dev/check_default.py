@@ -34,7 +34,7 @@ WITHOUT_LOSH = (
 LOWEST = 0.68
 """Of mean IoU: above the best trivial baseline's 0.663."""
 LEAST_GAIN = 0.10
-"""In mean IoU, over the control. Its recorded 0.592 plus this lies above `LOWEST`."""
+"""In mean IoU, over the control. Its score in `RECORDED` plus this lies above `LOWEST`."""
 OUTPUTS = ("data/", "metrics/")
 
 

@@ -48,7 +48,7 @@ class Reader(MetaExpressionsReader):
         PublishedFile("meta_expressions_test.zip", PAGE, ("test_text",), optional=True),
         PublishedFile(
             "the validation set with masks, as valid",
-            "https://github.com/skynbe/Refer-Youtube-VOS (issue 7)",
+            "https://github.com/skynbe/Refer-Youtube-VOS/issues/7",
             ("valid_masks",),
             optional=True,
         ),
