@@ -4,8 +4,10 @@ Usage, with the default's data in data/: python scripts/scores/record_default.py
 
 It holds what `losh ablation show` does not: the gain on other clips, each row against the default,
 and how much of the long mask lies inside the short one.
+If this clone has only the runs on other clips, the rest of the record stays.
 """
 
+import json
 from pathlib import Path
 from statistics import fmean
 from tempfile import TemporaryDirectory
@@ -15,10 +17,12 @@ import pandas as pd
 from scipy import stats
 
 from losh.core.media.stores import FrameStore
-from losh.core.runtime.files import write_json
+from losh.core.runtime.files import read_json, write_json
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.machine import pick_device
 from losh.data.clips.samples import build_samples, read_expressions
+from losh.data.moving_shapes.scene import Shape
+from losh.data.moving_shapes.truth import Meaning, Noun, Truth, is_true_of, read_truth
 from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.result_files import rounded
@@ -27,30 +31,69 @@ from losh.experiments.ablation.show import differences, read_samples
 from losh.experiments.runs import cached_output, read_experiments
 from losh.inference.factory import Options, load_segmenter
 from losh.networks.losh.structures import FrameSizes, size_of
+from losh.short_text.shorten import folded
 
 _NAME, _DATA = "moving_shapes", Path("data")
 
 
 def _on_other_clips(runs: pd.DataFrame) -> dict[str, Any]:
     """Compare LoSh with its base where each seed has its own clips."""
+    losh, base = samples_of_other_clips(runs)
+    is_long = losh["text"].map(folded) != losh["short_text"].map(folded)
+    ours, theirs = (always_right(side[side["shares_action"]]) for side in (losh, base))
+    return {
+        "seeds": losh["seed"].unique().tolist(),
+        **_compared(losh, base),
+        "long": _compared(losh[is_long], base[is_long]),
+        "already_short": _compared(losh[~is_long], base[~is_long]),
+        "shared_action": {
+            "sentences": len(ours),
+            "both_right": int((ours & theirs).sum()),
+            "only_losh_right": int((ours & ~theirs).sum()),
+            "only_base_right": int((theirs & ~ours).sum()),
+        },
+    }
+
+
+def samples_of_other_clips(runs: pd.DataFrame) -> list[pd.DataFrame]:
+    """Return LoSh's and the base's scored samples, row by row the same, with `seed` and `rev`."""
     runs = runs[runs["changes"].str.contains(f"{_NAME}.seed=")].sort_values("seed")
     losh, base = (runs[runs["row"] == row] for row in ("all", "base"))
     if len(losh) < 2 or losh["seed"].tolist() != base["seed"].tolist():
         raise UserError("the runs on other clips are not in pairs", "Run those of docs/results.md")
+    return [pd.concat(map(_samples, side.itertuples()), ignore_index=True) for side in (losh, base)]
 
-    def samples(side: pd.DataFrame) -> pd.DataFrame:
-        tables = ((run.seed, read_samples(run.rev, _NAME)) for run in side.itertuples())
-        parts = [one.assign(video=f"{seed}/" + one["video"]) for seed, one in tables]
-        return pd.concat(parts, ignore_index=True)
 
-    over_clips = paired_intervals(samples(losh), samples(base), ["mean_iou"])["mean_iou"]
-    over_runs = stats.ttest_rel(losh["mean_iou"], base["mean_iou"]).confidence_interval()
+def _samples(run: Any) -> pd.DataFrame:
+    table = read_samples(run.rev, _NAME)
+    index = json.loads(cached_output(_DATA / f"frames/{_NAME}/index.json", run.rev) or b"")
+    truths = {video: read_truth(scene) for video, scene in index["scenes"].items()}
+    shares = [bool(same_action(truths[row.video], row)) for row in table.itertuples()]
+    names = f"{run.seed}/" + table["video"]
+    return table.assign(video=names, seed=run.seed, rev=run.rev, shares_action=shares)
+
+
+def same_action(truth: Truth, sample: Any) -> list[Shape]:
+    """Return the other objects that do the action which a sample's sentence names, if any."""
+    motion = truth.meanings[int(sample.expression_id)].motion
+    others = (one for one in truth.scene.shapes if motion and one.instance != sample.instance)
+    return [x for x in others if is_true_of(truth.scene, x, Meaning(Noun(x.look.shape), motion))]
+
+
+def always_right(samples: pd.DataFrame) -> pd.Series:
+    """Return for each sentence whether its IoU is above 0.5 in every scored frame."""
+    return samples.groupby(["video", "expression_id"])["iou"].min() > 0.5
+
+
+def _compared(losh: pd.DataFrame, base: pd.DataFrame) -> dict[str, Any]:
+    ours, theirs = (side.groupby("seed")["iou"].mean() for side in (losh, base))
+    over_clips = paired_intervals(losh, base, ["mean_iou"])["mean_iou"]
     return {
-        "seeds": losh["seed"].tolist(),
-        "losh": losh["mean_iou"].tolist(),
-        "base": base["mean_iou"].tolist(),
+        "sentences": len(always_right(losh)),
+        "losh": ours.round(4).tolist(),
+        "base": theirs.round(4).tolist(),
         "over_clips": dict(zip(("low", "high"), over_clips, strict=True)),
-        "over_runs": over_runs._asdict(),
+        "over_runs": stats.ttest_rel(ours, theirs).confidence_interval()._asdict(),
     }
 
 
@@ -94,8 +137,10 @@ def main() -> None:
     """Read the experiments of this clone, and write the record."""
     runs = newest(runs_of(read_experiments(all_commits=True)))
     runs = runs[runs["dataset"] == _NAME]
-    record = {"other_clips": _on_other_clips(runs), "rows": _against_the_default(runs)}
-    write_json(Path("metrics/default.json"), rounded(record))
+    path = Path("metrics/default.json")
+    has_rows = ((runs["changes"] == "") & (runs["row"] != "base")).any()
+    rows = _against_the_default(runs) if has_rows else read_json(path, "git checkout")["rows"]
+    write_json(path, rounded({"other_clips": _on_other_clips(runs), "rows": rows}))
 
 
 if __name__ == "__main__":
