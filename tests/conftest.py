@@ -81,6 +81,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         "test_promise",
         "test_sweep",
         "test_research_page",
+        "test_own_base_page",
         "test_days_of_training",
         "test_what_ran",
         "test_default",

@@ -54,3 +54,25 @@ def test_pip_takes_over_and_uv_is_not_tried_again(install, capsys):
     assert "uv failed" in capsys.readouterr().out
     assert install() == (0, [(["pip", "install", "wanted"], None)])
     assert install(failing="pip")[0] == 1
+
+
+def test_a_quiet_pip_still_gives_its_index(install, monkeypatch):
+    monkeypatch.setenv("PIP_QUIET", "1")
+    assert install()[1][0][1]["UV_DEFAULT_INDEX"].endswith("b.invalid")
+
+
+def test_what_an_unfinished_attempt_left_half_is_installed_again(install, tmp_path):
+    install(failing="pip")
+    site = tmp_path / "lib/python3/site-packages"
+    for name in ("whole", "lacks_code", "lacks_scripts"):
+        (site / f"{name}.dist-info").mkdir(parents=True)
+        (site / f"{name}.dist-info/RECORD").write_text(f"{name}.py,,\n")
+    for name in ("whole.py", "lacks_scripts.py"):
+        (site / name).touch()
+    for name in ("whole", "lacks_code"):
+        (site / f"{name}.dist-info/INSTALLER").touch()
+    (tmp_path / ".tmpwheels/archive").mkdir(parents=True)
+    assert install()[0] == 0 and not (tmp_path / ".tmpwheels").exists()
+    (site / "whole.py").unlink()  # after a success, that is the user's doing
+    install()
+    assert [path.stem for path in site.glob("*.dist-info")] == ["whole"]

@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
+from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.tiny_training import ROOT, tiny_params
 
 import losh
@@ -104,6 +105,42 @@ def test_sentences_share_instances_and_short_texts(make):
     masks = [MASKS, 0 * MASKS, ~MASKS, MASKS]
     item = make(FRAMES, [*"abcd"], masks, short=["a car", "x", "A car", "y"], flow=None)
     assert (item.long, item.referred, item.alike) == ([*"acd"], [0, 1, 0], [[1], [0], []])
+
+
+def test_two_moving_objects_keep_their_sentences_and_frames(params, network, make, monkeypatch):
+    masks, frames = np.zeros((2, 4, 48, 64), bool), np.zeros_like(FRAMES)
+    for t in range(4):
+        masks[0, t, 4:16, 12 * t : 12 * t + 12] = masks[1, t, 28:44, 50 - 9 * t : 60 - 9 * t] = True
+    frames[..., 0], frames[..., 1] = 255 * masks
+    sentences = ["red", "the green"]  # the number of words tells the stand-in its channel
+
+    def by_colour(clips, long, *others, usual=network.forward, **options):
+        output, words = usual(clips, long, *others, **options), (~long.pad).sum(1)
+        logits = clips.frames[0, clips.annotated[0]][:, words - words.min()].transpose(0, 1)
+        (last,) = output.long
+        return replace(output, long=[replace(last, masks=logits[:, :, None].repeat(1, 1, 5, 1, 1))])
+
+    monkeypatch.setattr(network, "forward", by_colour)
+    held_out = losh.ClipMaker(params, network, split="test")
+    for some in ([0, 1, 2, 3], [1, 3]):
+        given = {"masks": masks[:, some], "annotated": some, "short": sentences, "flow": None}
+        targets = make.collate([make(frames, sentences, **given)]).targets
+        np.testing.assert_array_equal([x.masks[x.referred] for x in targets], masks[:, some])
+        clip = held_out(frames, sentences, **given)
+        np.testing.assert_array_equal(losh.predict_masks(params, network, clip), masks[:, some])
+    masks[1, 3], masks[0, 0] = masks[0, 3], False  # one is wrong, and one is not scored
+    other = held_out(frames, sentences, masks, short=sentences)
+    assert losh.score(params, network, [clip, other])["mean_iou"] == pytest.approx(10 / 11)
+    with one_line_error("[clip]"):
+        losh.score(params, network, clip)
+
+
+def test_a_loader_does_not_run_the_text_tower_that_scoring_moves(tmp_path):
+    params = tiny_params(**save_frozen_encoders(tmp_path))
+    network = losh.build_network(params)
+    make = losh.ClipMaker(params, network)
+    network.text_encoder.tower.model.to("meta")
+    assert make.collate([make(FRAMES, SENTENCE, MASKS, flow=None)]).long.words.any()
 
 
 def test_given_flow_is_mirrored_and_a_clip_without_any_adds_nothing(params, network):

@@ -142,6 +142,10 @@ def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_
         edit(monkeypatch, edited)
         evaluate("tiny", params, copied_data, tmp_path, tuned, start=untrained, scratch=tmp_path)
         assert len([*tmp_path.glob("evaluate/*/scores.json")]) == kept
+    (copied_data / "features/tiny").mkdir(parents=True, exist_ok=True)
+    (copied_data / "features/tiny/index.json").write_text('{"cache_precision": "bf16"}')
+    evaluate("tiny", params, copied_data, tmp_path, tuned, start=untrained, scratch=tmp_path)
+    assert len([*tmp_path.glob("evaluate/*/scores.json")]) == 3, "and so do other features"
 
 
 WORKFLOW = (

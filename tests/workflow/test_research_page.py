@@ -39,7 +39,7 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     root = clone(tmp_path / "clone")
     install(root)
     short = {"train.steps_per_epoch": 2, "train.batch_size": 1, "train.validation_fraction": 0}
-    raw = changed(yaml.safe_load(default_params()), **short, evaluate__untrained=False)
+    raw = changed(yaml.safe_load(default_params()), **short)
     raw["datasets"]["moving_shapes"] |= {"train_videos": 1, "test_videos": 2, "num_frames": 8}
     changed(raw, evaluate__pictures=0, train__losses__consistency=0)
     (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
@@ -51,6 +51,7 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
             # `losh report` draws the page once; the stage would draw it in every run.
             target = " evaluate" if line.startswith("dvc exp run") else ""
             target = " train" if line.endswith("-n extended") else target
+            target = "" if line.endswith("parse_text") else target
             said[line] = type_in(root, f"COLUMNS=300 {line}{target}", forked=True)
 
     training = json.loads((root / "metrics/train.json").read_text())
@@ -71,6 +72,13 @@ def test_the_page_leads_from_an_idea_to_a_table(tmp_path):
     page = (root / "comparison.html").read_text()
     assert "are those of the masks in checkpoints/theirs.zip" in page
     assert "over the same clips" in page and 'alt="theirs"' in page
+    assert any("no scores before training" in x for line, x in said.items() if "-n idea" in line)
+    assert " recall " in said["losh compare -A"].splitlines()[0]
+    assert "recall" in json.loads((root / "data/evaluate/moving_shapes/intervals.json").read_text())
+    assert "train:" not in said["dvc exp run -n recall"].partition("are in order")[2]
+    code = "import losh; print(losh.shorten('large red circle not moving', 'action'))"
+    assert type_in(root, f'python -c "{code}"', forked=True) == "circle not moving\n"
+    assert ",action," in (root / "data/short_text/moving_shapes.csv").read_text()
     assert [*root.glob("scratch/logs/extended-*/events.*")]
 
 
@@ -86,12 +94,15 @@ def validate(task, processes, usual=ClipTraining.validate):
     torch.save(task.model.state_dict(), "validated.pt")
     return usual(task, processes)
 
-def train(out):
-    params = tiny_params(train__epochs=2, train__steps_per_epoch=2, train__batch_size=2)
+def train(out, epochs=2):
+    params = tiny_params(train__epochs=epochs, train__steps_per_epoch=2, train__batch_size=2,
+                         train__warmup_steps=0)
     training.train(params, Path(out), Path(out), Path(sys.argv[1]), Path(out, "scratch"))
 
 ClipTraining.validate = validate
 train("whole")
+train("longer", 1)
+train("longer")
 with stopped_at(3):
     train("resumed")
 train("resumed")
@@ -101,15 +112,17 @@ train("resumed")
 def test_a_new_loss_averaged_weights_and_tensorboard_survive_a_resume(tiny_data, tmp_path):
     root = clone(tmp_path / "clone")
     edits = EDIT.findall(PAGE.partition("## Other usual changes")[2])
-    assert len(edits) == 3
+    assert len(edits) == 5
     for name, diff in edits:
         apply_edit(root / name, diff)
     variables = os.environ | {"PYTHONPATH": f"{root / 'src'}:{ROOT / 'tests'}"}
     command = [fork_server.python(), "-c", STOPPED_AND_WHOLE, tiny_data]
-    subprocess.run(command, cwd=tmp_path, env=variables, check=True)
+    said = subprocess.check_output(command, cwd=tmp_path, env=variables, text=True)
+    assert "continues the training" in said and "warning" not in said
 
     whole, resumed = (tmp_path / run / "last.safetensors" for run in ("whole", "resumed"))
     assert whole.read_bytes() == resumed.read_bytes()
+    assert whole.read_bytes() == (tmp_path / "longer/last.safetensors").read_bytes()
     (state,) = map(torch.load, tmp_path.glob(f"resumed/scratch/train/*/{STATE}"))
     name = "base.reference_head.weight"
     exported, validated = load_file(resumed)[name], torch.load(tmp_path / "validated.pt")[name]

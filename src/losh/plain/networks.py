@@ -13,7 +13,7 @@ from torch.optim.swa_utils import AveragedModel
 from losh.checks.check import import_released
 from losh.checks.stage_needs import require_settings
 from losh.core.configuration import check_params, read_yaml
-from losh.core.dotted import ABSENT, edits, with_values
+from losh.core.dotted import ABSENT, edits, value_at, with_values
 from losh.core.params import Params
 from losh.core.params.risks import risk_notes
 from losh.core.recipes import RECIPES, SHIPPED_RECIPE, recipe_values
@@ -74,7 +74,13 @@ def load_params(
         values, where = read_yaml(Path(path)), str(path)
     else:
         raise UserError(f"{path} is missing", f'Give its path, or recipe="{SHIPPED_RECIPE}"')
-    return check_params(with_values(values, overrides) if overrides else values, where)
+    values = with_values(values, overrides) if overrides else values
+    without, start = (value_at(values, f"train.start_{x}") for x in ("without", "from"))
+    if isinstance(without, list) and without and start in (None, ABSENT):
+        # The list may be for the file of `load_network`, so only `build_network` refuses it.
+        params = check_params(with_values(values, {"train.start_without": []}), where)
+        return _with_train(params, start_without=[*map(str, without)])
+    return check_params(values, where)
 
 
 def require_trainable(params: Params, reads_cache: bool = False) -> None:
@@ -100,6 +106,8 @@ def build_network(params: Params) -> LoSh:
     Raises:
         UserError: the stage check would refuse the parameters, or the weights do not fit.
     """
+    if params.train.start_without and params.train.start.name is None:
+        raise UserError("train.start_without needs train.start_from", "Name a file, or give []")
     return _built(params)
 
 

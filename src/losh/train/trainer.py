@@ -170,11 +170,11 @@ class Trainer:
             self._restore(state)
             if processes.is_main and self.progress.epoch < params.epochs:
                 print(f"train: resuming at step {self._global_step} of {total}", flush=True)
-                if lost := few_of(self.progress.unsaved):
-                    print(
-                        f"warning: the checkpoint lacks {lost}, so the weights may differ from "
-                        f"those of a training without a stop. {ADVICE}"
-                    )
+            if processes.is_main and self.progress.unsaved and self._global_step < total:
+                print(
+                    f"warning: the checkpoint lacks {few_of(self.progress.unsaved)}, so the "
+                    f"weights may differ from those of a training without a stop. {ADVICE}"
+                )
         if processes.world > 1:
             self.wrapped = DistributedDataParallel(
                 self.wrapped,

@@ -407,6 +407,16 @@ def test_two_archives_must_agree_in_their_masks(made, capsys):
         run(YOUTUBE)
 
 
+def test_of_davis_second_zip_only_the_annotations_are_asked_for(made):
+    pack(made("refer_davis17") / "DAVIS")
+    second = made("refer_davis17", "second") / "DAVIS"
+    shutil.copytree(second / "Annotations_unsupervised", second / "Annotations", dirs_exist_ok=True)
+    change_a_byte(second / "JPEGImages")
+    pack(second, SOURCE / "DAVIS-2017-trainval-480p.zip")
+    with one_line_error("differs", "add only the folder Annotations"):
+        run("refer_davis17")
+
+
 def test_a_part_at_the_top_does_not_hide_a_larger_one_in_the_datasets_folder(made):
     davis = (made("refer_davis17") / "DAVIS").rename(SOURCE / "DAVIS2017")
     shutil.copytree(davis / "JPEGImages/480p/camel", SOURCE / "DAVIS/JPEGImages/480p/camel")

@@ -51,6 +51,13 @@ def test_the_flow_is_ptlflows_own_in_both_directions(model, side, tmp_path):
         np.testing.assert_allclose(ours, expected, atol=1e-5 * np.abs(expected).max())
 
 
+def test_flow_on_a_cpu_seeds_no_gpu(tmp_path, monkeypatch):
+    save_file(random_weights("fastflownet"), path := tmp_path / "own.safetensors")
+    monkeypatch.setattr(torch.cuda, "manual_seed_all", (seeds := []).append)
+    frames = textured(3, 70, 70)[None]
+    assert method("fastflownet", path).estimate(frames, frames).shape[1] == 2 and not seeds
+
+
 def test_a_pairs_flow_does_not_depend_on_earlier_pairs_or_random_numbers(tmp_path):
     save_file(random_weights("fastflownet"), path := tmp_path / "own.safetensors")
     own, memory = method("fastflownet", path), []

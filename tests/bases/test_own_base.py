@@ -1,0 +1,184 @@
+"""examples/own_base, and the slips that someone makes in wrapping an existing network."""
+
+import copy
+import re
+from dataclasses import replace
+from importlib import import_module
+
+import pytest
+import torch
+from fixtures.dataset_fixtures import one_line_error
+from fixtures.small_models import small_clips
+from fixtures.tiny_training import ROOT, tiny_raw
+from safetensors.torch import save_file
+
+import losh
+from losh import bases
+from losh.checks.building import _build_model
+from losh.core.configuration import add_defaults, check_params
+from losh.errors import UserError
+from losh.networks.losh.contract import Objective
+from losh.networks.losh.structures import LayerPred, Targets, TextIds
+from losh.train.trainer import Trainer
+from losh.train.training import train
+
+SECTION = {"d_model": 8, "num_heads": 2, "encoder_layers": 1, "num_queries": 3}
+
+
+@pytest.fixture(autouse=True)
+def adapter(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(bases, "__path__", [*bases.__path__, str(ROOT / "examples")])
+    return import_module("losh.bases.own_base.network")
+
+
+@pytest.fixture
+def after_init(adapter, monkeypatch):
+    """Return a function that makes each new `MyNet` go through a change."""
+    usual = adapter.MyNet.__init__
+
+    def set_change(change):
+        monkeypatch.setattr(adapter.MyNet, "__init__", lambda n, *x: (usual(n, *x), change(n))[0])
+
+    return set_change
+
+
+def params_of(section=SECTION, kind="a2d_sentences", **changes):
+    usual = {"model__base": "own_base", "train__text_encoder_learning_rate": 1e-3}
+    usual |= {"train__consistency__levels": [1], "train__epochs": 1, "train__steps_per_epoch": 1}
+    raw = tiny_raw({"tiny": {"kind": kind}}, **usual | changes)
+    return check_params(raw | {"own_base": section})
+
+
+def run(data, out, **changes):
+    return train(params_of(**changes), out / "model", out / "metrics", data, out / "scratch")
+
+
+def test_the_adapter_is_short_and_only_used_keys_are_asked_for():
+    files = (ROOT / "examples/own_base" / f"{x}.py" for x in ("__init__", "network", "parameters"))
+    text = "".join(file.read_text() for file in files)
+    assert len(text.splitlines()) <= 50 and text.count("def ") <= 12
+    add_defaults(values := {"own_base": dict(SECTION)})
+    assert values["own_base"] == SECTION | {"epochs": None}
+    with one_line_error("own_base.d_model", "own_base.num_heads", "own_base.encoder_layers"):
+        params_of({})
+
+
+def test_the_base_alone_is_the_plain_network_in_each_frame_of_each_sentence(adapter):
+    network = losh.build_network(params_of(model__short_stream=False)).eval()
+    clips = small_clips(clips=2, frames=4, size=(32, 48), annotated=(0, 1, 3))
+    clips, sentences = replace(clips, pad=clips.pad & False), ["a red car", "the dog on the left"]
+    (found,) = network(clips, TextIds(*network.text_encoder.tokenize(sentences))).long
+    for e, sentence in enumerate(sentences):
+        plain = network.base.net(clips.frames[e, [0, 1, 3]], adapter.tokenize([sentence] * 3))
+        torch.testing.assert_close((found.masks[e], found.scores[e, ..., 0]), plain)
+    twin = copy.deepcopy(network).base
+    assert twin.text_encoder.net is twin.backbone.net is twin.net
+
+
+def test_the_default_objective_matches_the_referred_object_without_the_padding():
+    objects = torch.zeros(2, 2, 4, 6, dtype=torch.bool)  # [n, K, H, W]
+    objects[0, :, :2], objects[1, 0, 2:, :3], objects[1, 1, 2:, 3:] = True, True, True
+    queries = torch.stack([objects[0], objects[1].flip(0), objects[1], objects[0] & False], 1)
+    logits = torch.nn.functional.pad(queries * 40.0 - 20, (0, 2, 0, 4), value=20)
+    pred = LayerPred(torch.zeros(3, 2, 4, 1), logits.expand(3, -1, -1, -1, -1))
+    raw = [Targets(objects, referred, torch.ones(2, dtype=torch.bool)) for referred in (1, 0, -1)]
+    targets = Objective().prepare_targets(raw, (8, 8))
+    best = torch.stack(Objective().match_cost(pred, targets, (8, 8))).argmin(1)
+    assert best.flatten().tolist() == [2, 0, 3]
+    inputs = pred, pred.masks[range(3), :, best[:, 0]], targets, [(x, None) for x in best], (8, 8)
+    assert Objective().losses(*inputs)["dice"].sum < 1e-4
+    own = Objective(lambda masks, truth, scores, query: truth.mean() + query)
+    assert own.losses(*inputs)["base"].mean(own.count(raw)) == pytest.approx((2.25 + 0.5 + 3) / 3)
+
+
+def test_groups_go_by_identity_and_a_frozen_text_encoder_stays_in_eval_mode():
+    network = losh.build_network(params_of(train__text_encoder_learning_rate=0.0))
+    base = network.base
+    assert base.net.cnn.training and not base.net.gru.training
+    base._modules = {"net": base.net} | base._modules  # as if it had been assigned first
+    groups = network.parameter_groups()
+    assert {*groups["backbone"]} == {*base.net.cnn.parameters()}
+    assert {*groups["text_encoder"]} == {base.net.embedding.weight, *base.net.gru.parameters()}
+    assert sum(map(len, groups.values())) == len([*network.parameters()])
+
+
+def test_it_trains_with_tied_weights_and_its_file_needs_only_its_folder(
+    after_init, tiny_data, tmp_path, capsys
+):
+    after_init(lambda net: setattr(net.pixels, "bias", net.decoder.norm1.bias))
+    losses = run(tiny_data, tmp_path)["loss"]
+    assert losses.keys() == {"pixels", "dice", "choice", "intersection", "consistency", "total"}
+    assert "warning" not in capsys.readouterr().out
+    net = losh.load_network(file := tmp_path / "model/model.safetensors").base.net
+    assert net.pixels.bias is net.decoder.norm1.bias and net.pixels.bias.any()
+    bases.__path__.pop()
+    with one_line_error("own_base, whose code is missing", "src/losh/bases/own_base"):
+        losh.load_network(file)
+    with one_line_error("clone", "losh init"):
+        params_of()
+
+
+@pytest.mark.parametrize(
+    ("changes", "named"),
+    [
+        ({}, []),
+        ({"train__backbone_frozen_stages": 1}, ["base.backbone.layers.0"]),
+        ({"train__text_encoder_learning_rate": 0.0}, ["base.text_encoder.layers.1"]),
+    ],
+)
+def test_layers_that_stay_random_are_named_but_not_pretrained_ones(changes, named, after_init):
+    after_init(lambda net: net.embedding.weight.requires_grad_(False).fill_(0.5))  # as of GloVe
+    params = params_of(**changes, model__backbone__checkpoint="embedded")
+    assert re.findall(r"random weights: (\S+)\. ", "\n".join(_build_model(params))) == named
+    losh.save_network(network := losh.build_network(params), "start.safetensors")
+    assert not network.base.net.embedding.weight.requires_grad
+    assert "warning" not in str(
+        _build_model(params_of(**changes, train__start_from="start.safetensors"))
+    )
+
+
+def test_a_part_that_is_left_out_does_not_return_under_its_other_name():
+    losh.save_network(start := losh.build_network(params_of()), "start.safetensors")
+    for part in ("base.backbone", "base.net.cnn"):
+        params = params_of(train__start_from="start.safetensors", train__start_without=[part])
+        net, theirs = losh.build_network(params).base.net, start.base.net
+        assert torch.equal(net.queries, theirs.queries)
+        assert not torch.equal(net.cnn[0][0].weight, theirs.cnn[0][0].weight)
+
+
+@pytest.mark.parametrize(("name", "save"), [("w.pth", torch.save), ("w.safetensors", save_file)])
+def test_a_plain_state_dict_as_the_start_names_the_way(name, save, adapter):
+    save(adapter.MyNet(8, 2, 1, 3).state_dict(), name)
+    with one_line_error("load_state_dict", "save_network"):
+        losh.build_network(params_of(train__start_from=name))
+
+
+def test_check_asks_the_built_network_for_its_sizes():
+    with one_line_error("train.consistency.levels", "0 to 1"):
+        _build_model(params_of(train__consistency__levels=[3]))
+
+
+@pytest.mark.parametrize(
+    ("slip", "kind", "words"),
+    [
+        ("unsaved", UserError, "other masks after it is saved"),
+        ("strides", UserError, r"\[4, 8\], but its maps have \[2, 4\]"),
+        ("rule", ZeroDivisionError, "division"),
+        ("frames", RuntimeError, "size"),
+    ],
+)
+def test_a_slip_fails_before_the_first_step(
+    slip, kind, words, adapter, after_init, tiny_data, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(Trainer, "_step", lambda *_: pytest.fail("it trains"))
+    if slip == "unsaved":
+        after_init(lambda net: vars(net).update(queries=torch.randn(3, 8)))
+    elif slip == "strides":
+        after_init(lambda net: setattr(net.cnn[0][0], "stride", (2, 2)))
+    elif slip == "rule":
+        monkeypatch.setattr(adapter.Pipeline, "mask_rule", lambda *_: 1 / 0)
+    else:
+        monkeypatch.setattr(adapter.TextFeats, "per_frame", lambda text, _: text)
+    with pytest.raises(kind, match=words):
+        run(tiny_data, tmp_path, kind="refer_davis17", train__expressions_per_window=4)

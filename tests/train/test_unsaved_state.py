@@ -1,0 +1,53 @@
+"""State that no checkpoint holds is named, and no longer training builds on its loss."""
+
+from collections import deque
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+import torch
+from fixtures.launched_training import stopped_at
+from test_continuation import run
+from torch import nn
+
+from losh.train.criterion import Criterion
+from losh.train.unsaved_state import unsaved_values
+
+
+def test_what_changes_and_is_not_saved_is_found():
+    class Losses:
+        of_class = 0
+
+    model = nn.Sequential(nn.BatchNorm1d(2), nn.GRU(2, 2), nn.Linear(2, 2).requires_grad_(False))
+    model.register_buffer("lost", torch.zeros(2, dtype=torch.bfloat16), persistent=False)
+    step = nn.ModuleDict({"model": model})
+    step.losses = losses = Losses()
+    vars(losses).update(weight=0.5, bank=deque(), mean=None, sums={"a": np.zeros(2)}, same=[1])
+    losses.model, losses.kept, losses.norm = model, SimpleNamespace(steps=0), nn.BatchNorm1d(2)
+    before = unsaved_values(model, step, [losses.kept])
+    for x in (*model.parameters(), *model.buffers(), losses.norm.running_var):
+        x.data += 1
+    losses.bank.append(torch.ones(3))
+    losses.sums["a"][1], losses.weight, losses.mean, losses.same = 2, 0.6, torch.ones(()), [1]
+    Losses.of_class = losses.kept.steps = 1
+    changed = dict(unsaved_values(model.eval(), step, [losses.kept]).items() - before.items())
+    of_losses = "of_class", "weight", "bank", "mean", "sums", "norm.running_var"
+    assert changed.keys() == {"lost", "2.weight", "2.bias", *(f"losses.{x}" for x in of_losses)}
+
+
+@pytest.mark.integration
+def test_it_is_named_once_resumes_with_a_warning_and_starts_over_for_more_epochs(
+    tiny_data, tmp_path, monkeypatch, capsys
+):
+    def counting(self, *arguments, usual=Criterion.clip_losses):
+        self.calls = getattr(self, "calls", 0) + 1
+        return usual(self, *arguments)
+
+    monkeypatch.setattr(Criterion, "clip_losses", counting)
+    with stopped_at(2):
+        run(tmp_path, tiny_data)
+    assert (said := capsys.readouterr().out).count("criterion.calls") == 1 and "saved_too" in said
+    assert run(tmp_path, tiny_data)[1] == [3]
+    assert "warning: the checkpoint lacks criterion.calls" in capsys.readouterr().out
+    assert run(tmp_path, tiny_data, epochs=4)[1] == [1, 2, 3, 4]
+    assert "because its checkpoint lacks criterion.calls" in capsys.readouterr().out

@@ -1,0 +1,40 @@
+"""The commands of design.md's guide to an own base, as they stand there, on a few clips."""
+
+import re
+
+import pytest
+import torch
+import yaml
+from fixtures.tiny_training import ROOT, TINY_SHAPES, changed
+from project import clone
+from safetensors.torch import load_file
+from test_readme import commands, install, type_in
+
+pytestmark = pytest.mark.integration
+
+
+def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
+    root = clone(tmp_path / "clone")
+    install(root)
+    recipe = root / "examples/own_base/mynet.yaml"
+    small = {"datasets": {"moving_shapes": TINY_SHAPES}, "flow": {"model": "dis"}}
+    values = changed(yaml.safe_load(recipe.read_text()), train__epochs=1) | small
+    recipe.write_text(yaml.safe_dump(values))
+    page = (ROOT / "docs/design.md").read_text(encoding="utf-8")
+    guide, said = page.split("## Add a base pipeline")[1].split("\n## ")[0], {}
+    for line in commands(guide):
+        if "mynet.pth" in line:
+            trained = load_file(root / "data/model/model.safetensors")
+            own = {k[len("base.net.") :]: x for k, x in trained.items() if "base.net." in k}
+            (root / "checkpoints").mkdir(exist_ok=True)
+            torch.save(own, root / "checkpoints/mynet.pth")
+        said[line] = type_in(root, f"export COLUMNS=300; {line}", forked=True)
+        assert "warning:" not in said[line]
+    for row in ("base", "all"):
+        assert re.search(rf"ablation-mynet-{row}-0 .* 0\.\d{{3}}", said["losh compare"])
+    assert "starts from checkpoints/mynet.safetensors" in said[line]
+    start = load_file(root / "checkpoints/mynet.safetensors")
+    assert torch.equal(start["base.net.queries"], own["queries"])
+    predict = "losh predict examples/shapes.mp4 'a red star' --model data/model/model.safetensors"
+    type_in(root, f"{predict} -o out.mp4", forked=True)
+    assert (root / "out.mp4").stat().st_size > 1000
