@@ -182,3 +182,10 @@ def test_a_slip_fails_before_the_first_step(
         monkeypatch.setattr(adapter.TextFeats, "per_frame", lambda text, _: text)
     with pytest.raises(kind, match=words):
         run(tiny_data, tmp_path, kind="refer_davis17", train__expressions_per_window=4)
+
+
+def test_a_text_encoder_that_reads_padding_is_named(after_init, tiny_data, tmp_path, capsys):
+    both_ways = {"batch_first": True, "bidirectional": True}
+    after_init(lambda net: setattr(net, "gru", torch.nn.GRU(8, 4, **both_ways)))
+    run(tiny_data, tmp_path)
+    assert "reads padding" in (said := capsys.readouterr().out) and "gets one frame" in said

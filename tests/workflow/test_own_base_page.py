@@ -30,11 +30,10 @@ def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
             torch.save(own, root / "checkpoints/mynet.pth")
         said[line] = type_in(root, f"export COLUMNS=300; {line}", forked=True)
         assert "warning:" not in said[line]
-    for row in ("base", "all"):
-        assert re.search(rf"ablation-mynet-{row}-0 .* 0\.\d{{3}}", said["losh compare"])
+    table, differences, *_ = said["losh compare"].split("\n\n")
+    assert len(re.findall(r"^(alone|main|master) .* 0\.\d{3}", table, re.MULTILINE)) == 2
+    assert re.search(r"alone .* mIoU \S+ +\(\S+, \S+\)", differences) and "unscored" not in table
     assert "starts from checkpoints/mynet.safetensors" in said[line]
     start = load_file(root / "checkpoints/mynet.safetensors")
     assert torch.equal(start["base.net.queries"], own["queries"])
-    predict = "losh predict examples/shapes.mp4 'a red star' --model data/model/model.safetensors"
-    type_in(root, f"{predict} -o out.mp4", forked=True)
-    assert (root / "out.mp4").stat().st_size > 1000
+    assert (root / "overlay.mp4").stat().st_size > 1000

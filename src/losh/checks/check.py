@@ -332,6 +332,9 @@ def import_released(params: Params) -> None:
         refresh_import,
     )
 
+    if out.exists() and params.model.has_own_base and not is_made_of(source, out):
+        what = f"train.start_from takes a model file, and {source} holds only weights"
+        raise UserError(what, f"Name {out}, if you made it of them")
     if out.exists() and not is_made_of(source, out):
         raise UserError(
             f"{out} exists, but is not made of {source} as it is now",

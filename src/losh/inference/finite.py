@@ -11,7 +11,8 @@ from losh.errors import NotFinite
 def require_finite(outputs: Iterable[Tensor], model: nn.Module, dtype: torch.dtype) -> None:
     """Raise NotFinite, with the cause, unless all outputs of a model that ran in `dtype` are."""
     # The extremes show NaN too, and need no tensor of the outputs' size.
-    if torch.stack([end.float() for x in outputs for end in (x.amin(), x.amax())]).isfinite().all():
+    ends = [end.float() for x in outputs if x.numel() for end in (x.amin(), x.amax())]
+    if not ends or torch.stack(ends).isfinite().all():
         return
     what = "the network's scores or mask logits are not finite"
     diverged = "Take an earlier model file, or train again with a lower learning rate"

@@ -19,7 +19,7 @@ from losh.networks.losh.header import FINE_TUNED, SHORT_TEXT_MODE
 from losh.networks.losh.losh import LoSh
 from losh.train.frozen_layers import frozen_warnings
 from losh.train.inputs import load_train_samples, load_validation, without_held_out
-from losh.train.own_base import own_encoder_notes, require_fitting_sizes
+from losh.train.own_base import own_encoder_notes, require_levels
 from losh.train.start_weights import load_start, start_file
 
 
@@ -68,7 +68,7 @@ def prepare_network(network: LoSh, params: Params, keeps_fitting: bool = False) 
     """Do `load_start`, and freeze what does not train; return the notes and warnings."""
     notes, fresh = load_start(network, params, keeps_fitting)
     if params.model.has_own_base:
-        require_fitting_sizes(network, params)
+        require_levels(network, params)
         notes += own_encoder_notes(network, params.model.base)
     if params.train.checkpoint_blocks:
         network.checkpoint_blocks()

@@ -82,7 +82,11 @@ class ClipTraining(ClipTask, TrainingTask):
         self.texts = read_sentences(model, params, samples, root, work, processes)
         if params.model.has_own_base:
             (clip,) = readable([ClipDataset(root, groups[:1], self.size, features=cached)[0]])
-            try_saved_model(model.to(processes.device), params, self.config, clip, work)
+            for note in try_saved_model(
+                model.to(processes.device), params, self.config, clip, work
+            ):
+                if processes.is_main:
+                    print(note)
         has_flow = options.losses.consistency > 0
         return self.make_clips(
             root, groups, self.size, options.flip, options.augmentation, has_flow, cached

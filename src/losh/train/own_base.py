@@ -25,8 +25,8 @@ _WHOLE_VIDEOS = {"refer_davis17", "refer_youtube_vos", "mevis", "long_rvos"}
 """Kinds of datasets that are scored on many frames at once."""
 
 
-def require_fitting_sizes(model: LoSh, params: Params) -> None:
-    """Refuse, by a UserError, a level or a layer that the built network does not have."""
+def require_levels(model: LoSh, params: Params) -> None:
+    """Refuse, by a UserError, a level that the built backbone does not have."""
     base, levels = params.model.base, len(model.base.backbone.strides)
     is_read = params.train.losses.consistency and isinstance(model.base.backbone, OwnBackbone)
     if is_read and max(params.train.consistency.levels) >= levels:
@@ -34,13 +34,6 @@ def require_fitting_sizes(model: LoSh, params: Params) -> None:
             f"train.consistency.levels: the backbone of {base} has only levels 0 to {levels - 1}",
             "Name these",
             {"train.consistency.levels": [levels - 1]},
-        )
-    if (layers := len(model.base.encoder_layers)) < len(model.cross_blocks):
-        raise UserError(
-            f"model.cross_attention_blocks is {len(model.cross_blocks)}, but {base} has built "
-            f"{layers} encoder layer(s)",
-            "Lower it",
-            {"model.cross_attention_blocks": layers},
         )
 
 
@@ -62,8 +55,8 @@ def reloaded(model: LoSh, config: dict[str, Any], folder: Path) -> LoSh:
 
 def try_saved_model(
     model: LoSh, params: Params, config: dict[str, Any], clip: LoadedClip, folder: Path
-) -> None:
-    """Save and load a network, and mask a clip with both, on the network's device.
+) -> Iterator[str]:
+    """Save and load a network, and mask a clip with both on its device; yield notes.
 
     An error in the base's own code keeps its traceback.
 
@@ -80,14 +73,26 @@ def try_saved_model(
                 "Make all its layers attributes of the pipeline, and its random tensors persistent "
                 "buffers. Keep its vocabulary fixed",
             )
-        loaded.text_encoder.cuts(clip.samples[0].long)  # `losh predict` asks
+        sample, encoder = clip.samples[0], loaded.text_encoder
+        alone = encoder.features([sample.short], device)[0].words
+        padded = encoder.features([sample.short, sample.long], device)[0].words
+        if alone.shape != padded.shape or (alone - padded).norm() > 1e-2 * alone.norm():
+            yield (
+                f"warning: the text encoder of {base} reads padding, so a sentence's masks depend "
+                "on the others in its batch. Mask or pack its input"
+            )
+        if len(sample.annotated) == 1:
+            yield (
+                f"note: after the backbone, {base} gets one frame of these clips, so temporal "
+                "layers there learn no motion (docs/method.md#which-frames-the-decoder-sees)"
+            )
         try:
             _predict(loaded, clip, every_frame=True)
         except Exception as error:
             is_needed = any(one.kind in _WHOLE_VIDEOS for one in params.datasets.values())
             if is_needed and not is_out_of_memory(error):
                 raise
-            print(
+            yield (
                 f"warning: {base} cannot mask several frames at once ({first_line(error)}). "
                 "Whole videos and `losh predict` need that"
             )

@@ -9,7 +9,6 @@ from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
-import torch
 from torch import Tensor, nn
 
 ADVICE = (
@@ -49,11 +48,10 @@ def _leaves(name: str, value: Any, seen: set[int]) -> Iterator[tuple[str, bytes]
     seen.add(id(value))
     if isinstance(value, Tensor):
         if value.grad_fn is None and not value.is_meta:  # else it is an output of the last step
-            dense = value.detach().to_dense().cpu()
-            yield (
-                name,
-                (dense.float() if dense.dtype == torch.bfloat16 else dense).numpy().tobytes(),
-            )
+            x = value.detach().cpu().to_dense()
+            if x.is_quantized or (x.is_floating_point() and x.itemsize < 4):  # NumPy lacks most
+                x = x.dequantize()
+            yield name, x.numpy(force=True).tobytes()
     elif isinstance(value, np.ndarray):
         yield name, value.tobytes()
     elif isinstance(value, Mapping | list | tuple | set | deque):

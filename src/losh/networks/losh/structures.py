@@ -195,10 +195,12 @@ class Tokens(Tensors):
     """More inputs of the pipeline's own layers, each [M, ...] (valid ratios, for instance)."""
 
     @staticmethod
-    def of_map(x: Tensor, video: VideoFeats) -> Tokens:
+    def of_map(x: Tensor, video: VideoFeats, *extra: Tensor) -> Tokens:
         """Make a token of each cell of a map [M, D, h, w], with padding and no position code."""
         tokens, pad = x.flatten(2).transpose(1, 2), resize_pad(video.pad, x.shape[2:]).flatten(0, 1)
-        return Tokens(tokens, torch.zeros_like(tokens), pad.flatten(1), [size_of(x.shape[2:])])
+        return Tokens(
+            tokens, torch.zeros_like(tokens), pad.flatten(1), [size_of(x.shape[2:])], extra
+        )
 
     def maps(self, x: Tensor) -> list[Tensor]:
         """Return the visual ones of tokens [M, S, C] as maps, [M, C, h, w] of each level."""
