@@ -18,7 +18,7 @@ from losh.checks.building import _build_model
 from losh.core.configuration import add_defaults, check_params
 from losh.errors import UserError
 from losh.networks.losh.contract import Objective
-from losh.networks.losh.structures import LayerPred, Targets, TextIds
+from losh.networks.losh.structures import LayerPred, Targets, TextIds, Tokens, VideoFeats
 from losh.train.trainer import Trainer
 from losh.train.training import train
 
@@ -90,6 +90,17 @@ def test_the_default_objective_matches_the_referred_object_without_the_padding()
     assert Objective().losses(*inputs)["dice"].sum < 1e-4
     own = Objective(lambda masks, truth, scores, query: truth.mean() + query)
     assert own.losses(*inputs)["base"].mean(own.count(raw)) == pytest.approx((2.25 + 0.5 + 3) / 3)
+    pred.scores[1, :, 0] = 6
+    own = Objective(lambda masks, truth, scores, query: scores[:, query].mean())
+    assert own.losses(*inputs)["base"].mean(own.count(raw)) == 2
+
+
+def test_tokens_of_a_map_keep_each_cells_padding():
+    pad = torch.zeros(2, 3, 8, 12, dtype=torch.bool)
+    pad[1, :, :, 8:] = True
+    x = pad.flatten(0, 1)[:, None, ::4, ::4].float()
+    tokens = Tokens.of_map(x, VideoFeats([], [], [], pad))
+    assert torch.equal(tokens.pad, tokens.x[..., 0] > 0) and torch.equal(*tokens.maps(tokens.x), x)
 
 
 def test_groups_go_by_identity_and_a_frozen_text_encoder_stays_in_eval_mode():

@@ -105,6 +105,14 @@ def test_sentences_share_instances_and_short_texts(make):
     masks = [MASKS, 0 * MASKS, ~MASKS, MASKS]
     item = make(FRAMES, [*"abcd"], masks, short=["a car", "x", "A car", "y"], flow=None)
     assert (item.long, item.referred, item.alike) == ([*"acd"], [0, 1, 0], [[1], [0], []])
+    assert item.short == ["a car", "A car", "y"] and (item.truths == [MASKS, ~MASKS, MASKS]).all()
+
+
+@pytest.mark.parametrize("axis", [0, 2])
+def test_given_flow_keeps_its_places_in_both_layouts(axis, make):
+    field = np.stack(np.meshgrid(np.arange(64.0), np.arange(48.0) / 2), axis)
+    item = make(FRAMES, SENTENCE, MASKS[0], annotated=0, flow={(0, 1): field, (1, 0): -field})
+    assert item.flow["forward"][0, 1, :, 2, 5] * 4 == pytest.approx([21.5, 9.5 / 2])
 
 
 def test_two_moving_objects_keep_their_sentences_and_frames(params, network, make, monkeypatch):

@@ -57,6 +57,15 @@ def test_the_scores_are_the_stages(base, protocol, copied_data, tmp_path):
     assert (found & mask).sum() / (found | mask).sum() == pytest.approx(expected, abs=1e-6)
 
 
+def test_the_sentences_of_a_window_have_their_own_truths(tiny_data):
+    params = tiny_params(train__expressions_per_window=4)
+    item = losh.TrainingClips(params, losh.build_network(params), tiny_data, split="test")[0]
+    store = FrameStore(tiny_data / "frames/tiny")
+    assert len({one.instance for one in item.samples}) > 1
+    for one, (truth,) in zip(item.samples, item.truths, strict=True):
+        assert (truth == store.masks(one.video, one.window[2])[one.instance]).all()
+
+
 def test_the_held_out_clips_are_not_trained_on(tiny_data):
     params = tiny_params(evaluate__batch_size=1)
     network = losh.build_network(params)

@@ -427,8 +427,8 @@ class Trainer:
         """Do one optimiser step on this process's share.
 
         Returns:
-            The loss terms' names, a function that reads their global values, the gradient's norm
-            and whether that overflowed, and a description of the step for errors.
+            The loss terms' names, a function that reads their global values, whether the gradient
+            overflowed and its norm, and a description of the step for errors.
         """
         # Seeded by the step, so that dropout is the same after a resume.
         torch.manual_seed(
@@ -455,7 +455,7 @@ class Trainer:
             norm = torch.where(scale > LEAST_SCALE, norm.nan_to_num(0.0, 0.0), norm)
         where = f"epoch {self.progress.epoch + 1}, step {self.progress.step + 1}; "
         where += self.task.describe(loaded)
-        return names, read_later(torch.cat([values, norm[None], overflowed[None]])), where
+        return names, read_later(torch.cat([values, overflowed[None], norm[None]])), where
 
     def _read_losses(self) -> str:
         """Add the losses of the last step to the epoch's sums; return what the bar shows.
@@ -468,7 +468,7 @@ class Trainer:
         if self._unread is None:
             return ""
         (names, read, where), self._unread = self._unread, None
-        *losses, norm, overflowed = read()
+        *losses, overflowed, norm = read()
         terms = dict(zip(names, losses, strict=True))
         if not math.isfinite(terms["total"] + norm):
             shown = ", ".join(f"{name} {value:.4g}" for name, value in terms.items())
