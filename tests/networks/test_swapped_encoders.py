@@ -4,6 +4,7 @@ import json
 import shutil
 from argparse import Namespace
 from pathlib import Path
+from string import ascii_lowercase
 
 import numpy as np
 import pytest
@@ -16,6 +17,7 @@ from fixtures.real_weights import needing
 from fixtures.tiny_training import tiny_params, tiny_raw
 
 import losh
+from losh.checks.building import _build_model
 from losh.core.params import BackboneParams
 from losh.errors import UserError
 from losh.networks.backbones.weights import build_backbone, read_weights
@@ -94,7 +96,12 @@ def test_a_text_tower_gives_the_librarys_features(kind, tmp_path):
             text_config=sizes | {"eos_token_id": 2}, vision_config=sizes
         )
     (model := getattr(transformers, kind)(config)).save_pretrained(tmp_path / "encoder")
-    for path in EMBEDDED.glob("tokenizer*"):
+    if kind == "CLIPModel":  # only the whole model's configuration tells this tokenizer's class
+        tokens = [letter + end for letter in ascii_lowercase for end in ("", "</w>")]
+        ids = {x: i for i, x in enumerate([*tokens, "<|startoftext|>", "<|endoftext|>"])}
+        (tmp_path / "encoder/vocab.json").write_text(json.dumps(ids))
+        (tmp_path / "encoder/merges.txt").write_text("#version: 0.2\n")
+    for path in EMBEDDED.glob("tokenizer*") if kind != "CLIPModel" else ():
         shutil.copy(path, tmp_path / "encoder")
     tower = model.text_model if kind == "CLIPModel" else model.encoder
     require_the_librarys_features(str(tmp_path / "encoder"), tower, tmp_path)
@@ -107,6 +114,13 @@ def test_the_real_t5_does_too(tmp_path):
     require_the_librarys_features(
         name, transformers.T5Model.from_pretrained(name).encoder, tmp_path
     )
+
+
+def test_check_refuses_a_tokenizer_that_a_model_file_would_lose(tmp_path, monkeypatch):
+    params = tiny_params(model__text_encoder=str(shutil.copytree(EMBEDDED, tmp_path / "encoder")))
+    monkeypatch.setattr("losh.networks.losh.text_encoder.b64encode", lambda _: b"")
+    with one_line_error("could not restore the tokenizer", "save_pretrained"):
+        _build_model(params)
 
 
 def by_the_advice(build, **changes):

@@ -90,4 +90,13 @@ def _build_model(params: Params) -> list[str]:
         reloaded(model, config, resolve_in_repo(SCRATCH / "check"))
     if model.text_encoder.origin:  # SigLIP has none, and pads every sentence to one length
         model.text_encoder.require_masked_padding()
+    if sections.text_encoder != "embedded" and (files := model.text_encoder.tokenizer_files):
+        try:
+            model.text_encoder.restore_tokenizer(files)
+        except UserError:
+            raise UserError(
+                f"model.text_encoder: a model file could not restore the tokenizer of "
+                f"{sections.text_encoder}",
+                "Write the encoder and its tokenizer to a folder by save_pretrained, and name that",
+            ) from None
     return notes

@@ -147,7 +147,9 @@ class TimmBackbone(Backbone):
                 f"Did you mean {' or '.join(close)}?" if close else "See timm.list_models()",
             )
         # A Swin has one input size, unless it computes its windows' masks in each call.
-        self.options: dict[str, Any] = {"strict_img_size": False} if "swin" in architecture else {}
+        # swinv2_cr would crop odd sides, where the others pad them.
+        is_swin = architecture.startswith("swin") and "_cr_" not in architecture
+        self.options: dict[str, Any] = {"strict_img_size": False} if is_swin else {}
         build = partial(timm.create_model, name, features_only=True, **self.options)
         # Where the levels of stride 4 begin is known only of a built model.
         try:

@@ -139,8 +139,11 @@ class TextEncoder(nn.Module):
 
     def restore_tokenizer(self, files: dict[str, str]) -> None:
         """Take the tokenizer of stored `tokenizer_files`; a UserError if they are damaged."""
-        from transformers import AutoTokenizer
+        from transformers import AutoConfig, AutoTokenizer
 
+        config = self.model.config
+        if config.model_type == "clip_text_model":  # only the whole model names a tokenizer
+            config = AutoConfig.for_model("clip")
         with TemporaryDirectory() as folder:
             try:
                 for name, content in files.items():
@@ -148,7 +151,7 @@ class TextEncoder(nn.Module):
                         raise ValueError(name)
                     Path(folder, name).write_bytes(b64decode(content))
                 self.tokenizer = Weights(folder, None, "").load(
-                    AutoTokenizer, config=self.model.config, trust_remote_code=False
+                    AutoTokenizer, config=config, trust_remote_code=False
                 )
             except (UserError, ValueError, TypeError, AttributeError) as error:
                 raise UserError("its tokenizer is damaged") from error
