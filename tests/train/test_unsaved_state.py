@@ -6,11 +6,14 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 import torch
+from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.launched_training import stopped_at
+from fixtures.tiny_training import BASES, tiny_params
 from test_continuation import run
 from torch import nn
 
 from losh.train.criterion import Criterion
+from losh.train.training import train
 from losh.train.unsaved_state import unsaved_values
 
 
@@ -51,3 +54,15 @@ def test_it_is_named_once_resumes_with_a_warning_and_starts_over_for_more_epochs
     assert "warning: the checkpoint lacks criterion.calls" in capsys.readouterr().out
     assert run(tmp_path, tiny_data, epochs=4)[1] == [1, 2, 3, 4]
     assert "because its checkpoint lacks criterion.calls" in capsys.readouterr().out
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("base", [*BASES, "light"])
+def test_our_bases_have_none_and_freeze_nothing_random(base, tiny_data, tmp_path, capsys):
+    changes = {"model__base": base, "train__augmentation__short_sides": [40, 48, 56]}
+    if base == "light":
+        changes = save_frozen_encoders(tmp_path) | {"train__cache_features": False}
+    params = tiny_params(**changes | {"train__epochs": 1, "train__steps_per_epoch": 2})
+    summary = train(params, tmp_path / "model", tmp_path, tiny_data, tmp_path / "scratch")
+    assert summary["validation"]
+    assert "warning" not in capsys.readouterr().out

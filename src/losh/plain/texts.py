@@ -1,7 +1,7 @@
 """Short texts of plain strings, without a project."""
 
 from collections.abc import Iterable
-from typing import overload
+from typing import get_args, overload
 
 from losh.errors import UserError
 from losh.short_text.shorten import Mode
@@ -21,6 +21,8 @@ def shorten(sentence: str | Iterable[str], mode: Mode = "subject_with_position")
     Raises:
         UserError: an unknown mode, something else than text, or no spaCy model.
     """
+    if mode not in get_args(Mode):
+        raise UserError(f"{mode!r} is no short-text mode", f"Use {' or '.join(get_args(Mode))}")
     is_one = isinstance(sentence, str | bytes) or not isinstance(sentence, Iterable)
     given = [sentence] if is_one else list(sentence)
     if kinds := [type(one).__name__ for one in given if not isinstance(one, str)]:

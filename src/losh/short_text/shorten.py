@@ -7,12 +7,10 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise, takewhile
-from typing import get_args
 
 from losh.core.params.short_text_modes import Mode as Mode
 from losh.core.runtime.limits import check_length
 from losh.core.runtime.progress import Progress
-from losh.errors import UserError
 from losh.short_text import words as lists
 from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening
@@ -64,10 +62,8 @@ def shorten(
         overrides: `folded` long text -> short text, used instead of the rule (step "override").
 
     Raises:
-        UserError: the mode is unknown, a sentence is too long, or there is no tagger.
+        UserError: a sentence is too long, or there is no tagger.
     """
-    if mode not in get_args(Mode):
-        raise UserError(f"{mode!r} is no short-text mode", f"Use {' or '.join(get_args(Mode))}")
     overrides = overrides or {}
     shorts: dict[str, Short] = {}
     to_tag = []
