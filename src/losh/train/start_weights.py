@@ -23,7 +23,7 @@ from losh.networks.losh.checkpoint import (
 from losh.networks.losh.files import FROZEN
 from losh.networks.losh.header import ORIGINS, TOKENIZER, require_base_code
 from losh.networks.losh.losh import LoSh
-from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
+from losh.networks.losh.own_encoders import OwnBackbone
 from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.named import identities
 from losh.networks.pretrained.weights import is_at_hand
@@ -212,10 +212,10 @@ def _sources_of_the_rest(
     model: LoSh, names: set[str], params: Params
 ) -> tuple[list[str], set[str]]:
     """Say which of these weights come from a named encoder; also return the others."""
-    notes, is_named = [], not isinstance(model.text_encoder, OwnTextEncoder)
+    notes = []
     for part, key, source in (
         (_BACKBONE, _CHECKPOINT, model.base.backbone.origin and params.model.backbone.checkpoint),
-        (_TEXT, _ENCODER, is_named and params.model.text_encoder),
+        (_TEXT, _ENCODER, model.text_encoder.origin and params.model.text_encoder),
     ):
         own = {name for name in names if _is_of(name, [part])}
         if source != "embedded":  # published backbones have no motion branch

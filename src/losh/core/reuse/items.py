@@ -185,10 +185,8 @@ class AddedFiles:
     """
 
     def __init__(self, out: Path, items: Path, mark: str = "") -> None:
-        self._out, self._record = (
-            out.absolute(),
-            items.absolute().with_name(f".{items.name}{mark}.added"),
-        )
+        self._out = out.absolute()
+        self._record = items.absolute().with_name(f".{items.name}{mark}.added")
         if gone := sorted(name for name in self._noted() if not (out / name).exists()):
             print(f"note: {out} is computed anew, because reuse would not write {gone[0]} again")
             prune(items, keep={path.name for path in items.iterdir() if mark not in path.name})
