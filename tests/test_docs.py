@@ -83,7 +83,8 @@ def test_every_link_and_anchor_leads_somewhere(page):
 @pytest.mark.parametrize("page", PRESENT, ids=lambda page: str(page.relative_to(ROOT)))
 def test_pages_name_what_exists(page):
     text = page.read_text(encoding="utf-8")
-    named = {name for name in FILE.findall(text) if not re.search("NAME|KIND", name)}
+    of_the_reader = "NAME|KIND|/mynet"  # test_own_base_page.py makes the last, as the guide says
+    named = {name for name in FILE.findall(text) if not re.search(of_the_reader, name)}
     assert [name for name in sorted(named) if not (ROOT / name).exists()] == []
     assert unknown_parameters(text) == []
 
@@ -139,20 +140,27 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
     other = json.loads(recorded("default.json"))["other_clips"]
     assert other["seeds"] == [201, 202, 203]
-    base, losh = mean(other["base"]), mean(other["losh"])
-    assert f"favour LoSh: mean IoU | {base:.3f} | {losh:.3f} |" in text
-    interval = "{low:.2f} to {high:.2f}".format_map(other["over_runs"])
-    assert f"gains {losh - base:.2f} (paired 95 % interval: {interval})" in text
+    between = "{low:.2f} to {high:.2f}".format_map
+    for label, runs in {"long sentences:**": other["long"], "all sentences:": other}.items():
+        base, losh = mean(runs["base"]), mean(runs["losh"])
+        gain = f"{losh - base:.2f} ({between(runs['over_runs'])})"
+        assert f"{label} mean IoU | {base:.3f} | {losh:.3f} | {gain} |" in text
+    caption = "{sentences} such .* for {only_losh_right}, .* {only_base_right}, .* {both_right}"
+    assert re.search(caption.format_map(other["shared_action"]), text)
     effect = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]["sgmg"]
-    assert f"the base scores {mean(effect['tuned']['base']):.3f}" in text
-    for key, label in {
-        "mean_iou": "JHMDB: mean IoU",
-        "right_same_action": "the same action: accuracy",
-        "right_other_action": "different actions: accuracy",
-    }.items():
+    assert f"the base scores {effect['tuned']['base'][0]:.3f}" in text
+    for command, seconds in json.loads(recorded("times.json"))["cpu_seconds"].items():
+        assert re.search(rf"{command} # [^(]*\({seconds / 60:.0f} CPU minutes", text)
+    gains = [*csv.DictReader(recorded("real_video/losh_jhmdb_dinov2_gain.csv").splitlines())]
+    for key, label, gain in (
+        ("mean_iou", "JHMDB-Sentences: mean IoU", gains[0]),
+        ("right_same_action", "the same action: accuracy", gains[2]),
+        ("right_other_action", "different actions: accuracy", gains[3]),
+    ):
         file = "real_video/losh_jhmdb_dinov2.csv"
         base, losh = (mean(column(file, key, row=row)) for row in ("base", "all"))
-        assert f"{label} | {base:.3f} | {losh:.3f} |" in text
+        interval = between({end: float(gain[end]) for end in ("low", "high")})
+        assert f"{label} | {base:.3f} | {losh:.3f} | {losh - base:.2f} ({interval}) |" in text
     text = " ".join((ROOT / "docs/video_tool/README.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
     absent, there = (

@@ -244,16 +244,19 @@ def jhmdb_gain() -> str:
 def headline() -> str:
     """Compare LoSh with its tuned base on the clips that guided no choice."""
     runs = recorded("default.json")["other_clips"]
-    names = {"base": "the tuned base", "losh": "**LoSh**"}
-    rows = ([name, *runs[key], mean(runs[key])] for key, name in names.items())
+    parts = {"**long**": runs["long"], "already short": runs["already_short"], "all": runs}
+    names = {"base": "the tuned base", "losh": "LoSh"}
+    rows = ([kind, names[k], *one[k], mean(one[k])] for kind, one in parts.items() for k in names)
     seeds = " | ".join(f"seed {seed}" for seed in runs["seeds"])
     between = "{low:.2f} to {high:.2f}".format_map
-    return (
-        f"{table(f'mean IoU | {seeds} | mean', rows)}\n\n"
-        f"LoSh gains {mean(runs['losh']) - mean(runs['base']):.2f}. The paired 95 % interval is "
-        f"{between(runs['over_runs'])} by Student's t over the runs, and "
-        f"{between(runs['over_clips'])} by a bootstrap over their clips alone."
+    gains = (
+        [kind, str(one["sentences"]), f"{mean(one['losh']) - mean(one['base']):.2f}"]
+        + [between(one[key]) for key in ("over_runs", "over_clips")]
+        for kind, one in parts.items()
     )
+    head = "number | LoSh's gain | paired 95 % interval: t-test over runs | bootstrap over clips"
+    scores = table(f"sentences | mean IoU of | {seeds} | mean", rows)
+    return f"{scores}\n\n{table(f'sentences | {head}', gains)}"
 
 
 def rates() -> str:

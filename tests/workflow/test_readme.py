@@ -33,6 +33,7 @@ SAYS = {
     "make run": "95 % interval",
     "make test": "pytest tests",
     "dvc metrics diff": "mean_iou",
+    "losh.shorten": "a man in black\n",
     "losh compare": "window6",
     STOPS: "a2d_annotation_with_instances.zip",
 }
@@ -155,6 +156,8 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
             (root / "params.yaml").write_bytes(params)
         if command == "make run":
             assert (root / "metrics/report/index.html").is_file()
+            (loop,) = commands((ROOT / "docs/reference/python.md").read_text(encoding="utf-8"))
+            assert "starts from" in type_in(root, loop, forked=True)
         if command.startswith("dvc metrics diff"):
             assert output.split()[:4] == ["Path", "Metric", "HEAD", "workspace"]
         for words, expected in SAYS.items():
