@@ -129,10 +129,10 @@ def test_generated_tables_are_those_of_the_code_and_of_metrics():
 
 def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     def recorded(name):
-        return (ROOT / "metrics" / name).read_text("utf-8")
+        return git("show", f":./metrics/{name}")  # git ignores a new file there: clones lack it
 
     text = " ".join(README.read_text("utf-8").split())
-    scores = json.loads(git("show", ":./metrics/eval/moving_shapes.json"))
+    scores = json.loads(recorded("eval/moving_shapes.json"))
     row = "{mean_iou:.3f} {overall_iou:.3f}".format_map
     for name, part in {"after training": scores, "before training": scores["untrained"]}.items():
         assert f"{name} {row(part)} {part['map_all_queries']:.3f}" in text
@@ -147,7 +147,7 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         assert f"{label} mean IoU | {base:.3f} | {losh:.3f} | {gain} |" in text
     caption = "{sentences} such .* for {only_losh_right}, .* {only_base_right}, .* {both_right}"
     assert re.search(caption.format_map(other["shared_action"]), text)
-    effect = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]["sgmg"]
+    effect = json.loads(recorded("losh_effect.json"))["moving_shapes"]["sgmg"]
     assert f"the base scores {effect['tuned']['base'][0]:.3f}" in text
     for command, seconds in json.loads(recorded("times.json"))["cpu_seconds"].items():
         assert re.search(rf"{command} # [^(]*\({seconds / 60:.0f} CPU minutes", text)
