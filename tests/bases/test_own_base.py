@@ -3,13 +3,16 @@
 import copy
 import re
 from dataclasses import replace
+from functools import partial
 from importlib import import_module
 
+import pandas as pd
 import pytest
 import torch
-from fixtures.dataset_fixtures import one_line_error
+from fixtures.dataset_fixtures import make_refer_davis17, one_line_error
+from fixtures.own_folder_fixture import make_own_folder
 from fixtures.small_models import small_clips
-from fixtures.tiny_training import ROOT, tiny_raw
+from fixtures.tiny_training import ROOT, store_dataset, tiny_raw
 from safetensors.torch import save_file
 
 import losh
@@ -43,10 +46,10 @@ def after_init(adapter, monkeypatch):
     return set_change
 
 
-def params_of(section=SECTION, kind="a2d_sentences", **changes):
+def params_of(section=SECTION, scored=None, **changes):
     usual = {"model__base": "own_base", "train__text_encoder_learning_rate": 1e-3}
     usual |= {"train__consistency__levels": [1], "train__epochs": 1, "train__steps_per_epoch": 1}
-    raw = tiny_raw({"tiny": {"kind": kind}}, **usual | changes)
+    raw = tiny_raw({"tiny": {"kind": "a2d_sentences"}} | (scored or {}), **usual | changes)
     return check_params(raw | {"own_base": section})
 
 
@@ -176,7 +179,6 @@ def test_check_asks_the_built_network_for_its_sizes():
         ("unsaved", UserError, "other masks after it is saved"),
         ("strides", UserError, r"\[4, 8\], but its maps have \[2, 4\]"),
         ("rule", ZeroDivisionError, "division"),
-        ("frames", RuntimeError, "size"),
     ],
 )
 def test_a_slip_fails_before_the_first_step(
@@ -187,16 +189,40 @@ def test_a_slip_fails_before_the_first_step(
         after_init(lambda net: vars(net).update(queries=torch.randn(3, 8)))
     elif slip == "strides":
         after_init(lambda net: setattr(net.cnn[0][0], "stride", (2, 2)))
-    elif slip == "rule":
-        monkeypatch.setattr(adapter.Pipeline, "mask_rule", lambda *_: 1 / 0)
     else:
-        monkeypatch.setattr(adapter.TextFeats, "per_frame", lambda text, _: text)
+        monkeypatch.setattr(adapter.Pipeline, "mask_rule", lambda *_: 1 / 0)
     with pytest.raises(kind, match=words):
-        run(tiny_data, tmp_path, kind="refer_davis17", train__expressions_per_window=4)
+        run(tiny_data, tmp_path, train__expressions_per_window=4)
 
 
-def test_a_text_encoder_that_reads_padding_is_named(after_init, tiny_data, tmp_path, capsys):
+@pytest.mark.parametrize(
+    ("kind", "make", "stops"),
+    [
+        ("refer_davis17", make_refer_davis17, True),
+        ("folder", make_own_folder, True),
+        ("folder", partial(make_own_folder, every=2), False),
+    ],
+)
+def test_a_base_for_one_frame_stops_early_only_if_whole_videos_are_scored(
+    kind, make, stops, adapter, copied_data, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setattr(adapter.TextFeats, "per_frame", lambda text, _: text)
+    monkeypatch.setenv("LOSH_SCORED", str(make(tmp_path / "source")))
+    changes = {"scored": {"scored": {"kind": kind}}, "train__expressions_per_window": 4}
+    store_dataset(tmp_path, copied_data, "scored", params_of(**changes).datasets["scored"])
+    if stops:
+        monkeypatch.setattr(Trainer, "_step", lambda *_: pytest.fail("it trains"))
+        with pytest.raises(RuntimeError, match="several frames at once for scored"):
+            run(copied_data, tmp_path, **changes)
+    else:
+        run(copied_data, tmp_path, **changes)
+        assert "cannot mask several frames" in capsys.readouterr().out
+
+
+def test_a_text_encoder_that_reads_padding_is_named(after_init, copied_data, tmp_path, capsys):
+    texts = pd.read_csv(path := copied_data / "short_text/tiny.csv", dtype=str)
+    texts.assign(short_text=texts["text"]).to_csv(path, index=False)  # they then need no padding
     both_ways = {"batch_first": True, "bidirectional": True}
     after_init(lambda net: setattr(net, "gru", torch.nn.GRU(8, 4, **both_ways)))
-    run(tiny_data, tmp_path)
+    run(copied_data, tmp_path)
     assert "reads padding" in (said := capsys.readouterr().out) and "gets one frame" in said

@@ -83,7 +83,7 @@ class ClipTraining(ClipTask, TrainingTask):
         if params.model.has_own_base:
             (clip,) = readable([ClipDataset(root, groups[:1], self.size, features=cached)[0]])
             for note in try_saved_model(
-                model.to(processes.device), params, self.config, clip, work
+                model.to(processes.device), params, self.config, clip, root, work
             ):
                 if processes.is_main:
                     print(note)

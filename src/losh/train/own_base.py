@@ -10,7 +10,9 @@ import torch
 from torch import Tensor
 
 from losh.core.media.resizing import InputSize
+from losh.core.media.stores import FrameStore
 from losh.core.params import Params
+from losh.core.runtime.unrecorded import unrecorded
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import LoadedClip
 from losh.errors import UserError, first_line, is_out_of_memory
@@ -20,9 +22,6 @@ from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
 from losh.networks.losh.structures import FrameSizes, VideoFeats, size_of
-
-_WHOLE_VIDEOS = {"refer_davis17", "refer_youtube_vos", "mevis", "long_rvos"}
-"""Kinds of datasets that are scored on many frames at once."""
 
 
 def require_levels(model: LoSh, params: Params) -> None:
@@ -54,11 +53,15 @@ def reloaded(model: LoSh, config: dict[str, Any], folder: Path) -> LoSh:
 
 
 def try_saved_model(
-    model: LoSh, params: Params, config: dict[str, Any], clip: LoadedClip, folder: Path
+    model: LoSh, params: Params, config: dict[str, Any], clip: LoadedClip, root: Path, folder: Path
 ) -> Iterator[str]:
     """Save and load a network, and mask a clip with both on its device; yield notes.
 
     An error in the base's own code keeps its traceback.
+
+    Args:
+        root: the stages' data folder.
+        folder: for a temporary model file.
 
     Raises:
         UserError: the two differ, or the backbone has other strides than it declares.
@@ -73,10 +76,8 @@ def try_saved_model(
                 "Make all its layers attributes of the pipeline, and its random tensors persistent "
                 "buffers. Keep its vocabulary fixed",
             )
-        sample, encoder = clip.samples[0], loaded.text_encoder
-        alone = encoder.features([sample.short], device)[0].words
-        padded = encoder.features([sample.short, sample.long], device)[0].words
-        if alone.shape != padded.shape or (alone - padded).norm() > 1e-2 * alone.norm():
+        sample = clip.samples[0]  # an own vocabulary may know no other words
+        if loaded.text_encoder.reads_padding(sample.long, device):
             yield (
                 f"warning: the text encoder of {base} reads padding, so a sentence's masks depend "
                 "on the others in its batch. Mask or pack its input"
@@ -89,13 +90,29 @@ def try_saved_model(
         try:
             _predict(loaded, clip, every_frame=True)
         except Exception as error:
-            is_needed = any(one.kind in _WHOLE_VIDEOS for one in params.datasets.values())
-            if is_needed and not is_out_of_memory(error):
+            if not is_out_of_memory(error) and (names := _scored_as_videos(params, root)):
+                error.add_note(f"{base} must mask several frames at once for {', '.join(names)}")
                 raise
             yield (
                 f"warning: {base} cannot mask several frames at once ({first_line(error)}). "
                 "Whole videos and `losh predict` need that"
             )
+
+
+def _scored_as_videos(params: Params, root: Path) -> list[str]:
+    """Name the extracted datasets that are scored on several frames at once.
+
+    The kind does not tell: that of a user's folder has either protocol, and may hold pictures.
+    """
+    folders = {name: root / "frames" / name for name in params.datasets}
+    with unrecorded():  # no weight depends on it, so a changed test set must not retrain
+        stores = {name: FrameStore(one) for name, one in folders.items() if one.is_dir()}
+    return [
+        name
+        for name, store in stores.items()
+        if store.index["protocol"] not in ("a2d", "refcoco")
+        and any(x["split"] != "train" and x["usable_frames"] > 1 for x in store.videos.values())
+    ]
 
 
 def _predict(model: LoSh, clip: LoadedClip, every_frame: bool = False) -> list[Tensor]:

@@ -17,15 +17,11 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.errors import Settings, UserError
 from losh.legacy.model_files import match_cross_blocks
 from losh.networks.backbones.weights import checkpoint_identity
-from losh.networks.losh.checkpoint import (
-    read_model_file,
-)
-from losh.networks.losh.files import FROZEN
+from losh.networks.losh.checkpoint import changed_encoders, read_model_file
 from losh.networks.losh.header import ORIGINS, TOKENIZER, require_base_code
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnBackbone
 from losh.networks.losh.text_encoder import TextEncoder
-from losh.networks.pretrained.frozen.named import identities
 from losh.networks.pretrained.weights import is_at_hand
 
 PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
@@ -289,10 +285,9 @@ def _require_fitting_parameters(
             raise UserError(
                 f"train.start_from: {path} was trained with {_said(key, *values)}", advice, *fixes
             )
-    for key, identity in config.get(FROZEN, {}).items():
+    for key, identity in changed_encoders(config, params.model).items():
         part = _TEXT if key == _ENCODER else _BACKBONE
-        is_taken = not _is_of(part, params.train.start_without)
-        if is_taken and identities(params.model).get(key) != identity:
+        if not _is_of(part, params.train.start_without):
             raise UserError(
                 f"{key} is not the frozen encoder that {path} was trained on ({identity})",
                 f"Restore that encoder. To take the rest, add {part} to train.start_without",

@@ -83,15 +83,19 @@ def without_backbone_weights(params: ModelParams) -> ModelParams:
     return params.model_copy(update={"backbone": backbone})
 
 
+def changed_encoders(config: dict[str, Any], params: ModelParams) -> dict[str, str]:
+    """Return key -> identity of a model file's frozen encoders that `params` no longer name."""
+    found = identities(params) if FROZEN in config else {}
+    return {key: one for key, one in config.get(FROZEN, {}).items() if found.get(key) != one}
+
+
 def require_same_encoders(config: dict[str, Any], params: ModelParams) -> None:
     """Refuse, by a UserError, other frozen encoders than a model file was trained on."""
-    found = identities(params) if FROZEN in config else {}
-    for key, identity in config.get(FROZEN, {}).items():
-        if found.get(key) != identity:
-            raise UserError(
-                f"{key} is not the frozen encoder that the model file was trained on ({identity})",
-                "Restore that encoder, or train again",
-            )
+    for key, identity in changed_encoders(config, params).items():
+        raise UserError(
+            f"{key} is not the frozen encoder that the model file was trained on ({identity})",
+            "Restore that encoder, or train again",
+        )
 
 
 def save_model(

@@ -177,15 +177,22 @@ class TextEncoder(nn.Module):
         ids = pad_sequence(rows, batch_first=True, padding_value=config.pad_token_id or 0)
         return ids, pad_sequence([torch.ones_like(row) for row in rows], batch_first=True)
 
+    def reads_padding(self, sentence: str, device: torch.device | str = "cpu") -> bool:
+        """Return True if a sentence's first words get other features in a batch with all of it."""
+        words = sentence.split()
+        texts = [" ".join(words[: min(3, (len(words) + 1) // 2)]), sentence]
+        alone, padded = (self.features(batch, device)[0].words for batch in (texts[:1], texts))
+        limit = 1e-3 if torch.device(device).type == "cpu" else 1e-2  # a GPU may round to TF32
+        return alone.shape != padded.shape or bool((alone - padded).norm() > limit * alone.norm())
+
     def require_masked_padding(self) -> None:
         """Refuse, by a UserError, an encoder whose features of a sentence depend on its batch."""
-        sentences = ["a red circle", "a blue square that is moving to the left of a green star"]
         try:
-            alone, padded = (self.features(batch)[0].words for batch in (sentences[:1], sentences))
+            is_read = self.reads_padding("a red circle that is moving to the left of a green star")
         except (AttributeError, TypeError, ValueError) as error:
             what = f"model.text_encoder cannot encode a sentence ({first_line(error)})"
             raise UserError(what, _OTHERS) from None
-        if (alone - padded).norm() > 1e-3 * alone.norm():
+        if is_read:
             raise UserError(
                 "model.text_encoder reads padding, so a sentence's features depend on its batch",
                 _OTHERS,
