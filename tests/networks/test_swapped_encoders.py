@@ -43,6 +43,20 @@ def test_a_wrapped_file_gives_the_same_weights(key, prefix, tmp_path):
     torch.testing.assert_close(read_weights(tmp_path / "file.pth"), weights)
 
 
+@pytest.mark.parametrize("name", ["timm/test_resnet", "timm/test_convnext", "resnet50"])
+def test_a_backbone_is_taken_from_beside_a_head_but_not_from_beside_another(name, tmp_path):
+    def loaded(state):
+        torch.save({"state_dict": state}, file := tmp_path / "file.pth")
+        return build_backbone(BackboneParams(name=name, checkpoint=str(file)), 2).state_dict()
+
+    plain = timm.create_model(name.removeprefix("timm/")).state_dict()
+    whole = {f"model.backbone.{key}": x for key, x in plain.items()}
+    whole |= {"model.head.weight": torch.ones(2), "loss.weight": torch.ones(2)}
+    torch.testing.assert_close(loaded(whole), loaded(plain))
+    with one_line_error("does not fit"):
+        loaded(whole | {f"encoder.{key}": x for key, x in plain.items()})
+
+
 def test_weights_that_timm_cannot_fetch_may_come_from_a_file(monkeypatch):
     def offline(name, pretrained=False, usual=timm.create_model, **options):
         if pretrained:

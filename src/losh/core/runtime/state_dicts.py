@@ -45,7 +45,8 @@ def state_dict_in(content: Any, wanted: Collection[str] = ()) -> dict[str, Tenso
     """Return the weights in a file's content, without wrappers and prefixes; {} if it has none.
 
     Args:
-        wanted: the network's own names, whose prefix stays.
+        wanted: the network's own names, whose prefix stays. If they lie under a prefix, beside
+            a head or a loss, only that part is returned.
     """
     import torch
 
@@ -57,7 +58,12 @@ def state_dict_in(content: Any, wanted: Collection[str] = ()) -> dict[str, Tenso
     if not (content and all(map(torch.is_tensor, content.values()))):
         return {}
     state = {re.sub(r"^module\.|\b_orig_mod\.", "", str(name)): x for name, x in content.items()}
+    fitting = []
     for prefix in _OUTER if state.keys().isdisjoint(wanted) else ():
-        if all(name.startswith(prefix) for name in state):
-            return state_dict_in({k.removeprefix(prefix): x for k, x in state.items()}, wanted)
-    return state
+        part = {k.removeprefix(prefix): x for k, x in state.items() if k.startswith(prefix)}
+        inner = state_dict_in(part, wanted)
+        if len(part) == len(state):
+            return inner
+        if not inner.keys().isdisjoint(wanted):
+            fitting.append(inner)
+    return fitting[0] if len(fitting) == 1 else state  # of two networks, the user must choose

@@ -6,7 +6,7 @@ stage that the pipeline does not use, final norm, classifier, buffers), or is an
 
 import re
 import textwrap
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -75,7 +75,9 @@ def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
     if name.startswith("timm/"):
         model = TimmBackbone(name.removeprefix("timm/"), stages, pretrained=checkpoint == "timm")
         if checkpoint not in (None, "timm"):
-            load_timm(model, name.removeprefix("timm/"), read_weights(checkpoint), checkpoint)
+            own = model.net.state_dict().keys()  # here the whole model's stem.0 is stem_0
+            weights = read_weights(checkpoint, own | {re.sub(r"_(\d+\.)", r".\1", x) for x in own})
+            load_timm(model, name.removeprefix("timm/"), weights, checkpoint)
         model.origin = checkpoint_identity(checkpoint)
         return model
     backbone = ResNet(name, stages) if name in RESNETS else VideoSwin(params, stages)
@@ -84,7 +86,7 @@ def build_backbone(params: BackboneParams, stages: int = 3) -> Backbone:
     elif checkpoint == "embedded":
         _load_embedded(backbone)
     elif checkpoint is not None:
-        load_published(backbone, read_weights(checkpoint), checkpoint)
+        load_published(backbone, read_weights(checkpoint, backbone.state_dict()), checkpoint)
     backbone.origin = checkpoint_identity(checkpoint)
     return backbone
 
@@ -129,7 +131,7 @@ def torchvision_weights(name: str) -> Weights:
         ) from None
 
 
-def read_weights(path: str | Path) -> Weights:
+def read_weights(path: str | Path, wanted: Collection[str] = ()) -> Weights:
     """Read the state dict of a .safetensors file or a PyTorch file, see `state_dict_in`.
 
     Raises:
@@ -142,7 +144,7 @@ def read_weights(path: str | Path) -> Weights:
             'Give a file\'s path, "torchvision" or null',
         )
     try:
-        weights = state_dict_in(read_checkpoint(path))
+        weights = state_dict_in(read_checkpoint(path), wanted)
     except UNREADABLE as error:
         what = f"{path} cannot be read as weights ({reason_of(error)})"
         raise UserError(what, CONVERSION) from None
