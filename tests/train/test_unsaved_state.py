@@ -1,6 +1,7 @@
 """State that no checkpoint holds is named, and no longer training builds on its loss."""
 
 from collections import deque
+from functools import partial
 from types import SimpleNamespace
 
 import numpy as np
@@ -12,6 +13,7 @@ from fixtures.tiny_training import BASES, tiny_params
 from test_continuation import run
 from torch import nn
 
+from losh.networks.losh.own_encoders import OwnBackbone
 from losh.train.criterion import Criterion
 from losh.train.training import train
 from losh.train.unsaved_state import unsaved_values
@@ -36,6 +38,41 @@ def test_what_changes_and_is_not_saved_is_found():
     changed = dict(unsaved_values(model.eval(), step, [losses.kept]).items() - before.items())
     of_losses = "of_class", "weight", "bank", "mean", "sums", "norm.running_var"
     assert changed.keys() == {"lost", "2.weight", "2.bias", *(f"losses.{x}" for x in of_losses)}
+
+
+@pytest.mark.parametrize(
+    "wrap",
+    [
+        lambda loss: loss.forward,
+        lambda loss: lambda x: loss(x[0]),
+        lambda loss: lambda x, loss=loss: loss(x[0]),
+        partial,
+        lambda loss: partial(map, loss),
+        lambda loss: partial(min, key=loss),
+    ],
+)
+def test_a_counter_behind_a_function_is_found(wrap):
+    loss, step = nn.Identity(), nn.Module()
+    loss.calls, step.loss = 0, wrap(loss)
+    before = unsaved_values(nn.Module(), step, [])
+    loss.calls += 1
+    ((name, _),) = unsaved_values(nn.Module(), step, []).items() - before.items()
+    assert name.endswith(".calls")
+
+
+@pytest.mark.filterwarnings("ignore:.*weight_norm")
+@torch.no_grad()
+def test_derived_weights_and_declared_attributes_do_not_count():
+    norms = nn.utils.weight_norm, nn.utils.spectral_norm
+    net = nn.Sequential(*(norm(nn.Linear(2, 2)) for norm in norms))
+    model = nn.ModuleDict({"backbone": OwnBackbone(net, net[:1], [1]), "net": net})
+    model.recomputed_attributes = ("height",)
+    before = unsaved_values(model, model, [])
+    for weight in net.parameters():
+        weight.add_(1)
+    net(torch.ones(2))
+    net[1].height = net[1].calls = 1
+    assert dict(unsaved_values(model, model, []).items() - before.items()).keys() == {"net.1.calls"}
 
 
 @pytest.mark.integration

@@ -4,15 +4,20 @@ import sys
 import zlib
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from functools import partial
 from numbers import Number
-from types import SimpleNamespace
+from types import FunctionType, SimpleNamespace
 from typing import Any
 
 import numpy as np
 from torch import Tensor, nn
 
+from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
+
 ADVICE = (
-    "Make each a persistent buffer of the network, or put it into Trainer.saved_too "
+    "Make each a persistent buffer of the network, or put it into Trainer.saved_too. If each step "
+    "sets it anew, name it in the base's `recomputed_attributes` "
     "(docs/research.md#a-warm-up-of-a-loss)"
 )
 _OF_TORCH = vars(nn.Module()).keys()
@@ -24,8 +29,8 @@ _CACHES = ("losh.networks.pretrained.", "losh.networks.losh.frozen_text")
 def unsaved_values(model: nn.Module, step: nn.Module, saved: Iterable[object]) -> dict[str, int]:
     """Return a checksum of each attribute that a resumed training would not get back.
 
-    That is plain numbers, arrays and tensors, also in containers and on a class, as well as frozen
-    weights and buffers that are not persistent. Global variables are not seen.
+    That is plain numbers, arrays and tensors, also in containers, closures and on a class, as well
+    as frozen weights and buffers that are not persistent. Global variables are not seen.
 
     Args:
         step: holds the criterion.
@@ -36,7 +41,8 @@ def unsaved_values(model: nn.Module, step: nn.Module, saved: Iterable[object]) -
     seen, sums = {id(one) for one in (*kept, *saved)}, dict[str, int]()
     for name, data in (one for root in (model, step) for one in _leaves("", root, seen)):
         sums[name] = zlib.crc32(data, sums.get(name, 0))
-    return sums
+    harmless = {key for one in model.modules() for key in getattr(one, "recomputed_attributes", ())}
+    return {name: x for name, x in sums.items() if name.rpartition(".")[2] not in harmless}
 
 
 def _leaves(name: str, value: Any, seen: set[int]) -> Iterator[tuple[str, bytes]]:
@@ -68,17 +74,34 @@ def _attributes(value: Any) -> dict[str, Any]:
         return {}
     classes = [kind for kind in reversed(type(value).__mro__) if not _is_of_a_library(kind)]
     if not (classes or isinstance(value, nn.Module | SimpleNamespace)):
-        # An objective may get its loss as a method of the object that counts.
-        return {"self": value.__self__} if hasattr(type(value), "__self__") else {}
+        return _bound_values(value)
     found = {k: x for kind in classes for k, x in vars(kind).items() if not k.startswith("__")}
     found |= {k: x for k, x in getattr(value, "__dict__", {}).items() if k not in _OF_TORCH}
     if isinstance(value, nn.Module):
         found |= dict(value.named_parameters(recurse=False)) | dict(value.named_children())
         found |= dict(value.named_buffers(recurse=False))
+        # weight_norm, spectral_norm and pruning derive a weight from saved ones in each pass.
+        saved = dict(value.named_parameters(recurse=False)).keys()
+        found = {k: x for k, x in found.items() if saved.isdisjoint({f"{k}_v", f"{k}_orig"})}
+    if isinstance(value, OwnBackbone | OwnTextEncoder):
+        del found["net"]  # else all of the network would be named as a part of this encoder
     return found
 
 
-def _is_of_a_library(kind: type) -> bool:
-    package = kind.__module__.partition(".")[0]
+def _bound_values(value: Any) -> dict[str, Any]:
+    """Return what a method, partial or closure carries, such as the criterion behind a lambda."""
+    if isinstance(value, partial):
+        return {"func": value.func, "args": value.args, **value.keywords}
+    if not isinstance(value, FunctionType) or _is_of_a_library(value):
+        return {"self": value.__self__} if hasattr(type(value), "__self__") else {}
+    found = {"defaults": value.__defaults__, **(value.__kwdefaults__ or {})}
+    for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
+        with suppress(ValueError):  # the variable has no value yet
+            found[name] = cell.cell_contents
+    return found
+
+
+def _is_of_a_library(kind: type | FunctionType) -> bool:
+    package = (kind.__module__ or "").partition(".")[0]
     file = getattr(sys.modules.get(package), "__file__", None) or ""
     return package != "losh" and (package in sys.stdlib_module_names or "-packages/" in file)

@@ -61,6 +61,8 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
     """True if a query follows the same object in separate chunks of a video."""
     min_side: int = 1
     """The smallest side of an input that it takes, in pixels."""
+    recomputed_attributes: tuple[str, ...] = ()
+    """Attributes of its layers or loss that no checkpoint needs, such as a stored input size."""
 
     def __init__(
         self,
