@@ -178,6 +178,7 @@ def test_check_asks_the_built_network_for_its_sizes():
     [
         ("unsaved", UserError, "other masks after it is saved"),
         ("strides", UserError, r"\[4, 8\], but its maps have \[2, 4\]"),
+        ("lazy", UserError, "surplus base.net.pixels.table"),
         ("rule", ZeroDivisionError, "division"),
     ],
 )
@@ -187,6 +188,12 @@ def test_a_slip_fails_before_the_first_step(
     monkeypatch.setattr(Trainer, "_step", lambda *_: pytest.fail("it trains"))
     if slip == "unsaved":
         after_init(lambda net: vars(net).update(queries=torch.randn(3, 8)))
+    elif slip == "lazy":
+
+        def fill(layer, _):
+            layer.register_buffer("table", torch.ones(2))
+
+        after_init(lambda net: net.pixels.register_forward_pre_hook(fill))
     elif slip == "strides":
         after_init(lambda net: setattr(net.cnn[0][0], "stride", (2, 2)))
     else:
@@ -226,3 +233,46 @@ def test_a_text_encoder_that_reads_padding_is_named(after_init, copied_data, tmp
     after_init(lambda net: setattr(net, "gru", torch.nn.GRU(8, 4, **both_ways)))
     run(copied_data, tmp_path)
     assert "reads padding" in (said := capsys.readouterr().out) and "gets one frame" in said
+
+
+@pytest.mark.parametrize("follows_the_advice", [False, True])
+def test_a_network_that_reads_padded_words_is_named(
+    follows_the_advice, adapter, tiny_data, tmp_path, monkeypatch, capsys
+):
+    def of_fixed_length(sentences, usual=adapter.tokenize):
+        return torch.nn.functional.pad(ids := usual(sentences), (0, 20 - ids.shape[1]))
+
+    monkeypatch.setattr(adapter, "tokenize", of_fixed_length)
+    monkeypatch.setattr(adapter.MyNet, "fuse", lambda _, x, w, pad: x * w[:, -1, :, None, None])
+    if follows_the_advice:
+        feats = adapter.TextFeats
+        monkeypatch.setattr(adapter, "TextFeats", lambda words, pad: feats(words, pad & False))
+    run(tiny_data, tmp_path)
+    assert ("padded words" not in capsys.readouterr().out) == follows_the_advice
+
+
+def test_padding_may_be_given_as_integers(adapter, monkeypatch):
+    encoder, feats = losh.build_network(params_of()).text_encoder, adapter.TextFeats
+    expected = encoder.features(["a red car", "a dog"])[1].words
+    monkeypatch.setattr(adapter, "TextFeats", lambda words, pad: feats(words, pad.long()))
+    assert torch.equal(encoder.features(["a red car", "a dog"])[1].words, expected)
+
+
+def test_a_text_encoder_takes_bare_parameters_but_not_the_backbone(adapter, monkeypatch, tmp_path):
+    words = adapter.Words
+    monkeypatch.setattr(adapter, "Words", lambda net, layers: words(net, [*layers, net.queries]))
+    losh.save_network(losh.build_network(params_of()), path := tmp_path / "model.safetensors")
+    network = losh.load_network(path)
+    assert any(x is network.base.net.queries for x in network.parameter_groups()["text_encoder"])
+    monkeypatch.setattr(adapter, "Words", lambda net, _: words(net, [net]))
+    with one_line_error("backbone", "only its own layers"):
+        losh.build_network(params_of())
+
+
+def test_a_loss_may_return_numbers_and_several_classes_need_an_own_one():
+    pred = LayerPred(torch.zeros(1, 1, 3, 2), torch.zeros(1, 1, 3, 4, 4))
+    targets = [Targets(torch.ones(1, 1, 4, 4), 0, torch.ones(1, dtype=torch.bool))]
+    own = Objective(lambda masks, truth, scores, query: {"a": truth.mean(), "b": query / 2})
+    assert own.match_cost(pred, targets, (4, 4))[0].tolist() == [[1], [1.5], [2]]
+    with pytest.raises(NotImplementedError, match="several classes"):
+        Objective().match_cost(pred, targets, (4, 4))

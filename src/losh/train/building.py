@@ -19,7 +19,7 @@ from losh.networks.losh.header import FINE_TUNED, SHORT_TEXT_MODE
 from losh.networks.losh.losh import LoSh
 from losh.train.frozen_layers import frozen_warnings
 from losh.train.inputs import load_train_samples, load_validation, without_held_out
-from losh.train.own_base import own_encoder_notes, require_levels
+from losh.train.own_base import own_encoder_notes, require_levels, require_separate_encoders
 from losh.train.start_weights import load_start, start_file
 
 
@@ -69,6 +69,7 @@ def prepare_network(network: LoSh, params: Params, keeps_fitting: bool = False) 
     notes, fresh = load_start(network, params, keeps_fitting)
     if params.model.has_own_base:
         require_levels(network, params)
+        require_separate_encoders(network)
         notes += own_encoder_notes(network, params.model.base)
     if params.train.checkpoint_blocks:
         network.checkpoint_blocks()

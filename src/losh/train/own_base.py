@@ -36,6 +36,18 @@ def require_levels(model: LoSh, params: Params) -> None:
         )
 
 
+def require_separate_encoders(model: LoSh) -> None:
+    """Refuse, by a UserError, a weight of both encoders: freezing one would freeze the other."""
+    of_text = {id(x) for x in model.text_encoder.parameters()}
+    shared = [name for name, x in model.base.backbone.named_parameters() if id(x) in of_text]
+    if shared and isinstance(model.text_encoder, OwnTextEncoder):
+        raise UserError(
+            f"{len(shared)} weights of the backbone, such as {shared[0]}, are also among the text "
+            "encoder's layers",
+            "Give each encoder only its own layers and parameters",
+        )
+
+
 def own_encoder_notes(model: LoSh, base: str) -> Iterator[str]:
     """Name the parameters that a base's own encoders ignore."""
     if isinstance(model.base.backbone, OwnBackbone):
@@ -49,7 +61,14 @@ def reloaded(model: LoSh, config: dict[str, Any], folder: Path) -> LoSh:
     folder.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=folder, ignore_cleanup_errors=True) as temporary:
         save_model(path := Path(temporary, "model.safetensors"), model, config)
-        return load_model(path)[0]
+        try:
+            return load_model(path)[0]
+        except UserError as error:  # its advice is for a file that the user has kept
+            raise UserError(
+                f"this base's model file would not load: {error.what.removeprefix(f'{path}: ')}",
+                "Build the same layers each time. Register a buffer that a pass fills or resizes "
+                "with persistent=False",
+            ) from None
 
 
 def try_saved_model(
@@ -67,9 +86,12 @@ def try_saved_model(
         UserError: the two differ, or the backbone has other strides than it declares.
     """
     device, base = next(model.parameters()).device, params.model.base
-    with torch.random.fork_rng([device] if device.type == "cuda" else []):
+    gpus = [device] if device.type == "cuda" else []
+    with torch.random.fork_rng(gpus):  # after its seed, a copy could draw the same unsaved tensors
+        ours = _predict(model, clip)  # first, since a pass may add buffers to the file
+    with torch.random.fork_rng(gpus):
         loaded = reloaded(model, config, folder).to(device)
-        ours, theirs = _predict(model, clip), _predict(loaded, clip)
+        theirs = _predict(loaded, clip)
         if any((a - b).norm() > 1e-3 * a.norm() for a, b in zip(ours, theirs, strict=True)):
             raise UserError(
                 f"{base} predicts other masks after it is saved and loaded",
@@ -81,6 +103,12 @@ def try_saved_model(
             yield (
                 f"warning: the text encoder of {base} reads padding, so a sentence's masks depend "
                 "on the others in its batch. Mask or pack its input"
+            )
+        if _reads_padded_words(loaded, clip):
+            yield (
+                f"warning: {base} reads the features of padded words. Evaluation and a frozen text "
+                "encoder drop these, so its scores will be wrong. Mask them by `text.pad`, or "
+                "return a `pad` that is all False from the text encoder"
             )
         if len(sample.annotated) == 1:
             yield (
@@ -115,11 +143,29 @@ def _scored_as_videos(params: Params, root: Path) -> list[str]:
     ]
 
 
+def _reads_padded_words(model: LoSh, clip: LoadedClip) -> bool:
+    """Whether cached word features, which lack the padding's, change the masks or scores."""
+    if not any(model.text_encoder.named_parameters()):  # it never trains, so all use the cache
+        return False
+    batch = make_batch([clip, clip], next(model.parameters()).device, model.base.window_format())
+    texts, found = [*batch.long[0].split()[:1], *batch.long[1:]], []
+    for is_cached in (True, False):
+        torch.manual_seed(0)
+        last = _predictor(model, clip, is_cached).run(batch.clips, texts, texts).long[-1]
+        found.append((last.masks, last.scores))
+    return any((a - b).norm() > 1e-3 * a.norm() for a, b in zip(*found, strict=True))
+
+
+def _predictor(model: LoSh, clip: LoadedClip, caches_text: bool = True) -> Predictor:
+    texts = TextCache(model.text_encoder, next(model.parameters()).device, caches_text)
+    sides = clip.frames.shape[1:3]
+    return Predictor(model, texts, InputSize(min(sides), max(sides)), torch.float32)
+
+
 def _predict(model: LoSh, clip: LoadedClip, every_frame: bool = False) -> list[Tensor]:
     """Go from a clip to its masks; return the last sentence's scores and logits."""
-    device, size = next(model.parameters()).device, size_of(clip.frames.shape[1:3])
-    texts = TextCache(model.text_encoder, device)
-    predictor = Predictor(model, texts, InputSize(min(size), max(size)), torch.float32)
+    predictor = _predictor(model, clip)
+    device, size = predictor.texts.device, size_of(clip.frames.shape[1:3])
     batch = make_batch([clip], device, model.base.window_format())
     clips = batch.clips
     if every_frame:

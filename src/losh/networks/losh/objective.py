@@ -19,8 +19,10 @@ def _usual_loss(masks: Tensor, truth: Tensor, scores: Tensor, query: int) -> dic
     Args:
         masks, truth: that query's logits, and the object's mask of 0 and 1, both float [K, H, W] at
             the input's size without padding. The mask is empty where the object is absent.
-        scores: all queries' logits [K, N], or [K, N, classes] for several classes.
+        scores: all queries' logits [K, N], or [K, N, classes], which need a loss of your own.
     """
+    if scores.ndim != 2:
+        raise NotImplementedError("with several classes, a base must give Objective its own loss")
     wanted = torch.zeros_like(scores)
     wanted[:, query] = truth.amax((1, 2))
     return {
@@ -122,6 +124,7 @@ class Objective:
         masks = resized(masks[None], size)[0, :, : truth.shape[1], : truth.shape[2]].contiguous()
         terms = (self._query_loss or _usual_loss)(masks, truth, scores.squeeze(2), query)
         terms = terms if isinstance(terms, Mapping) else {"base": terms}
+        terms = {name: torch.as_tensor(term, device=masks.device) for name, term in terms.items()}
         if "total" in terms or any(term.ndim for term in terms.values()):
             raise ValueError("a loss must return scalars, which are added; so none may be `total`")
         return terms

@@ -13,6 +13,12 @@ from losh.networks.backbones.backbone import Backbone
 from losh.networks.losh.structures import TextFeats
 from losh.networks.losh.text_encoder import TextEncoder
 
+_Layers = Iterable[nn.Module | nn.Parameter]
+
+
+def _as_modules(layers: _Layers) -> nn.ModuleList:
+    return nn.ModuleList(nn.ParameterList([x]) if isinstance(x, Tensor) else x for x in layers)
+
 
 class OwnBackbone(Backbone):
     """The layers that read frames: they get the backbone's rate, and the consistency loss.
@@ -26,10 +32,10 @@ class OwnBackbone(Backbone):
 
     net: Any
 
-    def __init__(self, net: nn.Module, layers: Iterable[nn.Module], strides: Sequence[int]) -> None:
+    def __init__(self, net: nn.Module, layers: _Layers, strides: Sequence[int]) -> None:
         super().__init__()
         vars(self)["net"] = net  # no submodule: its other weights are not the backbone's
-        self.layers, self.strides = nn.ModuleList(layers), list(strides)
+        self.layers, self.strides = _as_modules(layers), list(strides)
 
     def forward(self, frames: Tensor) -> list[Tensor]:
         """See Backbone. Override this for a backbone that reads several frames at once."""
@@ -62,10 +68,10 @@ class OwnTextEncoder(TextEncoder, ABC):
 
     net: Any
 
-    def __init__(self, net: nn.Module, layers: Iterable[nn.Module]) -> None:
+    def __init__(self, net: nn.Module, layers: _Layers) -> None:
         nn.Module.__init__(self)  # TextEncoder would load a network
         vars(self)["net"] = net
-        self.layers, self.tokenizer = nn.ModuleList(layers), None
+        self.layers, self.tokenizer = _as_modules(layers), None
         self._fixed = [name for name, x in self.named_parameters() if not x.requires_grad]
         self.frozen = True
 

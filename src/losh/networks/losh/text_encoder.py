@@ -230,7 +230,7 @@ class TextEncoder(nn.Module):
             ids, mask = self.tokenize(sentences[start : start + batch_size])
             batch = self(ids.to(device), mask.to(device))
             pooled = None if batch.sentence is None else batch.sentence.float().cpu()
-            words, pad = batch.words.float().cpu(), batch.pad.cpu()
+            words, pad = batch.words.float().cpu(), batch.pad.bool().cpu()
             for i in range(len(words)):
                 # Copies: views would keep the whole padded batch in memory.
                 sentence = None if pooled is None else pooled[i].clone()
