@@ -39,8 +39,9 @@ class LongShortAttention(nn.Module):
     Args:
         dim: D, the channels of a token; a multiple of `heads`.
         dropout: of the attention weights. The recipes take their base's: 0 on SgMg, else 0.1.
-        start: the initial weights of A_long. With "aligned", a token attends to the similar tokens
-            of the short stream. With "zero", it has no effect at first, like A_short.
+        start: the initial weights of A_long. Take "zero" in a trained network: the layer then has
+            no effect at first, like A_short. With "aligned", a token attends to the similar tokens
+            of the short stream, and changes by half of a normalised token.
     """
 
     def __init__(
@@ -59,6 +60,15 @@ class LongShortAttention(nn.Module):
     def _make_layer(self, dim: int, heads: int, dropout: float, aligned: bool) -> ResidualAttention:
         return ResidualAttention(Attention(dim, heads, dropout), aligned)
 
+    def reset_parameters(self) -> None:
+        """Set all weights to the layer's `start`, also trained ones.
+
+        Call it after your network's own initialisation of its matrices or norms. The default one
+        of transformers, in `post_init` and `from_pretrained`, keeps the start by itself.
+        """
+        self.long.reset_parameters()
+        self.short.reset_parameters()
+
     def forward(
         self,
         long: Tensor,
@@ -74,9 +84,10 @@ class LongShortAttention(nn.Module):
 
         A stream's positional encoding has its shape. Its padding is bool [B, L] or [B, S], with
         True for padding. Nothing attends to the long stream, so `long_pad` changes no result.
+        Transpose tokens of [S, B, D] first: clips would read each other, unless `short_pad` tells.
         """
         _require("long", long, ("B", "L", self.dim))
-        _require("short", short, (len(long), "S", self.dim))
+        _require("short", short, (long.shape[0], "S", self.dim))
         for_long, for_short = Layout(long_pos, long_pad), Layout(short_pos, short_pad)
         for name, x, layout in (("long", long, for_long), ("short", short, for_short)):
             _require(f"{name}_pos", layout.pos, x.shape)
@@ -98,6 +109,7 @@ def intersection_loss(
 
     Args:
         long_logits, short_logits: [..., H, W] of the same queries, before the sigmoid.
+            Probabilities raise no error, but two equal masks then cost about 0.4 instead of 0.
         reduction: "mean" or "sum" over masks, 0 if there are none. "none" gives [...], the term to
             add to the matching cost.
         form: "hard" zeroes probabilities up to 0.5, which get no gradient. "soft" (ours) does not.
@@ -193,17 +205,38 @@ class ResidualAttention(nn.Module):
 
     def __init__(self, attention: Attention, aligned: bool) -> None:
         super().__init__()
-        dim = attention.out_proj.in_features
-        self.attention, self.norm = attention, nn.LayerNorm(dim)
-        nn.init.xavier_uniform_(attention.in_proj_weight)
-        nn.init.xavier_uniform_(attention.out_proj.weight)
+        self.attention, self.norm = attention, nn.LayerNorm(attention.out_proj.in_features)
+        self._aligned = aligned
+        self._set_start()
+        # FSDP resets each module alone, in any order, and torch's own values are not our start.
+        for part in self.modules():
+            if part is not self:
+                vars(part)["reset_parameters"] = self.reset_parameters
+        # transformers initialises an attention by this method, and would then set the gain to 1.
+        vars(attention)["_reset_parameters"] = self._reset_unless_loaded
+        vars(self.norm)["_is_hf_initialized"] = True
+
+    def reset_parameters(self) -> None:
+        """Set all weights to their start, with the random draws of a new layer."""
+        Attention.reset_parameters(self.attention)
+        self._set_start()
+
+    def _reset_unless_loaded(self) -> None:
+        if not getattr(self.attention.in_proj_weight, "_is_hf_initialized", False):
+            self.reset_parameters()
+
+    def _set_start(self) -> None:
+        inner, outer = self.attention.in_proj_weight, self.attention.out_proj.weight
+        nn.init.xavier_uniform_(inner)
+        nn.init.xavier_uniform_(outer)
         nn.init.zeros_(self.norm.weight)
-        if aligned:
+        nn.init.zeros_(self.norm.bias)
+        if self._aligned:
             # A gain of zero passes no gradient to the projections, and random projections give the
             # gain nothing to let through. Doubled queries and keys blur pretrained tokens less.
-            eye = torch.eye(dim)
-            attention.in_proj_weight.detach().copy_(torch.cat([2 * eye, 2 * eye, eye]))
-            nn.init.eye_(attention.out_proj.weight)
+            query, key, value = (_diagonal(inner, i * outer.shape[0]) for i in range(3))
+            inner.detach().copy_(2 * query + 2 * key + value)
+            outer.detach().copy_(_diagonal(outer, 0))
             nn.init.constant_(self.norm.weight, 0.5)
 
     def forward(self, x: Tensor, short: Tensor, for_x: Layout, for_short: Layout) -> Tensor:
@@ -214,22 +247,22 @@ class ResidualAttention(nn.Module):
         return x + self.norm(self.attention(query, key, value, for_short.pad))
 
 
-class Attention(nn.Module):
+class Attention(nn.MultiheadAttention):
     """Multi-head attention, softmax(Q K^T / sqrt(d)) V. The workflow's bases use it too.
 
-    It has the weights of nn.MultiheadAttention, and stays fused where keys and values differ.
+    It has the weights of torch's layer, but its own arguments, and returns one tensor.
     """
 
     def __init__(self, width: int, heads: int, dropout: float = 0.0) -> None:
-        super().__init__()
-        self.heads, self.dropout = heads, dropout
-        self.in_proj_weight = nn.Parameter(torch.empty(3 * width, width))
-        self.in_proj_bias = nn.Parameter(torch.zeros(3 * width))
-        self.out_proj = nn.Linear(width, width)
-        nn.init.xavier_uniform_(self.in_proj_weight)
-        nn.init.zeros_(self.out_proj.bias)
+        super().__init__(width, heads, dropout)
+        self.heads = heads
 
-    def forward(
+    def reset_parameters(self) -> None:
+        """Draw the weights of a new layer."""
+        nn.Linear.reset_parameters(self.out_proj)
+        nn.MultiheadAttention._reset_parameters(self)
+
+    def forward(  # type: ignore[override]
         self, query: Tensor, key: Tensor, value: Tensor, pad: Tensor | None = None
     ) -> Tensor:
         """Attend from query [B, L, D] to key and value [B, S, D] -> [B, L, D].
@@ -308,6 +341,11 @@ def area_weights(cells: int, cell: float, pixels: int, device: torch.device) -> 
     pixel = torch.arange(pixels, device=device).float()
     shared = (torch.minimum(start + cell, pixel + 1) - torch.maximum(start, pixel)).clamp(min=0)
     return shared / shared.sum(1, keepdim=True).clamp(min=1e-6)
+
+
+def _diagonal(like: Tensor, row: int) -> Tensor:
+    """Return zeros with an identity matrix from `row` on; torch.eye cannot fill FSDP's shards."""
+    return torch.ones_like(like).triu(-row).tril(-row)
 
 
 def _at_least_float32(x: Tensor) -> Tensor:

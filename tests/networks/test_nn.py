@@ -48,6 +48,40 @@ def test_a_new_block_changes_the_long_stream_alone_or_nothing():
         assert torch.equal(after[0], long) == stays and torch.equal(after[1], short)
 
 
+@pytest.mark.parametrize("start", ["aligned", "zero"])
+def test_a_reset_gives_the_weights_of_a_new_block(start):
+    new, block = (LongShortAttention(8, 2, start=start) for _ in range(2))
+    for weight in block.parameters():
+        torch.nn.init.normal_(weight)
+    torch.manual_seed(0)
+    block.reset_parameters()
+    assert all(torch.equal(a, b) for a, b in zip(new.parameters(), block.parameters()))  # noqa: B905
+
+
+@pytest.mark.skipif(not hasattr(torch.device, "__enter__"), reason="needs torch 2.0")
+@pytest.mark.parametrize(("start", "gain"), [("aligned", 0.5), ("zero", 0)])
+@pytest.mark.parametrize("order", [list, reversed])
+def test_a_block_from_the_meta_device_gets_its_start_module_by_module(start, gain, order):
+    with torch.device("meta"):
+        block = LongShortAttention(8, 2, start=start)
+    for part in order([x for x in block.modules() if [*x.parameters(recurse=False)]]):  # as FSDP
+        for weight in part.to_empty(device="cpu", recurse=False).parameters(recurse=False):
+            weight.detach().fill_(float("nan"))
+        part.reset_parameters()
+    assert all(weight.abs().max() <= 2 for weight in block.parameters())
+    assert (block.long.norm.weight == gain).all() and not block.short.norm.weight.any()
+    assert torch.equal(block.long.attention.out_proj.weight, torch.eye(8)) == (start == "aligned")
+
+
+@pytest.mark.integration
+@pytest.mark.skipif(not hasattr(torch, "export"), reason="needs torch 2.1")
+def test_an_exported_block_takes_any_batch_size():
+    block, free = LongShortAttention(8, 2), {0: torch.export.Dim("B")}
+    program = torch.export.export(block, (*torch.randn(2, 3, 5, 8),), dynamic_shapes=(free, free))
+    streams = torch.randn(2, 7, 5, 8)
+    torch.testing.assert_close(program.module()(*streams), block(*streams))
+
+
 def test_the_intersection_is_the_long_masks_share_outside_the_short_one():
     long, short = torch.full((2, 2, 3, 4, 6), -30.0)
     long[..., :2], short[0, ..., :4], short[1, ..., :1] = 30, 30, 30
