@@ -231,8 +231,8 @@ def unwrapped(network: Any) -> LoSh:
 
 
 def _plain_weights(network: LoSh) -> dict[str, Tensor]:
-    """Return copies of the weights, by the names that they have where no layer is wrapped."""
-    weights = {name: x.to("cpu", copy=True) for name, x in network.state_dict().items()}
+    """Return the weights by the names that they have where no layer is wrapped."""
+    weights = network.state_dict()
     for place, module in reversed([*network.named_modules(remove_duplicate=False)]):
         if isinstance(module, _WRAPPERS) or hasattr(module, COMPILED):
             inner = f"{place}.{COMPILED if hasattr(module, COMPILED) else 'module'}."
@@ -242,7 +242,7 @@ def _plain_weights(network: LoSh) -> dict[str, Tensor]:
 
 def _described(network: LoSh, config: dict[str, Any], has_params: bool) -> LoSh:
     network.config, origin = config, _origin(network)
-    origin.shapes = {name: x.to("meta") for name, x in network.state_dict().items()}
+    origin.shapes = {name: x.to("meta") for name, x in _plain_weights(network).items()}
     origin.has_params = has_params
     return network
 

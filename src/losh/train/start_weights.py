@@ -17,7 +17,7 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.errors import Settings, UserError
 from losh.legacy.model_files import match_cross_blocks
 from losh.networks.backbones.weights import checkpoint_identity
-from losh.networks.losh.checkpoint import changed_encoders, read_model_file
+from losh.networks.losh.checkpoint import _named_as_in, changed_encoders, read_model_file
 from losh.networks.losh.header import ORIGINS, TOKENIZER, require_base_code
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnBackbone
@@ -126,6 +126,7 @@ def load_start(
         return [], fresh
     config, state = read_model_file(path)
     require_base_code(path, config)
+    state = _named_as_in(model, state)
     if isinstance(model.base.backbone, OwnBackbone) and "model" in config:  # it reads no parameter
         config["model"]["backbone"] = params.model.backbone.model_dump()
     params = _without_other_encoders(params, resized)

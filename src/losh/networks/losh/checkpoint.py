@@ -6,16 +6,19 @@ rebuilds without flags and without a download. The text encoder's weights are in
 they were frozen. So is its tokenizer; a file without one loads that of `model.text_encoder`.
 
 DINOv2 and SigLIP are the exception: the file only names them, with a commit or a folder's digest.
+A user's base is built by its own code, which may fetch more.
 """
 
+import traceback
 from pathlib import Path
 from typing import Any
 
 from pydantic import ValidationError
-from torch import Tensor
+from torch import Tensor, nn
 
 from losh.bases import pipeline_class
 from losh.core.params import ModelParams, PipelineParams
+from losh.core.runtime.hub import explained
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks, translate_config
 from losh.networks.backbones.weights import few_of, misfits
@@ -56,7 +59,24 @@ def build_model(
         UserError: weights that are named but cannot be found or do not fit.
     """
     network = pipeline_class(params.base).variant(pipeline)
-    return LoSh(network(pipeline, params, text_encoder), params)
+    try:
+        return LoSh(network(pipeline, params, text_encoder), params)
+    except OSError as error:  # the libraries' messages name no model
+        if not (name := _model_on_the_hub(error)):
+            raise
+        with explained(f"{name}, which the base {params.base} loads,"):
+            raise
+
+
+def _model_on_the_hub(error: BaseException | None) -> str | None:
+    """Return the model that the hub's client was asked for, if an error came from there."""
+    while error is not None:
+        for frame, _ in traceback.walk_tb(error.__traceback__):
+            is_client = frame.f_globals.get("__name__", "").startswith("huggingface_hub.")
+            if is_client and isinstance(name := frame.f_locals.get("repo_id"), str):
+                return name
+        error = error.__cause__ or error.__context__
+    return None
 
 
 def model_from(config: dict[str, Any]) -> LoSh:
@@ -135,6 +155,12 @@ def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], d
     return translate_config(config), {k.replace(f"{COMPILED}.", ""): x for k, x in state.items()}
 
 
+def _named_as_in(model: nn.Module, state: dict[str, Tensor]) -> dict[str, Tensor]:
+    """Give the weights of `read_model_file` their names in a model with compiled layers."""
+    names = {name.replace(f"{COMPILED}.", ""): name for name in model.state_dict()}
+    return {names.get(name, name): x for name, x in state.items()}
+
+
 def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]]:
     """Rebuild a model, on the CPU and in eval mode, with the configuration it was saved with.
 
@@ -160,7 +186,7 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         raise not_ours(path, error) from None
     model = model_from(config)
     match_cross_blocks(model, state)
-    built = model.state_dict()
+    built, state = model.state_dict(keep_vars=True), _named_as_in(model, state)
     faults = misfits(built, state)
     if faults:
         raise UserError(
@@ -168,8 +194,8 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
             "If the network's code has changed, use the code that trained it, or fine-tune it by "
             "train.start_from and train.start_without. Otherwise restore the file",
         )
-    # Assigning spares a copy, but would untie a weight that two layers share.
-    assign = len({*map(id, model.state_dict(keep_vars=True).values())}) == len(built)
+    # Assigning spares a copy, but would change which layers share a weight.
+    assign = all(len({*map(id, one.values())}) == len(one) for one in (built, state))
     model.load_state_dict({k: x.to(built[k].dtype) for k, x in state.items()}, assign=assign)
     encoder, origins = model.text_encoder, config.get(ORIGINS, {})
     model.base.backbone.origin = origins.get("backbone")

@@ -1,6 +1,7 @@
 """The format of our model files, without any network: safetensors with JSON in the metadata."""
 
 import json
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -16,9 +17,11 @@ from losh.core.runtime.files import atomic_write, note_read
 from losh.errors import UserError
 from losh.networks.losh.header import METADATA, config_in
 
-FORMAT = 9
+FORMAT = 10
 """The configuration's `format`. Formats 1 to 3 lack that key (docs/reference/upgrading.md)."""
 FROZEN = "frozen_encoders"
+_ALIASES = "aliases"
+"""Each further name of a shared weight -> the name that it is stored under. Since format 10."""
 ADVICE = (
     "Restore it with `dvc checkout`, or make it with `dvc repro train` or `losh import-checkpoint`"
 )
@@ -32,10 +35,12 @@ def write_stored(
     path: Path, model: nn.Module, config: dict[str, Any], weights: dict[str, Tensor] | None = None
 ) -> None:
     """Write the weights and a configuration of JSON values; equal ones give equal bytes."""
-    # One metadata key: safetensors writes several in random order.
-    metadata = {METADATA: json.dumps(config | {"format": FORMAT}, sort_keys=True)}
     weights = model.state_dict() if weights is None else weights
-    state = {name: value.detach().cpu().contiguous() for name, value in weights.items()}
+    aliases = _aliases(weights)
+    # One metadata key: safetensors writes several in random order.
+    config = config | {"format": FORMAT, _ALIASES: aliases}
+    metadata = {METADATA: json.dumps(config, sort_keys=True)}
+    state = {k: x.detach().cpu().contiguous() for k, x in weights.items() if k not in aliases}
     seen = set()
     for name, value in state.items():  # safetensors refuses tensors that share memory
         if (storage := value.untyped_storage().data_ptr()) in seen:
@@ -43,6 +48,21 @@ def write_stored(
         seen.add(storage)
     with atomic_write(path) as part:
         save_file(state, part, metadata)
+
+
+def _aliases(weights: dict[str, Tensor]) -> dict[str, str]:
+    """Map each further name of a tensor to its name in the part that has the most weights.
+
+    So a wrapped network stays whole under its own names, for those who read the file themselves.
+    """
+    parts = {name: tuple(name.split(".")[:2]) for name in weights}
+    sizes, first, stored = Counter(parts.values()), dict[tuple[Any, ...], str](), {}
+    for name in sorted(weights, key=lambda name: -sizes[parts[name]]):
+        x = weights[name]
+        stored[name] = first.setdefault(
+            (x.device, x.data_ptr(), x.dtype, x.shape, x.stride()), name
+        )
+    return {name: other for name, other in stored.items() if other != name}
 
 
 def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
@@ -58,6 +78,8 @@ def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[
             if config.get("format", FORMAT) > FORMAT:
                 raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")
             state = {name: file.get_tensor(name) for name in list(file.keys()) if weights}
+            aliases = config.pop(_ALIASES, {})
+            state |= {name: state[stored] for name, stored in aliases.items() if weights}
     except (SafetensorError, KeyError, AttributeError, TypeError, json.JSONDecodeError) as error:
         raise not_ours(path, error) from None
     return config, state
