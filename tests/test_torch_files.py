@@ -1,6 +1,7 @@
 """A file with more than tensors in it is refused in our words: PyTorch's own advise to run it."""
 
 import shutil
+from argparse import Namespace
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
@@ -63,3 +64,11 @@ def test_no_pytorch_file_at_all_is_one_line(reader: str, content: bytes, tmp_pat
 def test_the_old_form_is_read_too(tmp_path: Path):
     torch.save({"a": torch.ones(2)}, tmp_path / "old.pth", _use_new_zipfile_serialization=False)
     assert load_tensors(tmp_path / "old.pth", mmap=True)["a"].tolist() == [1.0, 1.0]
+
+
+def test_reading_leaves_a_programs_allowed_classes_as_they_were(tmp_path: Path):
+    torch.save({"weight": torch.ones(1)}, path := tmp_path / "weights.pth")
+    with torch.serialization.safe_globals([Namespace]):
+        before = {*torch.serialization.get_safe_globals()}
+        read_weights(path)
+        assert {*torch.serialization.get_safe_globals()} == before

@@ -10,6 +10,7 @@ import torch
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import BASES, tiny_params
+from omegaconf import OmegaConf
 from test_continuation import run
 from torch import nn
 
@@ -73,6 +74,26 @@ def test_derived_weights_and_declared_attributes_do_not_count():
     net(torch.ones(2))
     net[1].height = net[1].calls = 1
     assert dict(unsaved_values(model, model, []).items() - before.items()).keys() == {"net.1.calls"}
+
+
+def test_a_value_that_cannot_be_read_hides_no_other():
+    class Unreadable(list):
+        def __iter__(self):
+            raise RuntimeError
+
+    model = nn.Module()
+    model.odd, model.cfg = Unreadable(), OmegaConf.create({"dir": "${now:%Y}", "weight": 1})
+    before = unsaved_values(model, model, [])
+    model.cfg.weight = 2
+    assert dict(unsaved_values(model, model, []).items() - before.items()).keys() == {"cfg"}
+
+
+@pytest.mark.integration
+def test_tiny_vits_cache_of_a_validation_is_none(tiny_data, tmp_path, capsys):
+    changes = {"train__epochs": 2, "train__steps_per_epoch": 1, "train__validation_every": 1}
+    params = tiny_params(model__backbone__name="timm/tiny_vit_5m_224", **changes)
+    train(params, tmp_path / "model", tmp_path, tiny_data, tmp_path / "scratch")
+    assert "no checkpoint holds" not in capsys.readouterr().out
 
 
 @pytest.mark.integration

@@ -6,7 +6,7 @@ That imports torch and takes seconds, so scratch/ remembers what was built befor
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from losh.checks.models import is_flow_file
 from losh.core.params import Params
@@ -15,6 +15,9 @@ from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.errors import UserError
+
+if TYPE_CHECKING:
+    from losh.networks.losh.losh import LoSh
 
 
 def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) -> list[str]:
@@ -88,6 +91,7 @@ def _build_model(params: Params) -> list[str]:
     if sections.has_own_base:  # train also runs it: its layers may need a GPU
         config = model_config(params, params.frames.window)
         reloaded(model, config, resolve_in_repo(SCRATCH / "check"))
+        _require_trained_maps(model, params)
     if model.text_encoder.origin:  # SigLIP has none, and pads every sentence to one length
         model.text_encoder.require_masked_padding()
     if sections.text_encoder != "embedded" and (files := model.text_encoder.tokenizer_files):
@@ -100,3 +104,39 @@ def _build_model(params: Params) -> list[str]:
                 "Write the encoder and its tokenizer to a folder by save_pretrained, and name that",
             ) from None
     return notes
+
+
+def _require_trained_maps(model: "LoSh", params: Params) -> None:
+    """Refuse a consistency loss that would train nothing, before its flow is computed.
+
+    Only a pass tells: a backbone may run under no_grad, or call trained layers that it does not
+    list. The network is of no use afterwards.
+    """
+    import torch
+
+    from losh.data.clips.batches import pad_frames
+    from losh.networks.losh.own_encoders import OwnBackbone
+    from losh.train.optimizers import group_rate
+
+    options, base = params.train, model.train().base
+    if not (options.losses.consistency and isinstance(base.backbone, OwnBackbone)):
+        return
+    for name, weights in model.parameter_groups().items():
+        for weight in weights if not group_rate(name, options) else ():
+            weight.requires_grad_(False)
+    side = max(options.short_side, base.min_side)
+    clip = torch.zeros(2, side, side, 3, dtype=torch.uint8)
+    frames, pad = pad_frames([clip], torch.device("cpu"), base.input_format(training=True))
+    try:
+        with torch.autograd.graph.saved_tensors_hooks(lambda _: None, lambda x: x):  # keeps none
+            levels = base.encode_video(frames, pad).levels
+        is_trained = any(levels[i].requires_grad for i in options.consistency.levels)
+    except Exception:  # its layers may need a GPU; `train` judges it there
+        return
+    if not is_trained:
+        raise UserError(
+            "train.losses.consistency is above 0, but all that it trains is frozen in the code of "
+            f"{params.model.base}",
+            "Set it to 0, or let the backbone's maps pass through a trained layer",
+            {"train.losses.consistency": 0.0},
+        )

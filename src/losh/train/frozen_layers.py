@@ -5,6 +5,7 @@ from collections.abc import Collection
 import torch
 
 from losh.core.params import Params
+from losh.networks.backbones.weights import few_of
 from losh.networks.losh.checkpoint import build_model, without_backbone_weights
 from losh.networks.losh.losh import LoSh
 from losh.train.optimizers import group_rate
@@ -40,7 +41,7 @@ def frozen_warnings(model: LoSh, params: Params, fresh: Collection[str]) -> list
     lines = []
     for group in dict.fromkeys([*groups.values(), None]):
         if names := [name for name in random if groups.get(id(weights[name])) == group]:
-            parts = ", ".join(largest_parts(names, others))
+            parts = few_of(largest_parts(names, others))
             lines.append(f"warning: frozen at random weights: {parts}. {_advice(group, params)}")
     return lines
 

@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -266,7 +267,7 @@ class Trainer:
         """Choose the micro-batch, and print which parameters no loss reaches.
 
         Raises:
-            UserError: no micro-batch fits, or no parameter is reached.
+            UserError: no micro-batch fits, or one of LoSh's losses or the total trains nothing.
         """
         self.model.train()
         if self.micro_batching:
@@ -283,13 +284,19 @@ class Trainer:
         DistributedDataParallel must know that: it would wait for those gradients.
         """
         parts = self.task.parts(loaded, self.device)
-        loss = self._forward(parts[0], self.task.count(parts[0]))["total"]
-        if not loss.requires_grad:
+        losses = self._forward(parts[0], self.task.count(parts[0]))
+        if not losses["total"].requires_grad:
             raise UserError(
                 "no loss reaches a parameter whose learning rate is above 0",
                 "Raise a loss's weight, or a learning rate",
             )
-        loss.backward()
+        for name in ("intersection", "consistency"):
+            if name in losses and not losses[name].requires_grad:
+                raise UserError(
+                    f"train.losses.{name} is above 0, but all that it trains is frozen",
+                    "Set it to 0, or let the network's code pass its gradient to a trained layer",
+                )
+        losses["total"].backward()
         trained = [(name, p) for name, p in self.model.named_parameters() if p.requires_grad]
         self._unreached = sorted({name.rpartition(".")[0] for name, p in trained if p.grad is None})
         self.optimizer.zero_grad(set_to_none=True)
@@ -374,6 +381,17 @@ class Trainer:
         if not self.processes.is_main:
             return {}
         return unsaved_values(self.model, self.task.step, self.saved_too.values())
+
+    @contextlib.contextmanager
+    def _validating(self) -> Iterator[None]:
+        """Take what the block alone changes in the network for a cache, which needs no saving."""
+        values = partial(unsaved_values, self.model, self.model, self.saved_too.values())
+        before = values() if self.processes.is_main else {}
+        yield
+        self.model.train()  # layers such as TinyViT's drop their cache then
+        for name, value in values().items() - before.items() if self.processes.is_main else ():
+            if before.get(name) == self._unsaved.get(name):
+                self._unsaved[name] = value
 
     def _note_unsaved(self) -> None:
         """Name once what has changed since the trainer was made, and would not be resumed."""

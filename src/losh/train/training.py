@@ -136,7 +136,10 @@ def _validate_and_save(
     state, options, is_main = trainer.progress, trainer.params, trainer.processes.is_main
     is_due = not task.held_out or state.epoch % options.validation_every == 0
     validates = task.held_out and (is_due or state.epoch == options.epochs)
-    scores = task.validate(trainer.processes) if validates else {}
+    scores: dict[str, float] = {}
+    if validates:
+        with trainer._validating():
+            scores = task.validate(trainer.processes)
     _log_epoch(trainer, losses, scores, bar)
     score = scores.get("mean_iou", -1.0)
     has_no_score = not task.held_out or (validates and state.best_score < 0)

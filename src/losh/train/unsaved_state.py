@@ -47,6 +47,11 @@ def unsaved_values(model: nn.Module, step: nn.Module, saved: Iterable[object]) -
 
 def _leaves(name: str, value: Any, seen: set[int]) -> Iterator[tuple[str, bytes]]:
     """Yield the bytes of all that lies below a value, each by the attribute that holds it."""
+    with suppress(Exception):  # reading runs others' code, and a warning is not worth a training
+        yield from _read(name, value, seen)
+
+
+def _read(name: str, value: Any, seen: set[int]) -> Iterator[tuple[str, bytes]]:
     if isinstance(value, Number):
         yield name, repr(value).encode()
     if value is None or isinstance(value, Number | str) or id(value) in seen:
@@ -61,11 +66,18 @@ def _leaves(name: str, value: Any, seen: set[int]) -> Iterator[tuple[str, bytes]
     elif isinstance(value, np.ndarray):
         yield name, value.tobytes()
     elif isinstance(value, Mapping | list | tuple | set | deque):
-        for item in value.values() if isinstance(value, Mapping) else value:
+        for item in _values(value) if isinstance(value, Mapping) else value:
             yield from _leaves(name, item, seen)
     else:
         for key, item in _attributes(value).items():
             yield from _leaves(f"{name}.{key}".lstrip("."), item, seen)
+
+
+def _values(mapping: Mapping[Any, Any]) -> Iterator[Any]:
+    """Yield those that can be read: OmegaConf resolves a value only then, and may fail."""
+    for key in mapping:
+        with suppress(Exception):
+            yield mapping[key]
 
 
 def _attributes(value: Any) -> dict[str, Any]:

@@ -37,7 +37,8 @@ def read_checkpoint(path: Path) -> Any:
     scalar: Any = np.float64().__reduce__()[0]
     numbers = [type(np.dtype(kind)) for kind in ("float32", "float64", "int32", "int64")]
     allowed = [*PLAIN, *numbers, np.dtype, scalar, (scalar, "numpy.core.multiarray.scalar")]
-    with torch.serialization.safe_globals(allowed):
+    already = torch.serialization.get_safe_globals()  # on exit, torch forgets all that we name
+    with torch.serialization.safe_globals([one for one in allowed if one not in already]):
         return load_tensors(path, mmap=True)
 
 
