@@ -9,19 +9,28 @@ from importlib import import_module
 import pandas as pd
 import pytest
 import torch
+import torch.nn.functional as F
 from fixtures.dataset_fixtures import make_refer_davis17, one_line_error
 from fixtures.own_folder_fixture import make_own_folder
 from fixtures.small_models import small_clips
 from fixtures.tiny_training import ROOT, store_dataset, tiny_raw
-from safetensors.torch import save_file
+from safetensors.torch import load_file, save_file
 
 import losh
 from losh import bases
 from losh.checks.building import _build_model
 from losh.core.configuration import add_defaults, check_params
 from losh.errors import UserError
+from losh.inference.factory import Options, load_segmenter
 from losh.networks.losh.contract import Objective
-from losh.networks.losh.structures import LayerPred, Targets, TextIds, Tokens, VideoFeats
+from losh.networks.losh.structures import (
+    InputFormat,
+    LayerPred,
+    Targets,
+    TextIds,
+    Tokens,
+    VideoFeats,
+)
 from losh.train.trainer import Trainer
 from losh.train.training import train
 
@@ -235,20 +244,35 @@ def test_a_text_encoder_that_reads_padding_is_named(after_init, copied_data, tmp
     assert "reads padding" in (said := capsys.readouterr().out) and "gets one frame" in said
 
 
-@pytest.mark.parametrize("follows_the_advice", [False, True])
-def test_a_network_that_reads_padded_words_is_named(
-    follows_the_advice, adapter, tiny_data, tmp_path, monkeypatch, capsys
+@torch.no_grad()
+def test_a_network_that_reads_padded_words_is_scored_on_what_it_reads_itself(
+    adapter, tmp_path, monkeypatch
 ):
     def of_fixed_length(sentences, usual=adapter.tokenize):
-        return torch.nn.functional.pad(ids := usual(sentences), (0, 20 - ids.shape[1]))
+        return F.pad(ids := usual(sentences), (0, 20 - ids.shape[1]))
 
     monkeypatch.setattr(adapter, "tokenize", of_fixed_length)
     monkeypatch.setattr(adapter.MyNet, "fuse", lambda _, x, w, pad: x * w[:, -1, :, None, None])
-    if follows_the_advice:
-        feats = adapter.TextFeats
-        monkeypatch.setattr(adapter, "TextFeats", lambda words, pad: feats(words, pad & False))
-    run(tiny_data, tmp_path)
-    assert ("padded words" not in capsys.readouterr().out) == follows_the_advice
+    network = losh.build_network(params_of(model__cross_attention_start="zero"))
+    losh.save_network(network, file := tmp_path / "model.safetensors")
+    predictor = load_segmenter(file, torch.device("cpu"), Options("a2d")).predictor
+    clips = small_clips(clips=1, frames=1, size=(32, 48), annotated=(0,))
+    (found,) = predictor.run(replace(clips, pad=clips.pad & False), ["a red car"], ["a car"]).long
+    plain, _ = network.base.net.eval()(clips.frames[0], of_fixed_length(["a red car"]))
+    torch.testing.assert_close(found.masks[0], plain)
+
+
+def test_a_frozen_own_text_encoder_may_give_half_precision_and_integer_padding(
+    adapter, tiny_data, tmp_path, monkeypatch
+):
+    feats = adapter.TextFeats
+    monkeypatch.setattr(adapter, "TextFeats", lambda words, pad: feats(words.half(), pad.long()))
+    fuse = adapter.MyNet.fuse
+    monkeypatch.setattr(
+        adapter.MyNet, "fuse", lambda net, x, words, pad: fuse(net, x, words @ torch.eye(8), pad)
+    )
+    assert run(tiny_data, tmp_path, train__text_encoder_learning_rate=0.0)["validation"]
+    assert not [*tmp_path.rglob("text_features.pt")]
 
 
 def test_padding_may_be_given_as_integers(adapter, monkeypatch):
@@ -276,3 +300,178 @@ def test_a_loss_may_return_numbers_and_several_classes_need_an_own_one():
     assert own.match_cost(pred, targets, (4, 4))[0].tolist() == [[1], [1.5], [2]]
     with pytest.raises(NotImplementedError, match="several classes"):
         Objective().match_cost(pred, targets, (4, 4))
+
+
+@pytest.fixture
+def resizing(adapter, monkeypatch):
+    """Return a function that lets the backbone resize its input to a square, as a ViT may."""
+
+    def declare(strides, side=64):
+        class Resizing(adapter.OwnBackbone):
+            def __init__(self, net, layers, **_):
+                super().__init__(net, layers, strides)
+
+            def maps(self, images):
+                return super().maps(F.interpolate(images, (side, side), mode="bilinear"))
+
+        monkeypatch.setattr(adapter, "OwnBackbone", Resizing)
+
+    return declare
+
+
+def test_a_backbone_of_a_fixed_size_is_warped_rightly_down_and_across(
+    resizing, tiny_data, tmp_path, monkeypatch, capsys
+):
+    resizing([None, None])
+    calls, usual = [], losh.nn.pool_flow
+    monkeypatch.setattr(losh.nn, "pool_flow", lambda *x: calls.append(x) or usual(*x))
+    run(tiny_data, tmp_path)
+    flow, seen, size, cell = calls[-1]
+    assert flow.shape[2] != flow.shape[3] and size == (8, 8)
+    one_cell = torch.tensor([flow.shape[3] / 8, flow.shape[2] / 8])[:, None, None].expand_as(flow)
+    shift, counted = usual(one_cell, seen | True, size, cell)
+    assert torch.allclose(shift, torch.ones(())) and counted.all()
+    assert "warning" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("side", [64, 96])  # 96 is within a quarter of both sides of the trial
+def test_strides_of_a_resizing_backbone_are_refused_only_if_the_loss_reads_them(
+    side, resizing, tiny_data, tmp_path, capsys
+):
+    resizing([4, 8], side)
+    with one_line_error("strides", "None for each"):
+        run(tiny_data, tmp_path)
+    run(tiny_data, tmp_path, train__losses__consistency=0.0)
+    assert "warning" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("rounds_up", [False, True])
+@pytest.mark.parametrize("training", [False, True])
+def test_a_forgotten_multiple_is_named_before_the_first_step(
+    rounds_up, training, adapter, tiny_data, tmp_path, monkeypatch
+):
+    def heads(net, coarse, fine, usual=adapter.MyNet.heads):
+        pooled = F.avg_pool2d(fine, 2, ceil_mode=rounds_up)
+        return usual(net, coarse, fine + F.interpolate(pooled, scale_factor=2))
+
+    monkeypatch.setattr(Trainer, "_step", lambda *_: pytest.fail("it trains"))
+    monkeypatch.setattr(adapter.MyNet, "heads", heads)
+    forgetful = staticmethod(
+        lambda training, at=training: InputFormat(multiple=1 if training == at else 8)
+    )
+    monkeypatch.setattr(adapter.Pipeline, "input_format", forgetful)
+    monkeypatch.setattr(adapter.Pipeline, "window_format", lambda _: InputFormat(multiple=8))
+    with one_line_error("65 x 191", "input_format"):
+        run(tiny_data, tmp_path)
+
+
+def test_maps_that_fall_short_of_the_frame_are_named(
+    adapter, tiny_data, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.delattr(adapter.Pipeline, "input_format")
+    run(tiny_data, tmp_path, train__losses__consistency=0.0)
+    (line,) = [x for x in capsys.readouterr().out.splitlines() if "warning" in x]
+    assert "64 x 184" in line and "input_format" in line
+
+
+@pytest.mark.parametrize("way", ["requires_grad", "no_grad", "first level"])
+def test_a_consistency_loss_that_trains_nothing_is_refused(
+    way, adapter, after_init, tiny_data, tmp_path, monkeypatch
+):
+    if way == "no_grad":
+        monkeypatch.setattr(adapter.OwnBackbone, "maps", torch.no_grad()(adapter.OwnBackbone.maps))
+    else:
+        after_init(lambda net: net.cnn[: 1 if way == "first level" else 2].requires_grad_(False))
+    changes = {"train__consistency__levels": [0 if way == "first level" else 1]}
+    for stage in (
+        lambda: _build_model(params_of(**changes)),
+        partial(run, tiny_data, tmp_path, **changes),
+    ):
+        with one_line_error("train.losses.consistency", "frozen"):
+            stage()
+    _build_model(params_of(**changes, train__losses__consistency=0.0))
+
+
+def test_a_frozen_backbone_with_a_trained_neck_keeps_its_consistency_loss(
+    adapter, after_init, tiny_data, tmp_path, monkeypatch
+):
+    def maps(backbone, images, usual=adapter.OwnBackbone.maps):
+        return [backbone.net.pixels(x) for x in usual(backbone, images)]
+
+    after_init(lambda net: net.cnn.requires_grad_(False))
+    monkeypatch.setattr(adapter.OwnBackbone, "maps", maps)
+    _build_model(params_of())
+    assert run(tiny_data, tmp_path)["loss"]["consistency"] > 0
+
+
+def test_an_intersection_loss_on_frozen_masks_is_refused(adapter, tiny_data, tmp_path, monkeypatch):
+    def heads(*arguments, usual=adapter.MyNet.heads):
+        masks, scores = usual(*arguments)
+        return masks.detach(), scores
+
+    monkeypatch.setattr(adapter.MyNet, "heads", heads)
+    with one_line_error("train.losses.intersection", "frozen"):
+        run(tiny_data, tmp_path)
+
+
+def test_many_frozen_layers_make_a_short_warning(after_init):
+    def add_layers(net):
+        net.more = torch.nn.Sequential(*(torch.nn.Linear(2, 2) for _ in range(400)))
+        net.more[::2].requires_grad_(False)
+
+    after_init(add_layers)
+    (line,) = [note for note in _build_model(params_of()) if "warning" in note]
+    assert "base.net.more.0" in line and "194 more" in line and len(line) < 300
+
+
+def test_a_file_stores_each_weight_once_under_the_networks_own_name():
+    losh.save_network(network := losh.build_network(params_of()), "start.safetensors")
+    stored = load_file("start.safetensors")
+    assert sum(x.numel() for x in stored.values()) == sum(x.numel() for x in network.parameters())
+    assert {f"base.net.{name}" for name in network.base.net.state_dict()} <= stored.keys()
+    for loaded in (
+        losh.load_network("start.safetensors"),
+        losh.load_network("start.safetensors", params_of()),
+    ):
+        torch.testing.assert_close(loaded.state_dict(), network.state_dict(), atol=0, rtol=0)
+
+
+def test_a_compiled_layer_is_saved_loaded_and_started_from(after_init):
+    losh.save_network(plain := losh.build_network(params_of()), "plain.safetensors")
+    after_init(lambda net: setattr(net, "pixels", torch.compile(net.pixels, backend="eager")))
+    losh.save_network(losh.load_network("plain.safetensors", params_of()), "compiled.safetensors")
+    loaded = losh.load_network("compiled.safetensors")
+    assert torch.equal(loaded.base.net.pixels.weight, plain.base.net.pixels.weight)
+    _build_model(params_of())
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("library", ["transformers", "timm"])
+def test_offline_the_error_names_the_model_that_a_base_loads(library, after_init, monkeypatch):
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    losh.save_network(losh.build_network(params_of()), "model.safetensors")
+    module = import_module(library)
+    if library == "timm":
+        after_init(lambda _: module.create_model("hf-hub:nobody/encoder", pretrained=True))
+    else:
+        after_init(lambda _: module.AutoModel.from_pretrained("nobody/encoder"))
+    with one_line_error("nobody/encoder", "own_base", "HF_HUB_OFFLINE"):
+        losh.load_network("model.safetensors")
+
+
+@pytest.mark.parametrize(("counts", "warns"), [("in eval mode", False), ("always", True)])
+def test_what_only_the_validation_changes_is_no_unsaved_state(
+    counts, warns, after_init, tiny_data, tmp_path, capsys
+):
+    def remember(layer, inputs):
+        if counts == "always" or not layer.training:
+            layer.cache.append(inputs[0].shape[0])
+
+    after_init(
+        lambda net: (
+            setattr(net.pixels, "cache", []),
+            net.pixels.register_forward_pre_hook(remember),
+        )
+    )
+    run(tiny_data, tmp_path, train__epochs=2, train__validation_every=1)
+    assert ("pixels.cache" in capsys.readouterr().out) == warns

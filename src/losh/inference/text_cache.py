@@ -6,6 +6,7 @@ import numpy as np
 import torch
 
 from losh.data.clips.samples import fold_text
+from losh.networks.losh.own_encoders import OwnTextEncoder
 from losh.networks.losh.structures import TextFeats, TextIds
 from losh.networks.losh.text_encoder import SentenceFeatures, TextEncoder, pad_features
 
@@ -15,7 +16,8 @@ class TextCache:
 
     With a frozen encoder each sentence is encoded once and its features stay on the CPU. Padding is
     masked, so the features do not depend on the batch beyond rounding (a test states by how much).
-    The released code runs its frozen encoder twice a step.
+    The released code runs its frozen encoder twice a step. A base's own encoder always gets tokens:
+    its network may read the padding, which the cache drops.
 
     Args:
         fold: lower-case each sentence and fold its white space first. The base pipeline decides
@@ -32,7 +34,8 @@ class TextCache:
         frozen: bool = True,
         fold: bool = True,
     ) -> None:
-        self.encoder, self.device, self.frozen, self.fold = encoder, device, frozen, fold
+        self.encoder, self.device, self.fold = encoder, device, fold
+        self.frozen = frozen and not isinstance(encoder, OwnTextEncoder)
         self.features: dict[str, SentenceFeatures] = {}
 
     def add(self, sentences: Iterable[str]) -> None:

@@ -67,7 +67,7 @@ def _distance_of_pairs(
             distance=params.distance,
             pad=pad[here],
             neighbour_pad=pad[there],
-            stride=video.strides[i],
+            stride=video.strides[i] or None,
             flow_stride=FLOW_STRIDE,
             reduction="sum",
         )

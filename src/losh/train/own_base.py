@@ -1,5 +1,6 @@
 """Try a user's base before its training, for what would otherwise fail only afterwards."""
 
+import math
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -21,7 +22,9 @@ from losh.inference.text_cache import TextCache
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
-from losh.networks.losh.structures import FrameSizes, VideoFeats, size_of
+from losh.networks.losh.structures import FrameSizes, InputFormat, VideoFeats, size_of
+
+_MULTIPLE = "let the base's `input_format` return InputFormat(multiple=N), which pads the frames"
 
 
 def require_levels(model: LoSh, params: Params) -> None:
@@ -83,15 +86,15 @@ def try_saved_model(
         folder: for a temporary model file.
 
     Raises:
-        UserError: the two differ, or the backbone has other strides than it declares.
+        UserError: the two differ, or see `_try_odd_size`.
     """
     device, base = next(model.parameters()).device, params.model.base
     gpus = [device] if device.type == "cuda" else []
     with torch.random.fork_rng(gpus):  # after its seed, a copy could draw the same unsaved tensors
-        ours = _predict(model, clip)  # first, since a pass may add buffers to the file
+        ours, video = _predict(model, clip)  # first, since a pass may add buffers to the file
     with torch.random.fork_rng(gpus):
         loaded = reloaded(model, config, folder).to(device)
-        theirs = _predict(loaded, clip)
+        theirs, _ = _predict(loaded, clip)
         if any((a - b).norm() > 1e-3 * a.norm() for a, b in zip(ours, theirs, strict=True)):
             raise UserError(
                 f"{base} predicts other masks after it is saved and loaded",
@@ -104,12 +107,7 @@ def try_saved_model(
                 f"warning: the text encoder of {base} reads padding, so a sentence's masks depend "
                 "on the others in its batch. Mask or pack its input"
             )
-        if _reads_padded_words(loaded, clip):
-            yield (
-                f"warning: {base} reads the features of padded words. Evaluation and a frozen text "
-                "encoder drop these, so its scores will be wrong. Mask them by `text.pad`, or "
-                "return a `pad` that is all False from the text encoder"
-            )
+        yield from _try_odd_size(loaded, params, clip, video)
         if len(sample.annotated) == 1:
             yield (
                 f"note: after the backbone, {base} gets one frame of these clips, so temporal "
@@ -143,52 +141,90 @@ def _scored_as_videos(params: Params, root: Path) -> list[str]:
     ]
 
 
-def _reads_padded_words(model: LoSh, clip: LoadedClip) -> bool:
-    """Whether cached word features, which lack the padding's, change the masks or scores."""
-    if not any(model.text_encoder.named_parameters()):  # it never trains, so all use the cache
-        return False
-    batch = make_batch([clip, clip], next(model.parameters()).device, model.base.window_format())
-    texts, found = [*batch.long[0].split()[:1], *batch.long[1:]], []
-    for is_cached in (True, False):
-        torch.manual_seed(0)
-        last = _predictor(model, clip, is_cached).run(batch.clips, texts, texts).long[-1]
-        found.append((last.masks, last.scores))
-    return any((a - b).norm() > 1e-3 * a.norm() for a, b in zip(*found, strict=True))
-
-
-def _predictor(model: LoSh, clip: LoadedClip, caches_text: bool = True) -> Predictor:
-    texts = TextCache(model.text_encoder, next(model.parameters()).device, caches_text)
-    sides = clip.frames.shape[1:3]
-    return Predictor(model, texts, InputSize(min(sides), max(sides)), torch.float32)
-
-
-def _predict(model: LoSh, clip: LoadedClip, every_frame: bool = False) -> list[Tensor]:
-    """Go from a clip to its masks; return the last sentence's scores and logits."""
-    predictor = _predictor(model, clip)
-    device, size = predictor.texts.device, size_of(clip.frames.shape[1:3])
-    batch = make_batch([clip], device, model.base.window_format())
+def _predict(
+    model: LoSh, clip: LoadedClip, every_frame: bool = False, padding: InputFormat | None = None
+) -> tuple[list[Tensor], VideoFeats]:
+    """Go from a clip to its masks; return the last sentence's scores and logits, and the maps."""
+    device, size = next(model.parameters()).device, size_of(clip.frames.shape[1:3])
+    texts = TextCache(model.text_encoder, device)
+    predictor = Predictor(model, texts, InputSize(min(size), max(size)), torch.float32)
+    batch = make_batch([clip], device, padding or model.base.window_format())
     clips = batch.clips
     if every_frame:
         clips = replace(clips, annotated=torch.arange(len(clip.frames), device=device)[None])
     torch.manual_seed(0)  # for a network that draws random numbers at inference
     output = predictor.run(clips, batch.long, batch.short)
-    if isinstance(model.base.backbone, OwnBackbone):
-        _require_strides(output.video)
     found, sizes = predictor.predictions(output)[-1], FrameSizes(output.video.size, size, size)
     predictor.masks(found, clips.annotated.shape[1] - 1, sizes, "a2d")
-    return [found.scores, *found.logits]
+    return [found.scores, *found.logits], output.video
 
 
-def _require_strides(video: VideoFeats) -> None:
-    """Refuse wrong strides, by which the consistency loss would warp to wrong places."""
-    width, cells = video.size[1], [level.shape[-1] for level in video.levels]
-    fits = len(cells) == len(video.strides) and all(
-        abs(count - width / stride) <= max(1, count / 4)
-        for count, stride in zip(cells, video.strides, strict=True)
+def _try_odd_size(model: LoSh, params: Params, clip: LoadedClip, usual: VideoFeats) -> set[str]:
+    """Mask frames of an odd size that is not square, as a user's video may have; return warnings.
+
+    Args:
+        usual: the maps of the clip at its own size.
+
+    Raises:
+        UserError: the network fails there, or see `_stride_warning`.
+    """
+    base, (frames, height, width, _) = model.base, clip.frames.shape
+    # One above and one below a multiple: layers may round a size down or up.
+    height = math.ceil(height / 64) * 64 + 1
+    width = math.ceil(max(width, height) / 64) * 64 + 63
+    odd = replace(clip, frames=clip.frames.new_zeros(frames, height, width, 3), features=())
+    warnings = set()
+    for padding in {base.window_format(), base.input_format(False), base.input_format(True)}:
+        try:
+            video = _predict(model, odd, padding=padding)[1]
+        except Exception as error:
+            if is_out_of_memory(error):
+                raise
+            raise UserError(
+                f"{params.model.base} fails on frames of {height} x {width} px, so it could not "
+                f"mask every video ({first_line(error)})",
+                f"If their sides must be multiples of N, {_MULTIPLE}. If it takes one size only, "
+                "resize them in the backbone's `maps`",
+            ) from None
+        if isinstance(base.backbone, OwnBackbone):
+            warnings.add(_stride_warning(video, usual, params))
+    return warnings - {""}
+
+
+def _stride_warning(video: VideoFeats, usual: VideoFeats, params: Params) -> str:
+    """Compare the maps' heights and widths with their strides; return a warning, or "".
+
+    Raises:
+        UserError: the consistency loss would warp to wrong places, or a map has no stride.
+    """
+    sides, sizes = video.size, [size_of(level.shape[-2:]) for level in video.levels]
+    found = " and ".join(
+        str([round(sides[axis] / size[axis]) for size in sizes]) for axis in (0, 1)
     )
-    if not fits:
-        found = [round(width / count) for count in cells]
-        raise UserError(
-            f"the backbone declares the strides {video.strides}, but its maps have {found}",
-            "Declare one for each map [M, C, h, w] that it returns",
-        )
+    wrong = UserError(
+        f"the backbone declares the strides {[x or None for x in video.strides]}, but its maps "
+        f"have {found} down and across a frame of {sides[0]} x {sides[1]} px",
+        "Declare one for each map [M, C, h, w] that it returns. If it resizes the frames, declare "
+        "None for each",
+    )
+    if len(sizes) != len(video.strides):
+        raise wrong
+    warped = params.train.consistency.levels if params.train.losses.consistency else []
+    warning = ""
+    for level, (size, stride) in enumerate(zip(sizes, video.strides, strict=True)):
+        if not stride:
+            continue
+        surplus = [cells - side / stride for cells, side in zip(size, sides, strict=True)]
+        is_resized = size == usual.levels[level].shape[-2:] and sides[1] >= usual.size[1] + stride
+        if is_resized or any(abs(x) > max(1, n / 4) for x, n in zip(surplus, size, strict=True)):
+            if level in warped:
+                raise wrong
+        elif min(surplus) < 0:
+            warning = (
+                f"warning: at stride {stride}, the backbone's map covers {size[0] * stride} x "
+                f"{size[1] * stride} px of a frame of {sides[0]} x {sides[1]}, so masks are "
+                f"stretched. Check the stride. If it drops what is left of N px, {_MULTIPLE}"
+            )
+        elif max(surplus) > 1 and level in warped:
+            warning = warning or f"warning: {wrong}"
+    return warning

@@ -1,5 +1,6 @@
 """LoSh: a base pipeline run on the long and the short expression at once (arXiv 2306.08736)."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -9,6 +10,7 @@ from losh.core.params import ModelParams
 from losh.errors import UserError
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.layers import recompute
+from losh.networks.losh.own_encoders import OwnTextEncoder
 from losh.networks.losh.streams import TwoStreams
 from losh.networks.losh.structures import (
     Clips,
@@ -144,6 +146,8 @@ class LoSh(TwoStreams):
 
     def _text(self, text: Text) -> TextFeats:
         features = self.text_encoder(text.ids, text.mask) if isinstance(text, TextIds) else text
+        if isinstance(self.text_encoder, OwnTextEncoder):  # the types that cached features have
+            features = replace(features.each(Tensor.float), pad=features.pad.bool())
         return self.base.encode_text(features)
 
     def _encode(self, video: VideoFeats, text: TextFeats) -> tuple[Tensor, Tokens]:

@@ -9,6 +9,7 @@ from typing import Any
 
 from torch import Tensor, nn
 
+from losh.errors import UserError
 from losh.networks.backbones.backbone import Backbone
 from losh.networks.losh.structures import TextFeats
 from losh.networks.losh.text_encoder import TextEncoder
@@ -27,15 +28,18 @@ class OwnBackbone(Backbone):
         net: the whole network, for overriding methods to call as `self.net`.
         layers: all of the backbone. With one per stride, `train.backbone_frozen_stages` can freeze
             them one by one.
-        strides: pixels per cell of each map that it returns, finest first.
+        strides: pixels per cell of each map that it returns, finest first. None stands for a map
+            that spans the whole input at any size, as after resizing it to a fixed size.
     """
 
     net: Any
 
-    def __init__(self, net: nn.Module, layers: _Layers, strides: Sequence[int]) -> None:
+    def __init__(self, net: nn.Module, layers: _Layers, strides: Sequence[int | None]) -> None:
         super().__init__()
+        if not isinstance(strides, Iterable):
+            raise UserError(f"the backbone's strides are {strides}", "List one for each map")
         vars(self)["net"] = net  # no submodule: its other weights are not the backbone's
-        self.layers, self.strides = _as_modules(layers), list(strides)
+        self.layers, self.strides = _as_modules(layers), [stride or 0 for stride in strides]
 
     def forward(self, frames: Tensor) -> list[Tensor]:
         """See Backbone. Override this for a backbone that reads several frames at once."""

@@ -100,7 +100,8 @@ class VideoFeats(Tensors):
     pads: list[Tensor]
     """Each [B, T, Hi, Wi] bool."""
     strides: list[int]
-    """Pixels of the network input that a cell of each level spans."""
+    """Pixels of the network input that a cell of each level spans; 0 for a map that spans the whole
+    input at any size."""
     pad: Tensor
     """[B, T, H, W] bool, of the network input."""
     maps: list[Tensor] = field(default_factory=list)
