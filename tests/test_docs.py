@@ -145,8 +145,12 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         base, losh = mean(runs["base"]), mean(runs["losh"])
         gain = f"{losh - base:.2f} ({between(runs['over_runs'])})"
         assert f"{label} mean IoU | {base:.3f} | {losh:.3f} | {gain} |" in text
-    caption = "{sentences} such .* for {only_losh_right}, .* {only_base_right}, .* {both_right}"
-    assert re.search(caption.format_map(other["shared_action"]), text)
+    results = " ".join((ROOT / "docs/results.md").read_text("utf-8").split())
+    counts = "{sentences} sent.* for {only_losh_right}, .* {only_base_right}, .* for {both_right}"
+    assert re.search(counts.format_map(other["shared_action"]), results)
+    for kind in (scores["kinds"][name] for name in ("place_or_relation", "misleading")):
+        rule = kind["trivial"]["random_object_of_named_colour"]
+        assert f"{kind['mean_iou']:.2f} against {rule:.2f}" in results
     effect = json.loads(recorded("losh_effect.json"))["moving_shapes"]["sgmg"]
     assert f"the base scores {effect['tuned']['base'][0]:.3f}" in text
     for command, seconds in json.loads(recorded("times.json"))["cpu_seconds"].items():
