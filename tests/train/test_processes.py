@@ -68,6 +68,27 @@ def test_two_processes_learn_what_one_does(alone: Path, tiny_data: Path, tmp_pat
 
 
 @pytest.mark.integration
+def test_two_processes_that_accumulate_both_learn_what_one_does(
+    alone: Path, tiny_data: Path, tmp_path: Path
+):
+    env = {"LOSH_PROCESSES": "2", "LOSH_CLIPS_PER_DEVICE": "1", "KEEP_RANKS": "1"}
+    output = finished(start_training(tmp_path, tiny_data, {"train__epochs": 1}, **env))
+    assert "2 clip(s) per process and step, in micro-batches of 1 " in output
+    first, second = (torch.load(tmp_path / f"rank{rank}.pt") for rank in range(2))
+    torch.testing.assert_close(first, second, rtol=0, atol=0)
+    params = tiny_params(train__epochs=1)
+    torch.manual_seed(params.train.seed)
+    start = dict(build_model(params.model, params.pipeline).named_parameters())
+    one, trained = load_file(alone / "model/last.safetensors"), sorted(start.keys() & first.keys())
+    learnt, *ranks = (
+        torch.cat([(end[name] - start[name]).detach().flatten() for name in trained])
+        for end in (one, first, second)
+    )
+    # Against the whole update: AdamW moves no weight by much more than the rate, right or wrong.
+    assert all((of_rank - learnt).norm() < 0.01 * learnt.norm() for of_rank in ranks)
+
+
+@pytest.mark.integration
 def test_slow_curves_and_saves_are_no_stall(tiny_data: Path, tmp_path: Path):
     brief = {"train__epochs": 1, "train__steps_per_epoch": 1, "train__validation_fraction": 0}
     slow = {"LOSH_PROCESSES": "2", "LOSH_STALL_LIMIT": "6", "SLOW_DISK": "8"}
