@@ -293,6 +293,17 @@ def test_a_text_encoder_takes_bare_parameters_but_not_the_backbone(adapter, monk
         losh.build_network(params_of())
 
 
+def test_the_default_objective_lowers_the_score_where_the_object_is_absent():
+    masks = torch.zeros(1, 2, 4, 4, dtype=torch.bool)
+    masks[0, 0, :2] = True  # it has left the second frame
+    raw = [Targets(masks, referred, torch.tensor([True, False])) for referred in (0, -1)]
+    pred = LayerPred(torch.zeros(2, 2, 3, 1, requires_grad=True), torch.zeros(2, 2, 3, 4, 4))
+    targets, matched = Objective().prepare_targets(raw, (4, 4)), [(torch.tensor([1]), None)] * 2
+    losses = Objective().losses(pred, pred.masks[:, :, 1], targets, matched, (4, 4))
+    losses["reference"].sum.backward()
+    assert (pred.scores.grad[..., 0] <= 0).nonzero().tolist() == [[0, 0, 1]]  # the one that rises
+
+
 def test_a_loss_may_return_numbers_and_several_classes_need_an_own_one():
     pred = LayerPred(torch.zeros(1, 1, 3, 2), torch.zeros(1, 1, 3, 4, 4))
     targets = [Targets(torch.ones(1, 1, 4, 4), 0, torch.ones(1, dtype=torch.bool))]

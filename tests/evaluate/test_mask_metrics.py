@@ -2,13 +2,14 @@
 
 import json
 
+import numpy as np
 import pandas as pd
 import pytest
 from fixtures.tiny_training import tiny_params
 
 import losh
 from losh.evaluate.evaluation import evaluate
-from losh.evaluate.mask_metrics import MASK_METRICS
+from losh.evaluate.mask_metrics import MASK_METRICS, measure_mask
 from losh.evaluate.protocols import PUBLISHED, AnnotatedFrames
 
 
@@ -30,3 +31,10 @@ def test_an_own_iou_equals_ours(protocol, column, copied_data, tmp_path, monkeyp
     main = json.loads((tmp_path / "main/tiny.json").read_text())["main"]["tiny"]
     main = main["test"] if by_split else main
     assert main["mine"] == pytest.approx(table[column].mean(), abs=1e-4) and main["area"] > 0.9
+
+
+def test_void_pixels_count_in_neither_mask(monkeypatch):
+    monkeypatch.setitem(MASK_METRICS, "predicted", lambda mask, truth: mask.sum())
+    monkeypatch.setitem(MASK_METRICS, "true", lambda mask, truth: truth.sum())
+    mask, truth, void = np.array([[[1, 1, 1, 1]], [[0, 1, 1, 1]], [[0, 0, 0, 1]]], bool)
+    assert measure_mask(mask, truth, void) == {"predicted": 3, "true": 2}

@@ -87,6 +87,16 @@ def test_swin_gives_timms_features_at_any_size_and_from_a_file(tmp_path):
     torch.testing.assert_close([x[0] for x in cut(frames)], expected[:3])
 
 
+@torch.no_grad()
+def test_swin_pads_odd_frames_below_and_to_the_right():
+    params = BackboneParams(name="timm/swin_tiny_patch4_window7_224", checkpoint=None)
+    swin = build_backbone(params, 2).eval()
+    frames = torch.randn(1, 1, 3, 33, 43)  # 3 rows and 1 column short of whole patches
+    whole = torch.zeros(1, 1, 3, 36, 44)
+    whole[..., :33, :43] = frames
+    torch.testing.assert_close(swin(frames), swin(whole))
+
+
 def require_the_librarys_features(name, tower, tmp_path):
     """Compare a padded batch, after a save and a load, with the library's single sentences."""
     network = losh.build_network(tiny_params(model__base="sgmg", model__text_encoder=name))
