@@ -61,7 +61,7 @@ class UserError(Exception):
 
 
 class NotFinite(UserError):
-    """A network gave NaN or infinity. That is no fault of a video, so nothing may skip it."""
+    """A network or a metric gave NaN or infinity. No video is at fault, so nothing may skip it."""
 
 
 def first_line(error: BaseException) -> str:

@@ -1,31 +1,52 @@
 """An own metric reaches the scores of frames and of whole videos."""
 
 import json
+from dataclasses import fields
+from functools import partial
 
 import numpy as np
 import pandas as pd
 import pytest
+from fixtures.dataset_fixtures import one_line_error
+from fixtures.repository import tracked
 from fixtures.tiny_training import tiny_params
 
 import losh
+from losh.checks import check
 from losh.evaluate.evaluation import evaluate
 from losh.evaluate.mask_metrics import MASK_METRICS, measure_mask
+from losh.evaluate.metric_names import _TAKEN
 from losh.evaluate.protocols import PUBLISHED, AnnotatedFrames
+from losh.evaluate.setup import ExpressionRow, Result
+from losh.experiments import runs
+from losh.experiments.ablation import results
+
+
+@pytest.fixture(scope="module")
+def model(tmp_path_factory):
+    file = tmp_path_factory.mktemp("model") / "model.safetensors"
+    losh.save_network(losh.build_network(tiny_params()), file)
+    return file
+
+
+def scores_by(protocol, model, data, metrics, **changes):
+    index = data / "frames/tiny/index.json"
+    index.write_text(json.dumps(json.loads(index.read_text()) | {"protocol": protocol}))
+    params = tiny_params(evaluate__pictures=0, **changes)
+    return evaluate("tiny", params.evaluate, data, metrics, model)
 
 
 @pytest.mark.parametrize(
     ("protocol", "column"), [("a2d", "iou"), ("by_split", "iou"), ("youtube_vos", "j")]
 )
-def test_an_own_iou_equals_ours(protocol, column, copied_data, tmp_path, monkeypatch):
+def test_an_own_iou_equals_ours(protocol, column, model, copied_data, tmp_path, monkeypatch):
     monkeypatch.setitem(MASK_METRICS, "mine", lambda a, b: (a & b).sum() / (a | b).sum())
     monkeypatch.setitem(MASK_METRICS, "area", lambda mask, truth: mask.mean())
     if by_split := protocol == "by_split":
         monkeypatch.setitem(PUBLISHED, protocol := "a2d", AnnotatedFrames(by_split=True))
-    index = copied_data / "frames/tiny/index.json"
-    index.write_text(json.dumps(json.loads(index.read_text()) | {"protocol": protocol}))
-    params = tiny_params(evaluate__pictures=0, evaluate__threshold=1e-30)  # all pixels
-    losh.save_network(losh.build_network(params), file := tmp_path / "model.safetensors")
-    evaluate("tiny", params.evaluate, copied_data, tmp_path, file)
+    all_pixels = {"evaluate__threshold": 1e-30}
+    scores = scores_by(protocol, model, copied_data, tmp_path, **all_pixels)
+    assert {*scores.get("test", scores)} - _TAKEN == {*MASK_METRICS}
     table = pd.read_csv(copied_data / "evaluate/tiny/expressions.csv")
     assert table["mine"].tolist() == pytest.approx(table[column].tolist(), abs=1e-5)
     main = json.loads((tmp_path / "main/tiny.json").read_text())["main"]["tiny"]
@@ -37,4 +58,42 @@ def test_void_pixels_count_in_neither_mask(monkeypatch):
     monkeypatch.setitem(MASK_METRICS, "predicted", lambda mask, truth: mask.sum())
     monkeypatch.setitem(MASK_METRICS, "true", lambda mask, truth: truth.sum())
     mask, truth, void = np.array([[[1, 1, 1, 1]], [[0, 1, 1, 1]], [[0, 0, 0, 1]]], bool)
-    assert measure_mask(mask, truth, void) == {"predicted": 3, "true": 2}
+    measured = measure_mask(mask, truth, void)
+    assert (measured["predicted"], measured["true"]) == (3, 2)
+
+
+@pytest.mark.parametrize(
+    ("protocol", "value"), [("a2d", np.nan), ("youtube_vos", np.inf), ("youtube_vos", None)]
+)
+def test_a_value_that_is_not_finite_is_not_skipped(
+    protocol, value, model, copied_data, tmp_path, monkeypatch
+):
+    monkeypatch.setitem(MASK_METRICS, "mine", lambda mask, truth: value)
+    with one_line_error("'mine'", "video a-", "expression", "frame", "empty"):
+        scores_by(protocol, model, copied_data, tmp_path / "metrics", evaluate__on_error="skip")
+    assert not (tmp_path / "metrics").exists() and not [*copied_data.glob("evaluate/tiny/*")]
+
+
+def test_a_taken_name_is_refused_by_check_and_by_any_protocol(
+    model, copied_data, tmp_path, monkeypatch
+):
+    score = partial(scores_by, "a2d", model, copied_data, tmp_path)
+    monkeypatch.setitem(MASK_METRICS, "f", lambda mask, truth: 0.5)  # of another protocol
+    for refusing in (score, partial(check.check_inputs, tiny_params())):
+        with one_line_error("'f'", "mask_metrics.py"):
+            refusing()
+    monkeypatch.delitem(MASK_METRICS, "f")
+    monkeypatch.setitem(MASK_METRICS, "mine", lambda mask, truth: 0.5)
+    monkeypatch.setattr(AnnotatedFrames, "score", lambda *_: Result({"mine": 1.0}))
+    with one_line_error("'mine'"):
+        score()
+
+
+def test_the_taken_names_cover_the_tables_and_the_recorded_scores():
+    row = [field.name for field in fields(ExpressionRow)]
+    names = {*row[: row.index("found")], *results.COLUMNS, *results.DATA, *runs.SCORES.values()}
+    for path in tracked("metrics/*/*.json"):  # a user's run rewrites those of eval/
+        if path.parent.name != "eval" and "samples" in (scores := json.loads(path.read_text())):
+            numbers = pd.json_normalize(scores).select_dtypes("number")
+            names |= {key.rpartition(".")[2] for key in numbers if "_interval." not in key}
+    assert "calibration_error" in names and names - _TAKEN == {*MASK_METRICS}

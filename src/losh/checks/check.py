@@ -52,6 +52,7 @@ from losh.core.runtime.stage import TRIAL
 from losh.core.runtime.tagger import NoTagger, tagger_digest
 from losh.core.runtime.way_back import uncommitted_values
 from losh.errors import DISKS, UserError
+from losh.evaluate.metric_names import require_free_names
 from losh.networks.pretrained.frozen.named import frozen_weights
 from losh.train.features.check import check_features
 from losh.train.features.plan import recipes
@@ -81,12 +82,13 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
     Raises:
         UserError: a file is missing, a model cannot be fetched, an environment variable is not a
             number, OpenCV cannot be imported, a folder of outputs is a link out of the
-            repository, edits of a file under `dvc add` are not stored, a disk is too small, or
-            the networks cannot be built with their weights.
+            repository, edits of a file under `dvc add` are not stored, a disk is too small, an
+            own metric's name is taken, or the networks cannot be built with their weights.
     """
     require_watched_params()
     _prepare_trial(params)
     print_notes(params)
+    require_free_names()
     check_numbers()
     check_device()
     problem = opencv_problem()

@@ -66,6 +66,7 @@ def _score_sample(
     # Column-major as the true masks are: comparing arrays of two layouts is slow.
     masks = {MODEL: np.asfortranarray(predicted.masks[best])} | baselines.masks(sample, truths)
     areas = {name: areas_of(mask, truth) for name, mask in masks.items()}
+    where = f"video {sample.video}, expression {sample.expression_id}, frame {t}"
     row = ExpressionRow(
         sample.video,
         sample.expression_set,
@@ -85,7 +86,7 @@ def _score_sample(
         missing_masks=1 if setup.given and t in setup.given.gaps(sample) else None,
         sources=" ".join(map(quote, sample.sources)) or None,
         shown=ShownMask(t, codes[best], streams, sample),
-        metrics=measure_mask(masks[MODEL], truth),
+        metrics=measure_mask(masks[MODEL], truth, sample=where),
     )
     return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)
 

@@ -10,6 +10,7 @@ import pandas as pd
 from losh.data.clips.samples import build_samples
 from losh.evaluate.annotated_frames import evaluate_samples
 from losh.evaluate.mask_metrics import mean_metrics
+from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.setup import ModelSetup, Result
 from losh.evaluate.videos import evaluate_davis, evaluate_own_videos, evaluate_youtube_vos
 from losh.networks.losh.header import require_window
@@ -26,6 +27,7 @@ class Protocol(ABC):
 
     def evaluate(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
         """Score dataset `name`, given the table of all its expressions."""
+        require_free_names()
         held_out = expressions[expressions["split"] != "train"]
         if held_out.empty:
             _say(setup, f"{name}: nothing to score, all its expressions are of the split train")
@@ -109,6 +111,8 @@ def protocol_of(index: dict[str, Any], whole_videos: bool = False) -> Protocol:
 def _with_mask_metrics(result: Result) -> Result:
     """Add the means of `MASK_METRICS` beside the other scores: by split, where those are."""
     splits = {row.split for row in result.rows} & result.metrics.keys()
+    for scores in [result.metrics[split] for split in splits] or [result.metrics]:
+        require_free_names(scores)  # a protocol of the user's may have further ones
     for split in splits:
         result.metrics[split] |= mean_metrics([x.metrics for x in result.rows if x.split == split])
     if not splits:

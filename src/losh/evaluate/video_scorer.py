@@ -224,7 +224,8 @@ class _OneVideo:
             true, void, annotated = truth.mask(row.instance), truth.void, index["annotated"]
             predicted = found.mask(size_of(void.shape))
             track.jfs.append(j_and_f(predicted, true, void))
-            track.metrics.append(measure_mask(predicted, true, void))
+            where = f"video {self.video}, expression {row.expression_id}, frame {t}"
+            track.metrics.append(measure_mask(predicted, true, void, where))
             track.moments.append((bool(true.any()), bool(predicted.any())))
             members = index.get("unions", {}).get(row.instance, [row.instance])
             self.instances.add(row.text, found, truth.stored, members)

@@ -1,0 +1,37 @@
+"""The names that an own metric may not have, written out so that `check` knows them at once."""
+
+from collections.abc import Collection
+
+from losh.errors import UserError
+from losh.evaluate.main_scores import MARKS
+from losh.evaluate.mask_metrics import MASK_METRICS
+
+_SCORES = """
+    mean_iou overall_iou precision_at_50 precision_at_60 precision_at_70 precision_at_80
+    precision_at_90 map_all_queries ap50_all_queries ap75_all_queries map_best_query ap50_best_query
+    ap75_best_query j f j_and_f t_iou v_iou n_acc t_acc right_object stability object_accuracy
+    matched_objects missed_objects false_objects box_accuracy right_candidate box_accuracy_of_rules
+    calibration_error empty_though_present mask_of_other_class mask_of_look_alike
+    mean_iou_interval box_accuracy_interval samples skipped scored_samples sampled_videos
+    trained_j_and_f kinds sets trivial untrained mean davis_unsupervised per_expression per_sentence
+    best_single_frame_guess largest_object random_object_of_named_colour
+"""
+"""Keys of metrics/eval/D.json, with its sections."""
+_COLUMNS = """
+    video expression_set expression_id instance frame frames text short_text score iou intersection
+    union kind split box_iou objects first_iou best_iou lowered_to missing_masks sources
+    base row seed changes weights dataset start state rev training_data
+    mIoU oIoU P@50 P@90 mAP J&F right right:same right:other
+"""
+"""Further columns of expressions.csv, of the ablation's table and of `losh compare`."""
+_TAKEN = frozenset([*_SCORES.split(), *_COLUMNS.split(), *MARKS, "DAVIS J&F"])
+
+
+def require_free_names(taken: Collection[str] = _TAKEN) -> None:
+    """Refuse, by a UserError, a metric that would replace a score or double a column."""
+    for name in MASK_METRICS:
+        if name in taken:
+            raise UserError(
+                f"the metric {name!r} of MASK_METRICS has the name of another score or column",
+                f"Rename it in src/losh/evaluate/mask_metrics.py, such as to 'own_{name}'",
+            )
