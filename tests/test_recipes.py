@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 from dvc.utils.hydra import apply_overrides
+from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import recipe_text, tracked
 from fixtures.tiny_training import changed
 
@@ -17,7 +18,7 @@ from losh.core.dotted import flat
 from losh.core.params import Params, check_params, load_params, parse_yaml
 from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.params.write import as_dvc_writes
-from losh.core.recipes import FIRST, TEMPLATE, list_recipes, read_recipe, use_recipe
+from losh.core.recipes import FIRST, TEMPLATE, list_recipes, read_recipe, recipe_values, use_recipe
 from losh.errors import UserError
 from losh.video_tool.predict.settings import READY_MODEL, Settings
 
@@ -225,3 +226,42 @@ def test_a_users_recipe_goes_before_ours_and_a_users_folder_does_not(tmp_path, c
 def test_an_unknown_recipe_names_a_similar_one():
     with pytest.raises(UserError, match="released_a2d_sentences"):
         use_recipe("release_a2d", RECIPES)
+
+
+def datasets_of(folder: Path, base: str | None, *texts: str) -> dict[str, Any]:
+    """Use the last of some recipes, each built on the one before; return its datasets."""
+    recipes = shutil.copytree(RECIPES, folder / "recipes", dirs_exist_ok=True)
+    for i, text in enumerate(texts):
+        (recipes / f"mine{i}.yaml").write_text(f"base: {base or 'null'}\n{text}")
+        base = f"mine{i}"
+    use_recipe(str(base), recipes, folder / "params.yaml", folder / "previous.yaml")
+    datasets = parse_yaml((folder / "params.yaml").read_text())["datasets"]
+    assert datasets == recipe_values(str(base), recipes)["datasets"]
+    return datasets
+
+
+@pytest.mark.parametrize("base", ["moving_shapes_losh", None])
+def test_a_dataset_without_kind_changes_only_its_keys(base, tmp_path):
+    inherited = datasets_of(tmp_path, base, "")["moving_shapes"]
+    changes = (f"datasets: {{moving_shapes: {{{key}: 4}}}}" for key in ("train_videos", "seed"))
+    expected = inherited | {"train_videos": 4, "seed": 4}
+    assert datasets_of(tmp_path, base, *changes) == {"moving_shapes": expected}
+
+
+def test_unnamed_datasets_stay_unless_an_entry_has_a_kind(tmp_path):
+    base, change = "losh_a2d_to_jhmdb", "jhmdb_sentences: {source: here}"
+    inherited = read_recipe(base, RECIPES)["datasets"]
+    jhmdb = {"jhmdb_sentences": inherited["jhmdb_sentences"] | {"source": "here"}}
+    assert datasets_of(tmp_path, base, f"datasets: {{{change}}}") == inherited | jhmdb
+    mixed = "datasets: {a2d_sentences: {}, mine: {kind: folder}}"
+    expected = {"a2d_sentences": inherited["a2d_sentences"], "mine": {"kind": "folder"}}
+    assert datasets_of(tmp_path, base, mixed) == expected
+    whole = "datasets: {a2d_sentences: {}, jhmdb_sentences: {kind: folder}}"
+    assert datasets_of(tmp_path, base, whole)["jhmdb_sentences"] == {"kind": "folder"}
+
+
+@pytest.mark.parametrize(("base", "name"), [(None, "mine"), ("losh_jhmdb", "moving_shapes")])
+def test_a_dataset_without_kind_that_inherits_nothing_is_refused(base, name, tmp_path):
+    with one_line_error(f"datasets.{name}.kind"):
+        datasets_of(tmp_path, base, f"datasets: {{{name}: {{seed: 4}}}}")
+    assert not (tmp_path / "params.yaml").exists()

@@ -203,12 +203,42 @@ def _parsed(text: str) -> Any:
 
 
 def merge(into: Any, values: dict[str, Any]) -> None:
-    """Set the values in place; mappings are merged, but `datasets` is replaced whole."""
+    """Set the values in place. Mappings are merged, but `datasets` only without a `kind`."""
+    inherited, given = into.get("datasets"), values.get("datasets")
+    if (
+        isinstance(inherited, dict)
+        and isinstance(given, dict)
+        and any(map(_lacks_kind, given.values()))
+    ):
+        into["datasets"] = _changed_datasets(inherited, given)
+        values = {key: value for key, value in values.items() if key != "datasets"}
+    _merge(into, values)
+
+
+def _lacks_kind(entry: Any) -> bool:
+    return isinstance(entry, dict) and "kind" not in entry
+
+
+def _changed_datasets(inherited: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
+    """Complete the entries without `kind`. Unnamed datasets stay, unless an entry has a `kind`."""
+    datasets = dict(inherited) if all(map(_lacks_kind, given.values())) else {}
+    for name, entry in given.items():
+        datasets[name] = entry
+        if _lacks_kind(entry) and isinstance(inherited.get(name), dict):
+            datasets[name] = copy.deepcopy(inherited[name])  # an alias may share it
+            _merge(datasets[name], entry)
+        elif _lacks_kind(entry) and not all(map(_lacks_kind, inherited.values())):
+            # To be refused: the defaults must not bring back what the base has dropped.
+            datasets[name] = {"kind": None, **entry}
+    return datasets
+
+
+def _merge(into: Any, values: dict[str, Any]) -> None:
     for key, value in values.items():
         are_mappings = isinstance(value, dict) and isinstance(into.get(key), dict)
         # Datasets with the same keys are merged too, which keeps their comments.
         if are_mappings and (key != "datasets" or _keys(value) == _keys(into[key])):
-            merge(into[key], value)
+            _merge(into[key], value)
         elif key not in into or into[key] != value:  # an equal one keeps its comments and style
             into[key] = value
 
