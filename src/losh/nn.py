@@ -109,7 +109,7 @@ def intersection_loss(
 
     Args:
         long_logits, short_logits: [..., H, W] of the same queries, before the sigmoid.
-            Probabilities raise no error, but two equal masks then cost about 0.4 instead of 0.
+            Probabilities raise no error, but two equal, confident masks then cost about 0.4.
         reduction: "mean" or "sum" over masks, 0 if there are none. "none" gives [...], the term to
             add to the matching cost.
         form: "hard" zeroes probabilities up to 0.5, which get no gradient. "soft" (ours) does not.

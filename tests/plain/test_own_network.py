@@ -70,8 +70,8 @@ def example():
 def test_sam3_tells_equal_long_texts_apart_only_through_the_block(example, capsys):
     texts = ["the square is moving right"] * 2, losh.shorten(example["SENTENCES"])
     assert min(example["main"](*texts)) > 0.9
-    with_flow, without = map(float, re.findall(r"\d\.\d+", capsys.readouterr().out))
-    assert 0 < with_flow < without / 2
+    checks = re.findall(r"(\S+) must be below (\S+)", capsys.readouterr().out)
+    assert [float(moved) < float(still) / 2 for moved, still in checks] == [True, True]
     assert min(example["main"](*texts, attend=False)) <= 0.5
 
 

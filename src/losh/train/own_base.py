@@ -8,6 +8,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import torch
+import torch.nn.functional as F
 from torch import Tensor
 
 from losh.core.media.resizing import InputSize
@@ -168,11 +169,12 @@ def _try_odd_size(model: LoSh, params: Params, clip: LoadedClip, usual: VideoFea
     Raises:
         UserError: the network fails there, or see `_stride_warning`.
     """
-    base, (frames, height, width, _) = model.base, clip.frames.shape
+    base, (height, width) = model.base, clip.frames.shape[1:3]
     # One above and one below a multiple: layers may round a size down or up.
     height = math.ceil(height / 64) * 64 + 1
     width = math.ceil(max(width, height) / 64) * 64 + 63
-    odd = replace(clip, frames=clip.frames.new_zeros(frames, height, width, 3), features=())
+    frames = F.interpolate(clip.frames.movedim(3, 1), (height, width)).movedim(1, 3)
+    odd = replace(clip, frames=frames, features=())
     warnings = set()
     for padding in {base.window_format(), base.input_format(False), base.input_format(True)}:
         try:
