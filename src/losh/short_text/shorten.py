@@ -23,7 +23,7 @@ from losh.short_text.subject import (
     stands_alone,
     trimmed,
 )
-from losh.short_text.tags import corrected
+from losh.short_text.tags import corrected, with_either_number
 from losh.short_text.words import (
     BATCH,
     READ,
@@ -89,7 +89,7 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
     and the end of a contraction.
     """
     whole = Short(" ".join(word.text for word in words if word.text), "whole")
-    words = corrected(words[:READ])
+    words = with_either_number(corrected(words[:READ]))
     subject, steps = _choose(words, mode)
     if denied := denials(words):
         subject, steps = _without_denied(words, denied, subject, steps, mode)

@@ -28,6 +28,35 @@ def corrected(words: list[Word]) -> list[Word]:
     return result[2:]
 
 
+def with_either_number(words: list[Word]) -> list[Word]:
+    """Return the words with the verb of "which duck(s) dive(s)?" tagged, which looks like a noun.
+
+    It is the first word of either number that can follow the subject.
+    """
+    typed = [word.text.lower().rstrip(".,?!") for word in words]
+    marked = [lists.one_number(text) != text for text in [*typed, ""]]
+    things = (lists.MOVERS | lists.GARMENTS | lists.PARTS | lists.LIFELESS) - lists.VERBS
+    needs_verb = typed[:1] in (["which"], ["what"]) and lists.AUXILIARIES.isdisjoint(
+        word.lower for word in words
+    )
+    for i in range(1, len(words)):
+        before, word, after = [*words, END][i - 1 : i + 2]
+        if not marked[i] or word.lower in lists.FUNCTION_WORDS | things or is_being(word):
+            continue
+        # A noun in "the tire swing(s) move(s)" and "the dog(s) with the chew stick(s) is/are".
+        if after.lower in lists.AUXILIARIES or (marked[i + 1] and not marked[i - 1]):
+            continue
+        # The tagger takes many a noun after "which" for a verb.
+        if marked[i - 1] or (needs_verb and i == 2):
+            before = replace(before, tag="NN") if before.tag in {"VB", "VBP"} else before
+        ended = marked[i - 1] or is_head(before) or _ends_phrase([END, *words[:i]])
+        acts = needs_verb or any(marked[:i]) or word.lower in lists.VERBS
+        acts = acts or after.lower in lists.DETERMINERS
+        if acts and (ended or before.tag == "RB") and before.lower not in lists.AUXILIARIES:
+            return [*words[: i - 1], before, replace(word, tag="VBZ"), *words[i + 1 :]]
+    return words
+
+
 def _is_action(past: list[Word], word: Word, after: Word, beyond: Word) -> bool:
     """Whether a word in -s after a noun is its verb and no plural: "the crane circles slowly"."""
     before = past[-1]

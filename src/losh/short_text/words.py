@@ -155,6 +155,14 @@ TRANSITIVE = _words(
     "hitting using watching touching feeding lifting eating drinking hugging"
 )
 PARTS = _words("tail head hand arm leg foot paw ear face wing wheel door")
+# Places and things that wear no clothes.
+LIFELESS = _words(
+    "ground floor grass field sand beach snow ice water sea river lake pool road street sidewalk "
+    "path court stage park garden yard forest hill rock tree wall fence bridge stair step ladder "
+    "branch roof door window room kitchen bench chair stool sofa couch bed table desk mat rug "
+    "swing skateboard surfboard snowboard board ski bag backpack umbrella stick racket guitar "
+    "camera phone microphone book bottle cup toy rope leash"
+)
 CANS = _words("trash garbage watering tin soda beer coke cola spray paint oil gas milk metal jerry")
 COMMANDS = _words(
     "find locate localize localise detect identify select segment isolate extract follow choose "
@@ -306,6 +314,20 @@ def _owns(stem: str, rest: list[str]) -> bool:
     return is_thing and not second.endswith("ly")
 
 
+def one_number(lower: str) -> str:
+    """Return the plain form of a word of either number: "duck(s)", "is/are", "flies/fly".
+
+    Other words stay as they are.
+    """
+    if match := re.fullmatch(r"(\w+)\((?:e?s|ies|ren|are|were|have)\)?", lower):
+        return match[1]
+    first, _, second = lower.partition("/")
+    if first and second in AUXILIARIES:
+        return second
+    short, long = sorted((first, second), key=len)
+    return short if short and long in {f"{short}s", f"{short}es", f"{short[:-1]}ies"} else lower
+
+
 def tag_words(sentences: list[str]) -> Iterator[list[Word]]:
     """Tag the words of each sentence, as `split_words` separates them.
 
@@ -322,7 +344,7 @@ def _tag_batch(sentences: list[str]) -> list[list[Word]]:
 
     tagger = load_tagger()
     split = [split_words(sentence) for sentence in sentences]
-    bare = [[lower for _, lower in words] for words in split]
+    bare = [[one_number(lower) for _, lower in words] for words in split]
     docs = tagger.pipe((Doc(tagger.vocab, words=words) for words in bare), batch_size=BATCH)
     return [
         [Word(text, token.text, token.tag_) for (text, _), token in zip(texts, doc, strict=True)]
