@@ -14,6 +14,7 @@ from losh.core.runtime.progress import Progress
 from losh.short_text import words as lists
 from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening
+from losh.short_text.owners import has_noun, is_worn_by_subject, shares_position
 from losh.short_text.sides import Role, sides_of
 from losh.short_text.subject import (
     begins_noun,
@@ -139,7 +140,7 @@ def _choose(words: list[Word], mode: Mode) -> tuple[list[int], list[str]]:
         steps.append(kind)
         subject = trimmed(words, subject)
     elif location := locations(words, subject):
-        subject = trimmed(words, [i for i in subject if i not in location])
+        subject = _without(words, subject, location)
         steps.append("relation")
     if not names_something([words[i] for i in subject], kind == "auxiliary"):
         return [], []
@@ -148,8 +149,7 @@ def _choose(words: list[Word], mode: Mode) -> tuple[list[int], list[str]]:
         steps.append("appearance")
     if mode == "subject":
         for name, find in (("no-position", positions), ("no-relation", relations)):
-            dropped = find(words, subject)
-            rest = trimmed(words, [i for i in subject if i not in dropped])
+            rest = _without(words, subject, find(words, subject))
             # "the leftmost" and "second from the left in red" stay whole.
             left = [words[i] for i in rest]
             if rest != subject and stands_alone(left) and names_something(left):
@@ -159,6 +159,36 @@ def _choose(words: list[Word], mode: Mode) -> tuple[list[int], list[str]]:
         subject = sorted({*subject, *position})
         steps.append("position")
     return subject, steps
+
+
+def _without(words: list[Word], subject: list[int], dropped: set[int]) -> list[int]:
+    """Return the subject without the `dropped` words, and the phrases that may be about these."""
+    places = {span[0] for span in spans(SUBJECT_POSITION, words, subject)}
+    starts = [
+        n
+        for n, i in enumerate(subject)
+        if not n or words[i].lower in _LINKS or subject[n - 1] in dropped
+    ]
+    kept: list[int] = []
+    for n, end in pairwise([*starts, len(subject)]):
+        phrase = [i for i in subject[n:end] if i not in dropped]
+        if phrase and (not kept or _is_own(words, range(kept[-1] + 1, phrase[0]), phrase, places)):
+            kept += phrase
+    return trimmed(words, kept)
+
+
+def _is_own(words: list[Word], between: range, phrase: list[int], places: set[int]) -> bool:
+    """Whether a phrase still describes the subject once the words `between` are gone."""
+    said = [words[i].lower for i in between]
+    # The sentence's own verb leads back: "a man with a dog is wearing a hat".
+    resumed = not lists.BE.isdisjoint(said) and lists.RELATIVES.isdisjoint(said)
+    if resumed or not has_noun(words, between):
+        return True
+    if phrase[0] in places:
+        return not is_anothers(words, between)
+    if words[phrase[0]].lower not in _LINKS:  # "the second from the left man"
+        return True
+    return is_worn_by_subject(words, between, [words[i] for i in phrase])
 
 
 def _sides(words: list[Word], *roles: Role) -> list[int]:
@@ -200,7 +230,7 @@ COUNTED = re.compile(rf"{POSITION.pattern}|(?<!\S){_FROM}(?!\S)")
 SUBJECT_POSITION = re.compile(
     rf"(?<!\S)(?:{_RANK}|{_FIRST}|{_AT}|(?:{_ORDINAL} )?{_FROM}|to (?:the )?{_SIDE})(?!\S)"
 )
-_NEAR = re.compile(rf"(?<!\S)(?:near|{any_of(lists.NEARNESS)} (?:to|from)) the(?!\S)")
+_LINKS = (lists.PREPOSITIONS - {"of"}) | lists.WEARING
 _CLOTHED = re.compile(r"\S*(?:suit|shirt|coat|wear|dress|jacket|uniform|pants|shorts)")
 
 
@@ -226,16 +256,15 @@ def position_phrase(words: list[Word], subject: list[int], cut: int) -> list[int
     found = spans(COUNTED if ordinal else POSITION, words, list(range(cut, len(words))))
     for span in filter(no_places.isdisjoint, found):
         after = span[-1] + 1
-        if after == len(words) or (
+        stands = after == len(words) or (
             not chosen
             and not any(is_head(word) for word in words[cut : span[0]])
             and leaves_position(words, after)
-        ):
-            chosen = span
-    if chosen and words[chosen[0] - 1].lower in lists.ORDINALS:  # "standing second on the left"
-        chosen = [chosen[0] - 1, *chosen]
-    if chosen and is_anothers(words, range(cut, chosen[0])):
-        chosen = []
+        )
+        # "standing second on the left"
+        first = span[0] - (words[span[0] - 1].lower in lists.ORDINALS)
+        if stands and not is_anothers(words, range(cut, first)):
+            chosen = list(range(first, after))
     # "on the left there is a man", but not "on the left of the car there is a man"
     if not chosen and (leading := spans(POSITION, words, list(range(subject[0])))):
         first = leading[0][0]
@@ -248,9 +277,9 @@ def position_phrase(words: list[Word], subject: list[int], cut: int) -> list[int
 def is_anothers(words: list[Word], between: range) -> bool:
     """Whether a position after these words is not plainly the subject's.
 
-    "in the second seat on the left", "next to the woman on the left".
+    "in the second seat on the left", "watching the woman on the left".
     """
-    return bool(spans(_NEAR, words, list(between))) or any(
+    return not shares_position(words, between) or any(
         words[i].lower in lists.ORDINALS
         or (begins_relation(words, i) and words[i].lower in lists.NEIGHBOURS)
         for i in between
@@ -332,8 +361,7 @@ def relations(words: list[Word], subject: list[int]) -> set[int]:
 
     "on a horse", "in the car", "with a dog"; not "in a hat", "with a tail".
     """
-    links = (lists.PREPOSITIONS - {"of"}) | lists.WEARING
-    starts = [n for n, i in enumerate(subject) if n and words[i].lower in links]
+    starts = [n for n, i in enumerate(subject) if n and words[i].lower in _LINKS]
     # "the second to last dog"
     starts = [n for n in starts if [words[i].lower for i in subject[n + 1 : n + 2]] != ["last"]]
     dropped: set[int] = set()

@@ -79,6 +79,8 @@ def predicate(words: list[Word], start: int) -> tuple[int, str]:
             head and word.lower in {"i", "you", "we", "he", "she", "they"}
         ):
             return i, "relative"
+        if _begins_clause(words, start, i):
+            return i, "relative"
         if word.lower in lists.WEARING | lists.COLOURS or listed(word.lower, lists.GARMENTS):
             continue
         if begins_relation(words, i) and stands_alone(words[start:i]):
@@ -93,6 +95,16 @@ def predicate(words: list[Word], start: int) -> tuple[int, str]:
         elif (head or listed(word.lower, lists.VERBS)) and is_verb(words, i):
             return i, "verb"
     return len(words), ""
+
+
+def _begins_clause(words: list[Word], start: int, i: int) -> bool:
+    """Whether a clause about someone else begins without "that": "the hat the man is wearing"."""
+    before = words[i - 1]
+    if words[i].lower not in {"a", "an", "the"} or not before.text[-1:].isalpha():
+        return False
+    phrase = takewhile(lambda word: word.lower not in lists.FUNCTION_WORDS, words[i + 1 :])
+    is_thing = is_head(before) and not any(map(lists.is_being, words[start:i]))
+    return is_thing and any(map(lists.is_being, phrase))
 
 
 def closes(words: list[Word], i: int) -> bool:

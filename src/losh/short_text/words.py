@@ -155,6 +155,15 @@ TRANSITIVE = _words(
     "hitting using watching touching feeding lifting eating drinking hugging"
 )
 PARTS = _words("tail head hand arm leg foot paw ear face wing wheel door")
+BODY = _words("hair beard mustache moustache ponytail neck shoulder lap knee wrist mouth body")
+# People whom `is_being` does not know.
+_OTHER_PEOPLE = _words(
+    "dude male female teenager teen infant mom mum dad parent son daughter sister brother wife "
+    "husband bride groom couple crowd doctor nurse teacher student coach trainer keeper officer "
+    "soldier farmer chef waiter clown singer musician performer tourist passenger jockey diver "
+    "climber snowboarder biker opponent partner"
+)
+_PETS = _words("dog puppy cat kitten bird horse other")
 # Places and things that wear no clothes.
 LIFELESS = _words(
     "ground floor grass field sand beach snow ice water sea river lake pool road street sidewalk "
@@ -162,6 +171,11 @@ LIFELESS = _words(
     "branch roof door window room kitchen bench chair stool sofa couch bed table desk mat rug "
     "swing skateboard surfboard snowboard board ski bag backpack umbrella stick racket guitar "
     "camera phone microphone book bottle cup toy rope leash"
+)
+# Stems of the verbs whose object is within reach: "eating corn", "climbing a wall".
+HANDLING = _words(
+    "eat drink chew bit lick climb play dribbl bounc tak do mak us driv push pull drag lift rais "
+    "grab touch open clos cut wash clean brush read swing wav shak juggl paddl row cross perform"
 )
 CANS = _words("trash garbage watering tin soda beer coke cola spray paint oil gas milk metal jerry")
 COMMANDS = _words(
@@ -243,6 +257,12 @@ def any_of(names: Iterable[str]) -> str:
 def is_being(word: Word) -> bool:
     """Whether a word names a person or an animal."""
     return word.lower != "other" and any(listed(word.lower, n) for n in (BEINGS, ANIMALS, ROLES))
+
+
+def is_person(word: Word) -> bool:
+    """Whether a word names a person: "nurse", "policeman"."""
+    compound = word.lower.endswith(("man", "men", "boy", "girl", "person"))
+    return compound or listed(word.lower, (BEINGS - _PETS) | ROLES | _OTHER_PEOPLE)
 
 
 def is_modifier(word: Word) -> bool:
