@@ -15,6 +15,7 @@ from losh.short_text import words as lists
 from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening
 from losh.short_text.owners import has_noun, is_worn_by_subject, shares_position
+from losh.short_text.questions import asks_for_object
 from losh.short_text.sides import Role, sides_of
 from losh.short_text.subject import (
     begins_noun,
@@ -91,6 +92,8 @@ def _shorten_words(words: list[Word], mode: Mode) -> Short:
     """
     whole = Short(" ".join(word.text for word in words if word.text), "whole")
     words = with_either_number(corrected(words[:READ]))
+    if asks_for_object(words):
+        return whole
     subject, steps = _choose(words, mode)
     if denied := denials(words):
         subject, steps = _without_denied(words, denied, subject, steps, mode)

@@ -87,6 +87,8 @@ def predicate(words: list[Word], start: int) -> tuple[int, str]:
             return i, "relation"
         if word.lower in lists.PLACES:
             continue
+        if head and _is_asked_verb(words, start, i):
+            return i, "verb"
         if is_the_noun(words, start, i):
             continue
         if is_participle(word):
@@ -105,6 +107,15 @@ def _begins_clause(words: list[Word], start: int, i: int) -> bool:
     phrase = takewhile(lambda word: word.lower not in lists.FUNCTION_WORDS, words[i + 1 :])
     is_thing = is_head(before) and not any(map(lists.is_being, words[start:i]))
     return is_thing and any(map(lists.is_being, phrase))
+
+
+def _is_asked_verb(words: list[Word], start: int, i: int) -> bool:
+    """Whether the verb that "does" needs is at `i`: "where does the box stand?"."""
+    if not start or words[start - 1].lower not in {"do", "does", "did"}:
+        return False
+    verbs = lists.VERBS | lists.ACTIONS
+    later = any(word.lower in verbs or word.tag in VERB_TAGS for word in words[i + 1 :])
+    return words[i].lower in verbs and not later
 
 
 def closes(words: list[Word], i: int) -> bool:

@@ -155,6 +155,12 @@ TRANSITIVE = _words(
     "hitting using watching touching feeding lifting eating drinking hugging"
 )
 PARTS = _words("tail head hand arm leg foot paw ear face wing wheel door")
+# With these, a question lacks nothing: "who is the man standing on the left?"
+INTRANSITIVE = _words(
+    "standing sitting lying kneeling leaning sleeping resting waiting walking running jumping "
+    "swimming flying crawling moving going coming falling rolling dancing skiing skating surfing "
+    "smiling laughing crying talking speaking"
+)
 BODY = _words("hair beard mustache moustache ponytail neck shoulder lap knee wrist mouth body")
 # People whom `is_being` does not know.
 _OTHER_PEOPLE = _words(
