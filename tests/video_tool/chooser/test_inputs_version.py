@@ -15,11 +15,17 @@ from losh.video_tool.chooser.files import load_chooser, save_chooser
 from losh.video_tool.chooser.inputs import VERSION
 
 READERS = {
-    "short_text": "colours negation openings shorten sides subject tags words",
+    "short_text": "colours negation openings owners questions shorten sides subject tags words",
     "video_tool/words": "classes scope things wording",
     "video_tool/chooser": "appearance geometry inputs kinds words",
 }
-DIGESTS = {2: "9f60c72f23e9", 3: "97d7dd13fa2b", 4: "e5e2079ceaa0", 5: "8b5aa0efe8ef"}
+DIGESTS = {
+    2: "9f60c72f23e9",
+    3: "97d7dd13fa2b",
+    4: "e5e2079ceaa0",
+    5: "8b5aa0efe8ef",
+    6: "62751e231490",
+}
 
 
 def literals(source):
