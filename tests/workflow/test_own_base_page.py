@@ -24,6 +24,11 @@ def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
     guide, said = page.split("## Add a base pipeline")[1].split("\n## ")[0], {}
     for line in commands(guide):
         if "mynet.pth" in line:
+            text = (params := root / "params.yaml").read_text()
+            assert "cross_attention_start: zero" in text
+            params.write_text(
+                text.replace("_start: zero", "_start: aligned")
+            )  # as in other recipes
             trained = load_file(root / "data/model/model.safetensors")
             own = {k[len("base.net.") :]: x for k, x in trained.items() if "base.net." in k}
             (root / "checkpoints").mkdir(exist_ok=True)
@@ -36,4 +41,5 @@ def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
     assert "starts from checkpoints/mynet.safetensors" in said[line]
     start = load_file(root / "checkpoints/mynet.safetensors")
     assert torch.equal(start["base.net.queries"], own["queries"])
+    assert not start["cross_blocks.0.long.norm.weight"].any()
     assert (root / "overlay.mp4").stat().st_size > 1000

@@ -242,7 +242,8 @@ def _plain_weights(network: LoSh) -> dict[str, Tensor]:
 
 def _described(network: LoSh, config: dict[str, Any], has_params: bool) -> LoSh:
     network.config, origin = config, _origin(network)
-    origin.shapes = {name: x.to("meta") for name, x in _plain_weights(network).items()}
+    weights = network.state_dict()
+    origin.shapes = {name.replace(f"{COMPILED}.", ""): x.to("meta") for name, x in weights.items()}
     origin.has_params = has_params
     return network
 
