@@ -43,7 +43,8 @@ def write(file, text):
 
 def left_out():
     """Return each place in the project with a stage that does not watch it, unless it is named."""
-    table = (ROOT / "docs/design.md").read_text().split("| not noticed |")[1].split("\n\n")[0]
+    page = (ROOT / "docs/reference/reuse.md").read_text()
+    table = page.split("| not noticed |")[1].split("\n\n")[0]
     named = {name for row in table.splitlines() for name in re.findall("`(.+?)`", row)}
     if "HARMLESS" in named:
         named |= {f"src/losh/{name}" for name in code.HARMLESS}
@@ -98,7 +99,7 @@ def test_a_changed_file_gives_another_key(stage, place, project, monkeypatch):
         file.read_text()
     before = key_of(stage)
     write(file, "X = 2")
-    assert key_of(stage) != before, f"digest {place}, watch it, or name it in docs/design.md"
+    assert key_of(stage) != before, f"digest {place}, watch it, or name it in reuse.md"
 
 
 def test_our_own_files_are_not_read_again_and_add_nothing(project, monkeypatch):
