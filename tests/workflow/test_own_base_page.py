@@ -17,8 +17,10 @@ def test_the_guide_leads_to_both_rows_and_takes_own_weights(tmp_path):
     root = clone(tmp_path / "clone")
     install(root)
     recipe = root / "examples/own_base/mynet.yaml"
-    small = {"datasets": {"moving_shapes": TINY_SHAPES}, "flow": {"model": "dis"}}
-    values = changed(yaml.safe_load(recipe.read_text()), train__epochs=1) | small
+    # Both rows begin with equal masks, and must learn something to have a difference.
+    clips = TINY_SHAPES | {"train_videos": 16, "test_videos": 4}
+    small = {"datasets": {"moving_shapes": clips}, "flow": {"model": "dis"}}
+    values = changed(yaml.safe_load(recipe.read_text()), train__epochs=3) | small
     recipe.write_text(yaml.safe_dump(values))
     page = (ROOT / "docs/design.md").read_text(encoding="utf-8")
     guide, said = page.split("## Add a base pipeline")[1].split("\n## ")[0], {}
