@@ -155,16 +155,16 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     assert f"the base scores {effect['tuned']['base'][0]:.3f}" in text
     for command, seconds in json.loads(recorded("times.json"))["cpu_seconds"].items():
         assert re.search(rf"{command} # [^(]*\({seconds / 60:.0f} CPU minutes", text)
-    gains = [*csv.DictReader(recorded("real_video/losh_jhmdb_dinov2_gain.csv").splitlines())]
-    for key, label, gain in (
-        ("mean_iou", "JHMDB-Sentences: mean IoU", gains[0]),
-        ("right_same_action", "the same action: accuracy", gains[2]),
-        ("right_other_action", "different actions: accuracy", gains[3]),
-    ):
-        file = "real_video/losh_jhmdb_dinov2.csv"
-        base, losh = (mean(column(file, key, row=row)) for row in ("base", "all"))
-        interval = between({end: float(gain[end]) for end in ("low", "high")})
-        assert f"{label} | {base:.3f} | {losh:.3f} | {losh - base:.2f} ({interval}) |" in text
+    gains = csv.DictReader(recorded("real_video/jhmdb_gain/gain.csv").splitlines())
+    by_score = {row.pop("score"): row for row in gains}
+    for key, label in {
+        "right_same_action": "the same action:** accuracy",
+        "right_other_action": "different actions: accuracy",
+        "mean_iou": "single real clips: mean IoU",
+    }.items():
+        x = {name: float(value) for name, value in by_score[key].items()}
+        gain = f"{x['difference']:z.2f} ({between(x)})"
+        assert f"{label} | {x['base']:.3f} | {x['losh']:.3f} | {gain} |" in text
     text = " ".join((ROOT / "docs/video_tool/README.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
     absent, there = (

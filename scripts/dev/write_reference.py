@@ -216,29 +216,50 @@ def jhmdb() -> str:
 
 
 def jhmdb_sgmg() -> str:
-    """Show the runs of the recipes `losh_jhmdb_dinov2` and `losh_jhmdb_sgmg`."""
-    dinov2, resnet = (f"real_video/losh_jhmdb_{name}.csv" for name in ("dinov2", "sgmg"))
+    """Show the runs of the recipe `losh_jhmdb_sgmg`."""
+    file = "real_video/losh_jhmdb_sgmg.csv"
     runs = {
-        "**LoSh** on DINOv2": (dinov2, {"row": "all"}),
-        "its base alone": (dinov2, {"row": "base"}),
-        "LoSh on ResNet-18 (`losh_jhmdb_sgmg`)": (resnet, {"row": "all"}),
-        "that base alone": (resnet, {"row": "base"}),
-        'that LoSh\'s seed 0, given "a person" for every sentence': (resnet, {"row": "no_text"}),
+        "**LoSh**": "all",
+        "the base alone": "base",
+        'LoSh\'s seed 0, given "a person" for every sentence': "no_text",
     }
-    rows = [
-        [name, *(mean(column(file, key, **run)) for key in JHMDB)]
-        for name, (file, run) in runs.items()
-    ]
+    rows = ([name, *(mean(column(file, k, row=row)) for k in JHMDB)] for name, row in runs.items())
     return table(" | ".join(["model", *JHMDB.values()]), rows)
 
 
 def jhmdb_gain() -> str:
-    """Show LoSh's difference from its control in the recipe `losh_jhmdb_dinov2`."""
-    rows = [
-        [JHMDB[row["score"]], row["difference"], f"{row['low']} to {row['high']}", row["p"]]
-        for row in recorded("real_video/losh_jhmdb_dinov2_gain.csv")
-    ]
-    return table("LoSh minus its base, on DINOv2 | difference | 95 % interval | p over seeds", rows)
+    """Compare LoSh with its tuned base in the recipe `losh_jhmdb_dinov2`."""
+    names = JHMDB | {
+        "right_same_action": "**pairs: right person, same action**",
+        "right_other_action": "pairs: right person, other action",
+        "overall_iou": "clips: overall IoU",
+        "map_all_queries": "clips: mAP",
+    }
+    rows = []
+    for row in recorded("real_video/jhmdb_gain/gain.csv"):
+        x = {key: float(value) for key, value in row.items() if key != "score" and value}
+        interval = "{low:.4f} to {high:.4f}".format_map(x) if "low" in x else ""
+        gain = f"{x['difference']:.4f}"
+        rows.append([names[row["score"]], x["base"], x["losh"], gain, interval, x["p"]])
+    head = "means of five seeds | the tuned base | LoSh | difference | 95 % interval | p over seeds"
+    file, runs = "real_video/jhmdb_gain/runs.csv", {"the tuned base": "base", "LoSh": "all"}
+    seeds = " | ".join(f"seed {seed:.0f}" for seed in column(file, "seed", row="all"))
+    by_seed = ([name, *column(file, "right_same_action", row=row)] for name, row in runs.items())
+    return f"{table(head, rows)}\n\n{table(f'right person, same action | {seeds}', by_seed)}"
+
+
+def jhmdb_rates() -> str:
+    """Show the base of `losh_jhmdb_dinov2_dev` at each multiple of its learning rates."""
+    file, rows = "real_video/jhmdb_gain/tuning.csv", []
+    changes = {row["changes"] for row in recorded(file)}
+    for name, rate in {
+        "a third": ["0.00067"],
+        "the recipe's": [],
+        "three times": ["0.006"],
+    }.items():
+        (run,) = (x for x in changes if re.findall(r"train\.learning_rate=(\S+)", x) == rate)
+        rows.append([name, *(each := column(file, "pairs_mean_iou", changes=run)), mean(each)])
+    return table("the base's rates | pairs' mean IoU: seed 0 | seed 1 | mean", rows)
 
 
 def headline() -> str:
