@@ -5,6 +5,7 @@ import re
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
+from unittest.mock import Mock
 
 import pandas as pd
 import pytest
@@ -14,6 +15,8 @@ from fixtures.dataset_fixtures import make_refer_davis17, one_line_error
 from fixtures.own_folder_fixture import make_own_folder
 from fixtures.small_models import small_clips
 from fixtures.tiny_training import ROOT, store_dataset, tiny_raw
+from huggingface_hub import hf_hub_download
+from huggingface_hub.errors import GatedRepoError
 from safetensors.torch import load_file, save_file
 
 import losh
@@ -468,6 +471,16 @@ def test_offline_the_error_names_the_model_that_a_base_loads(library, after_init
         after_init(lambda _: module.AutoModel.from_pretrained("nobody/encoder"))
     with one_line_error("nobody/encoder", "own_base", "HF_HUB_OFFLINE"):
         losh.load_network("model.safetensors")
+
+
+def test_a_gated_model_of_a_base_gets_its_own_address(after_init, monkeypatch):
+    def refuse(*_, **__):
+        raise GatedRepoError("gated", response=Mock(headers={}))
+
+    monkeypatch.setattr("huggingface_hub.file_download._hf_hub_download_to_cache_dir", refuse)
+    after_init(lambda _: hf_hub_download("nobody/encoder", "config.json"))
+    with one_line_error("own_base", "huggingface.co/nobody/encoder, then run"):
+        losh.build_network(params_of())
 
 
 @pytest.mark.parametrize(("counts", "warns"), [("in eval mode", False), ("always", True)])

@@ -64,8 +64,11 @@ def build_model(
     except OSError as error:  # the libraries' messages name no model
         if not (name := _model_on_the_hub(error)):
             raise
-        with explained(f"{name}, which the base {params.base} loads,"):
-            raise
+        try:
+            with explained(name):
+                raise
+        except UserError as said:
+            raise UserError(f"the base {params.base} loads a model of the hub: {said}") from None
 
 
 def _model_on_the_hub(error: BaseException | None) -> str | None:
