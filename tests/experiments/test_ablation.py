@@ -30,6 +30,7 @@ from losh.experiments.runs import Experiment, Reference
 PARAMS = check_params(shipped(evaluate__rule="mean"))
 """The rule is the one that the rows start from, whatever params.yaml ships."""
 STREAM, CROSS, INTERSECTION, CONSISTENCY = SWITCHES.values()
+SHORT_TEXT = "train.augmentation.short_text"
 
 
 def test_every_row_sets_every_switch_whatever_the_file_holds():
@@ -43,6 +44,7 @@ def test_every_row_sets_every_switch_whatever_the_file_holds():
     } == {
         "ablation-sgmg-all-7": (True, True, 0.8, 0.5, "mean"),
         "ablation-sgmg-base-7": (False, False, 0.0, 0.0, "mean"),
+        "ablation-sgmg-augmentation-7": (False, False, 0.0, 0.0, "mean"),
         "ablation-sgmg-short-7": (True, False, 0.0, 0.0, "mean"),
         "ablation-sgmg-only-cross-attention-7": (True, True, 0.0, 0.0, "mean"),
         "ablation-sgmg-only-intersection-7": (True, False, 0.8, 0.0, "mean"),
@@ -54,6 +56,8 @@ def test_every_row_sets_every_switch_whatever_the_file_holds():
         "ablation-sgmg-all-product-7": (True, True, 0.8, 0.5, "product"),
         "ablation-sgmg-all-intersection-7": (True, True, 0.8, 0.5, "intersection"),
     }
+    drawn = {name: p for name, values in rows.items() if (p := values[SHORT_TEXT]) != 0}
+    assert drawn == {"ablation-sgmg-augmentation-7": 0.5}
     assert next(iter(rows)) == "ablation-sgmg-all-7"  # the rows about the rule score its model
     assert all(values[SEED] == 7 and values[BASE] == "sgmg" for values in rows.values())
 
@@ -107,7 +111,7 @@ def test_other_changes_give_other_names():
 def test_a_frozen_backbone_leaves_out_the_consistency_loss(key, value):
     frozen = {key: value, CONSISTENCY: 0.0}
     rows = plan(check_params(shipped(**frozen)), [7], [])
-    assert len(rows) == 10
+    assert len(rows) == 11
     for values in rows.values():
         check_params(shipped(**frozen | values))
 

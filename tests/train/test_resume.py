@@ -142,6 +142,7 @@ ALL_AUGMENTATIONS = {
     "train__augmentation__crop__short_sides": [60],
     "train__augmentation__crop__sides": [40, 56],
     "train__augmentation__colour__probability": 0.5,
+    "train__augmentation__short_text": 0.5,
 }
 
 

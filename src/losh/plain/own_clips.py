@@ -54,7 +54,8 @@ class ClipMaker(ClipSource):
             )
         if split == "train":
             record_training_data(params, network, {_NAME: "arrays"})
-        self._params, self._has_short = params, network.short_stream
+        draws_short = self._augment and params.train.augmentation.short_text > 0
+        self._params, self._has_short = params, network.short_stream or draws_short
         table = params.short_text.overrides
         self._overrides = read_overrides(Path(table)) if table else {}
         self._shortened: dict[str, str] = {}
@@ -205,7 +206,8 @@ class _Window(AugmentedClips):
 
     def __init__(self, video: Any, samples: list[Sample], size: InputSize, params: Params) -> None:
         changes = params.train.augmentation.model_copy(update={"clips": "windows"})
-        super().__init__(Path(), [], size, params.train.flip, changes)
+        ambiguous = params.train.losses.ambiguous_short
+        super().__init__(Path(), [], size, params.train.flip, changes, ambiguous_short=ambiguous)
         self.groups, self._of_dataset = [samples], {_NAME: [0]}
         self.frames, self.flows = {_NAME: video}, {_NAME: video} if video.fields else {}
 

@@ -6,6 +6,7 @@ The stage `train` and the public interface, `losh.plain`, both use these.
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -55,7 +56,10 @@ def input_size(params: TrainParams) -> InputSize:
 
 def clips_class(params: TrainParams) -> Callable[..., AugmentedClips]:
     """Return the dataset that loads and augments the clips."""
-    return PairedClips if params.augmentation.pairs.probability else AugmentedClips
+    kind = PairedClips if params.augmentation.pairs.probability else AugmentedClips
+    if not params.augmentation.short_text:  # programs subclass what this returns
+        return kind
+    return partial(kind, ambiguous_short=params.losses.ambiguous_short)
 
 
 def initial_network(params: Params, keeps_fitting: bool = False) -> tuple[LoSh, list[str]]:

@@ -52,12 +52,14 @@ def data(tmp_path_factory):
     return root / "data"
 
 
-def drawn(data, count=40, flip=0.0, crop=None, **pairs):
+def drawn(data, count=40, flip=0.0, crop=None, short_text=0.0, **pairs):
     groups = group_samples(load_train_samples(["jhmdb"], data)[0], 1)
-    values = {"pairs": {"probability": 1.0} | pairs, "crop": crop or {}}
+    values = {"pairs": {"probability": 1.0} | pairs, "crop": crop or {}, "short_text": short_text}
     params = AugmentationParams.model_validate(values)
     # A width that is no multiple of the flow's stride.
-    clips = PairedClips(data, groups, InputSize(50, 576), flip, params, with_flow=True)
+    clips = PairedClips(
+        data, groups, InputSize(50, 576), flip, params, True, ambiguous_short="skip"
+    )
     return readable([clips[ClipRequest(p % len(groups), (0, 0, p))] for p in range(count)])
 
 
@@ -122,6 +124,14 @@ def test_only_people_whom_the_sentences_tell_apart_are_paired(data):
             assert clip.alike == ([[], []] if WOMAN in clip.long else [[1], [0]])
     for clip in drawn(data, same_action=0.0):
         assert len({action_of(sample.video) for sample in clip.samples}) == len(clip.samples)
+
+
+def test_a_short_text_is_not_drawn_where_it_fits_the_second_person_too(data):
+    assert {frozenset(clip.long) for clip in drawn(data, short_text=1.0, same_action=1.0)} == {
+        frozenset({"a girl on the left"}),
+        frozenset({"a man", "a woman"}),
+        frozenset({MAN, SITTING}),
+    }
 
 
 def test_the_seed_decides_and_single_clips_are_not_padded_to_pairs(data):

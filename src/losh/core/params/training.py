@@ -32,7 +32,8 @@ class LossParams(Section):
     """hard ignores probabilities up to 0.5; soft does not (ours). Published: hard"""
     ambiguous_short: Literal["released", "union", "skip"] = "released"
     """If a short text fits several objects, target all (union), one (released) or skip it. released
-    takes the long text's object; the paper's figure suggests union."""
+    takes the long text's object; the paper's figure suggests union. With skip,
+    train.augmentation.short_text leaves such a sentence as it is."""
     consistency: NotNegative
     """Forward-backward visual consistency; we do not know the paper's weight."""
     auxiliary: bool
@@ -151,6 +152,9 @@ class AugmentationParams(Section):
     has after_resizing. Published: before_resizing"""
     boxes: Literal["of_masks", "transformed"] = "of_masks"
     """Recompute boxes after augmentation (of_masks), or transform them. Published: transformed"""
+    short_text: Fraction = 0.0
+    """Probability that a sentence is replaced by its short text (ours). It needs no short stream.
+    If that text fits several objects, train.losses.ambiguous_short decides."""
     crop: CropParams = CropParams()
     """A resize, a crop and a resize, drawn once per clip."""
     colour: ColourParams = ColourParams()

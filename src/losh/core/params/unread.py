@@ -135,8 +135,10 @@ def _of_losh(params: Params) -> Iterator[_Rule]:
     crossing = tuple(f"model.cross_attention_{x}" for x in ("blocks", "place", "levels", "start"))
     streams = f"{model.base}.losses.encoder_reference_streams"
     if not model.short_stream:
-        keys = _keys("train.losses", "intersection intersection_form ambiguous_short")
+        keys = _keys("train.losses", "intersection intersection_form")
         yield ("model.cross_attention", *crossing, *keys, streams), "model.short_stream is false"
+        if not params.train.augmentation.short_text:
+            yield ("train.losses.ambiguous_short",), "model.short_stream is false"
     if not model.cross_attention:
         yield crossing, "model.cross_attention is false"
     if model.cross_attention_place == "after":
@@ -177,6 +179,8 @@ def _of_augmentation(params: Params) -> Iterator[_Rule]:
         yield (f"{key}.mirror",), "train.flip is 0"
     if params.model.base == "mttr":
         yield (f"{key}.boxes",), "mttr predicts no boxes"
+    if not params.pipeline.reads_frames:
+        yield (f"{key}.short_text",), f"{params.model.base} trains on no clips"
     of_colour = "brightness contrast saturation hue"
     for part, names in {
         "crop": "short_sides sides keeps final_short_sides final_long_side",
@@ -217,8 +221,9 @@ def _of_a_network(params: Params) -> Iterator[_Rule]:
     if train.start.name is None:
         yield ("evaluate.untrained",), "train.start_from is null"
     if not model.short_stream:
-        keys = _keys("short_text", "mode prefer_published overrides")
-        yield ("evaluate.rule", *keys), "model.short_stream is false"
+        yield ("evaluate.rule",), "model.short_stream is false"
+    if not (model.short_stream or train.augmentation.short_text):
+        yield _keys("short_text", "mode prefer_published overrides"), "model.short_stream is false"
     if params.pipeline.decoder_layers == 1 and not model.has_own_base:
         yield ("train.losses.auxiliary",), f"{model.base}.decoder_layers is 1"
     if train.validation_fraction == 0:

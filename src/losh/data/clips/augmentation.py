@@ -1,4 +1,4 @@
-"""Random augmentation of training clips: frames, sizes, crops, flips, colours, pseudo clips.
+"""Random augmentation of training clips: frames, sizes, crops, flips, colours, texts, pseudo clips.
 
 Everything follows from the seed of a clip's request, so that a resumed training draws the same.
 """
@@ -6,9 +6,11 @@ Everything follows from the seed of a clip's request, so that a resumed training
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import TypeVar
 
 import cv2
 import numpy as np
+import torch
 
 from losh.core.media.resizing import InputSize, network_size
 from losh.core.params import AugmentationParams
@@ -20,12 +22,15 @@ from losh.networks.pretrained.frozen.store import FeatureStore
 
 PICTURE, COLOUR = 1, 2
 """Separate random streams, for copies of a picture and for colours: no other draw changes them."""
+_SHORT_TEXT = 5
+"""The random stream of the sentences that are replaced; `pairs` has 3 and 4."""
 ATTEMPTS = 100
 """The draws of a clip before giving up, if its object is not visible."""
 NO_LIMIT = 1_000_000
 """px: the long side before a crop is not limited (published)."""
 Box = tuple[tuple[float, float], tuple[float, float]]
 """What a crop should contain: its first and last row, then columns, as fractions of the frame."""
+_Item = TypeVar("_Item")
 
 # Copies of a picture.
 BRIGHTNESS = 40  # largest change of a copy's grey levels
@@ -43,6 +48,7 @@ class AugmentedClips(ClipDataset):
     Args:
         flip: probability of a horizontal flip.
         params: all other augmentation.
+        ambiguous_short: `train.losses.ambiguous_short`, for `params.short_text`.
     """
 
     def __init__(
@@ -54,9 +60,11 @@ class AugmentedClips(ClipDataset):
         params: AugmentationParams,
         with_flow: bool = False,
         features: Mapping[str, FeatureStore] | None = None,
+        *,
+        ambiguous_short: str = "released",
     ) -> None:
         super().__init__(root, groups, input_size, with_flow, features)
-        self.flip, self.params = flip, params
+        self.flip, self.params, self._ambiguous_short = flip, params, ambiguous_short
         self._of_dataset: dict[str, list[int]] = {}
         for index, group in enumerate(groups):
             self._of_dataset.setdefault(group[0].dataset, []).append(index)
@@ -68,6 +76,17 @@ class AugmentedClips(ClipDataset):
         """
         if not isinstance(request, ClipRequest):
             return super().__getitem__(request)
+        clip = self._augmented(request)
+        if isinstance(clip, UserError) or not self.params.short_text:
+            return clip
+        # Last, since a flip changes the words, and a second clip what a short text fits.
+        draws = np.random.default_rng((*request.seed, _SHORT_TEXT)).random(len(clip.long))
+        for expression in np.flatnonzero(draws < self.params.short_text).tolist():
+            clip = _with_short_text(clip, expression, self._ambiguous_short)
+        return clip
+
+    def _augmented(self, request: ClipRequest) -> LoadedClip | UserError:
+        """Draw the frames of a request, with the sentences that describe them."""
         index, rng = request.index, np.random.default_rng(request.seed)
         others = self._of_dataset[self.groups[index][0].dataset]
         try:
@@ -126,6 +145,33 @@ class AugmentedClips(ClipDataset):
             window = window[::-1]
             annotated = tuple(sorted(length - 1 - position for position in annotated))
         return window, annotated
+
+
+def _with_short_text(clip: LoadedClip, e: int, ambiguous_short: str) -> LoadedClip:
+    """Replace the sentence `e` by its short text, with the target that a short stream would get."""
+    if clip.alike[e] and ambiguous_short == "skip":
+        return clip
+    clip = replace(clip, long=_with_item(clip.long, e, clip.short[e]))
+    alike = [row for row in clip.alike[e] if row in clip.rows[e]]
+    if not (alike and ambiguous_short == "union"):
+        return clip
+    # As `Targets.widened`, but in a new row: other sentences still mean the single object.
+    union, row = clip.masks[[clip.referred[e], *alike]].any(0), len(clip.masks)
+    visible = clip.visible.clone()
+    visible[e] |= union.flatten(1).any(1)
+    rows = [row if one == clip.referred[e] else one for one in clip.rows[e]]
+    return replace(
+        clip,
+        masks=torch.cat([clip.masks, union[None]]),
+        referred=_with_item(clip.referred, e, row),
+        rows=_with_item(clip.rows, e, rows),
+        visible=visible,
+        boxes=_with_item(clip.boxes, e, None) if clip.boxes else (),
+    )
+
+
+def _with_item(items: Sequence[_Item], index: int, item: _Item) -> list[_Item]:
+    return [*items[:index], item, *items[index + 1 :]]
 
 
 def draw_transform(

@@ -47,8 +47,8 @@ class LoadedClip:
     """Cached features, see `FeatureStore.window`."""
     void: Sequence[torch.Tensor | None] = ()
     """Per expression of dense samples, [K, H, W]: 1 less a pixel's weight; 1 is unknown."""
-    boxes: Sequence[torch.Tensor] = ()
-    """Per expression, [K, 4] of `Transform.box`; empty where boxes follow from `masks`."""
+    boxes: Sequence[torch.Tensor | None] = ()
+    """Per expression, [K, 4] of `Transform.box`; empty or None where boxes follow from `masks`."""
 
 
 @dataclass(frozen=True)

@@ -33,10 +33,10 @@ class PairedClips(AugmentedClips):
     Each of the two is augmented by itself. A clip without a fitting partner stays alone.
     """
 
-    def __getitem__(self, request: ClipRequest | int) -> LoadedClip | UserError:
+    def _augmented(self, request: ClipRequest) -> LoadedClip | UserError:
         """Return the clip or the pair that the request's seed draws, or the error of reading it."""
-        first = super().__getitem__(request)
-        if isinstance(first, UserError) or not isinstance(request, ClipRequest):
+        first = super()._augmented(request)
+        if isinstance(first, UserError):
             return first
         rng = np.random.default_rng((*request.seed, _PAIRING))
         if rng.random() >= self.params.pairs.probability:
@@ -44,7 +44,7 @@ class PairedClips(AugmentedClips):
         index = self._draw_partner(first.samples[0], rng)
         if index is None:
             return first
-        second = super().__getitem__(ClipRequest(index, (*request.seed, _PARTNER)))
+        second = super()._augmented(ClipRequest(index, (*request.seed, _PARTNER)))
         if isinstance(second, UserError):
             return second
         # A crop that misses its object is replaced by another clip, which may not fit.

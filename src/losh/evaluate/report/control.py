@@ -27,7 +27,8 @@ SWITCHES = {
 MISLEADING = "kinds.misleading.mean_iou"
 MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f", "val_true_boxes.box_accuracy")
 """The rows of a dataset are compared by the first of these that it has."""
-SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values()}
+_AUGMENTATION = "train.augmentation.short_text"
+SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values(), _AUGMENTATION}
 _AS_BEFORE = {
     "train.augmentation.mirror": "after_resizing",
     "train.augmentation.boxes": "of_masks",

@@ -16,13 +16,12 @@ from losh.evaluate.report.control import SET_BY_ROWS, params_digest
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
 from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation.rows import (
+    _AMOUNTS,
     BASE,
     PREFIX,
     ROWS,
     RULE,
     SEED,
-    SWITCHES,
-    WEIGHTS,
     name_of,
 )
 from losh.experiments.runs import Experiment, cached_output
@@ -144,9 +143,8 @@ def _changes(params: dict[str, Any], start: dict[str, Any]) -> str:
 
 def _weights(params: dict[str, Any], start: dict[str, Any]) -> str:
     """Return the weights of losses that are neither 0 nor the usual ones."""
-    weights = {SWITCHES[part]: usual for part, usual in WEIGHTS.items()}
     return " ".join(
         f"{key}={as_text(params[key])}"
-        for key, usual in weights.items()
-        if params[key] and params[key] != (start.get(key) or usual)
+        for key, usual in _AMOUNTS.values()
+        if params.get(key) and params[key] != (start.get(key) or usual)
     )

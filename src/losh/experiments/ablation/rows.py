@@ -16,18 +16,24 @@ from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, fingerprint
 from losh.core.runtime.git import git
 from losh.errors import UserError
-from losh.evaluate.report.control import BASE, RULE, SEED, SWITCHES
+from losh.evaluate.report.control import _AUGMENTATION, BASE, RULE, SEED, SWITCHES
 from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
 from losh.experiments.runs import dvc, references
 
 WEIGHTS = {"intersection": 0.8, "consistency": 0.5}
 """Weights of the losses where params.yaml has switched them off, and no `losh_` recipe fits it."""
+_AMOUNTS = {
+    **{part: (SWITCHES[part], weight) for part, weight in WEIGHTS.items()},
+    "augmentation": (_AUGMENTATION, 0.5),
+}
+"""A part that is off at 0 -> its parameter, and its value where params.yaml has 0."""
 SHORT, ALL = frozenset({"short_stream"}), frozenset(SWITCHES)
 PARTS = ("cross_attention", "intersection", "consistency")
 RULES = ("long", "product", "intersection", "mean")
 ROWS = {
     "base": (frozenset[str](), "base"),
+    "augmentation": (frozenset({"augmentation"}), "base"),
     "short": (SHORT, "base"),
     **{f"+{part}": (SHORT | {part}, "short") for part in PARTS},
     **{f"-{part}": (ALL - {part}, "all") for part in PARTS},
@@ -82,7 +88,8 @@ def run_here(
 
 def _options(values: dict[str, Any]) -> list[str]:
     present = flat(project_params())  # an earlier params.yaml may leave a key to its default
-    keys = {key: "+" * (key.startswith(OF_LOSH) and key not in present) + key for key in values}
+    absent = {key for key in values if key.startswith((*OF_LOSH, _AUGMENTATION))} - present.keys()
+    keys = {key: f"+{key}" if key in absent else key for key in values}
     return [part for key in values for part in ("-S", f"{keys[key]}={as_text(values[key])}")]
 
 
@@ -102,8 +109,8 @@ def plan(
         params: give the base pipeline, the rule and the weights unless `changes` do. A base's
             recipe gets `settings_of_losh`.
         seeds: of training.
-        changes: `KEY=VALUE` for every row. A loss's weight applies where the loss is on, the rule
-            to the rows that are not about the rule.
+        changes: `KEY=VALUE` for every row. A loss's weight, or the probability of short
+            texts, applies where that part is on; the rule to the rows that are not about it.
         base: the base pipeline; None: `model.base`.
         wanted: rows; None: all.
 
@@ -132,17 +139,17 @@ def plan(
             file=sys.stderr,
         )
     given = settings | given
-    weights = {
-        part: given.pop(SWITCHES[part], getattr(params.train.losses, part) or usual)
-        for part, usual in WEIGHTS.items()
-    }
+    own = flat(params.by_section())
+    weights = {part: given.pop(key, own[key] or usual) for part, (key, usual) in _AMOUNTS.items()}
     for part, weight in weights.items():
         if not isinstance(weight, int | float) or weight <= 0:
-            raise UserError(f"-S {SWITCHES[part]} is {weight!r}", "Give a number above 0")
+            raise UserError(f"-S {_AMOUNTS[part][0]} is {weight!r}", "Give a number above 0")
     rows = [row for row in ROWS if row != f"all:{usual_rule}"]  # that is the row `all`
     if not params.train.consistency_has_weights:
         weights["consistency"] = 0.0
         rows = [row for row in rows if "consistency" not in row]
+    if not params.pipeline.reads_frames:
+        rows.remove("augmentation")
     rows.sort(key=lambda row: (row.startswith("all:"), row != "all"))
     if unknown := [row for row in wanted or [] if row not in rows]:
         raise UserError(
@@ -165,7 +172,7 @@ def plan(
             parts, rule = ROWS[row][0], row.partition(":")[2] or usual_rule
             values: dict[str, Any] = {BASE: base}
             values |= {SWITCHES[p]: p in parts for p in ("short_stream", "cross_attention")}
-            values |= {SWITCHES[p]: w if p in parts else 0.0 for p, w in weights.items()}
+            values |= {_AMOUNTS[p][0]: w if p in parts else 0.0 for p, w in weights.items()}
             values |= {RULE: rule, SEED: seed, **given}
             experiments[name_of(base, row, seed) + suffix] = values
     return experiments

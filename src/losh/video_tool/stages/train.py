@@ -41,7 +41,8 @@ class OwnClipsTraining(ClipTraining):
         # Of two datasets with frames of one size, the finer one leads.
         self.config[SCALES] = sorted(frame_scales, key=lambda one: (*one[:2], -(one[2] or 0)))
         if any(scales.values()) or any(map(is_crowded, self.comparison.stores.values())):
-            self.make_clips = partial(TiledClips, scales=scales)
+            ambiguous = params.train.losses.ambiguous_short
+            self.make_clips = partial(TiledClips, scales=scales, ambiguous_short=ambiguous)
 
     def parts(self, loaded: list[LoadedClip], device: torch.device) -> list[Batch]:
         self._result = None  # a step changes the weights

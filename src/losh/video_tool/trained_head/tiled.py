@@ -43,8 +43,8 @@ class TiledClips(AugmentedClips):
         scales: dataset -> `video_scales`. Any other video is one tile.
     """
 
-    def __init__(self, *args: Any, scales: Mapping[str, Mapping[str, float]]) -> None:
-        super().__init__(*args)
+    def __init__(self, *args: Any, scales: Mapping[str, Mapping[str, float]], **more: Any) -> None:
+        super().__init__(*args, **more)
         self.scales = scales
 
     def _tiling(self, sample: Sample) -> Tiling:
