@@ -8,7 +8,11 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import ROOT
 
+from losh.core.dotted import flat, with_values
+from losh.core.params.unread import unread_keys
+from losh.core.recipes import recipe_values
 from losh.evaluate.bootstrap import read_table
+from losh.experiments.runs import Experiment
 
 SCRIPT = runpy.run_path(str(ROOT / "scripts/scores/record_jhmdb.py"))
 FOLDER = SCRIPT["FOLDER"]
@@ -17,7 +21,9 @@ FOLDER = SCRIPT["FOLDER"]
 def test_the_runs_are_those_of_the_plan():
     tuning, runs = (pd.read_csv(FOLDER / f"{name}.csv") for name in ("tuning", "runs"))
     assert tuning.groupby("changes")["seed"].agg(list).tolist() == [[0, 1]] * 3
-    assert runs.groupby("row")["seed"].agg(list).tolist() == [[11, 12, 13, 14, 15]] * 2
+    seeds = runs.groupby("row")["seed"].agg(list)
+    assert seeds["base"] == seeds["all"] == [11, 12, 13, 14, 15]
+    assert {*runs["seed"]} == {*seeds["all"]} and {*seeds.index} <= {*SCRIPT["_TESTED"]}
     best = tuning.groupby("changes")["pairs_mean_iou"].mean().idxmax()
     for changes in runs.loc[runs["row"] == "base", "changes"]:
         rates = ([one for one in text.split() if "rate=" in one] for text in (changes, best))
@@ -48,3 +54,74 @@ def test_a_run_without_its_partner_is_refused(tmp_path):
     pd.read_csv(FOLDER / "runs.csv")[1:].to_csv(tmp_path / "runs.csv", index=False)
     with one_line_error("not in pairs"):
         SCRIPT["gain"](tmp_path)
+
+
+BASE = {
+    "model.short_stream": False,
+    "model.cross_attention": False,
+    "train.losses.intersection": 0.0,
+    "train.losses.consistency": 0.0,
+}
+THIRD = {
+    "train.learning_rate": 6.7e-4,
+    "train.backbone_learning_rate": 6.7e-4,
+    "train.muon_learning_rate": 1.33e-3,
+}
+TEST = {"datasets.jhmdb_pairs.test_pairs": 2716, "train.seed": 11}
+DIS = {"flow.model": "dis"}
+RELEASED = {"train.losses.ambiguous_short": "released"}
+PAIRS = {
+    "sex": ("a man in red claps", "a girl in blue claps"),
+    "age": ("a baby is waving", "a woman is waving"),
+    "colour": ("a man in a red shirt runs", "a boy in blue runs"),
+}
+
+
+@pytest.mark.parametrize(
+    ("recipe", "changes", "code", "kept"),
+    [
+        ("", TEST, [], ("runs", "all")),
+        ("", TEST | {"flow.checkpoint": "own/raft.pth"}, [], ("runs", "all")),
+        ("", TEST | BASE | THIRD, [], ("runs", "base_third")),
+        ("", TEST | BASE | DIS | RELEASED, [], ("runs", "base")),  # which reads neither
+        ("", TEST | RELEASED, [], ("runs", "all_unfiltered")),
+        ("", TEST | BASE | {"train.augmentation.short_text": 0.5}, [], ("runs", "augmentation")),
+        ("_dev", BASE | DIS | THIRD, [], ("tuning", "base")),
+        ("", TEST | DIS, [], None),
+        ("", TEST | {"flow.checkpoint": "embedded"}, [], None),
+        ("", TEST | BASE | {"train.batch_size": 2}, [], None),
+        ("", TEST | {"train.seed": 53}, [], None),
+        ("", TEST, ["nn.py"], None),
+    ],
+)
+def test_a_run_is_kept_in_the_row_of_all_its_parameters_or_not_at_all(
+    recipe, changes, code, kept, tmp_path, monkeypatch, capsys
+):
+    values = with_values(recipe_values(f"losh_jhmdb_dinov2{recipe}", ROOT / "recipes"), changes)
+    scores = {name: {"mean_iou": 0.5} for name in ("jhmdb_sentences", "jhmdb_pairs")}
+    run = Experiment(
+        "mine", "success", "main", flat(values), scores, unread=unread_keys(values), code=code
+    )
+    samples = pd.DataFrame(
+        [(cue, "same_action", text) for cue, texts in PAIRS.items() for text in texts],
+        columns=["video", "expression_set", "text"],
+    )
+    keep = SCRIPT["keep"]
+    monkeypatch.setitem(keep.__globals__, "read_experiments", lambda **_: [run])
+    monkeypatch.setitem(keep.__globals__, "sample_table", lambda *_: samples)
+    keep(tmp_path)
+    written = [(path.stem, *pd.read_csv(path)["row"]) for path in tmp_path.glob("*.csv")]
+    assert written == ([kept] if kept else [])
+    assert ("mine is not kept" in capsys.readouterr().out) == (kept is None)
+    if kept and kept[0] == "runs":
+        assert (tmp_path / f"samples/{kept[1]}_11_jhmdb_pairs.csv.xz").is_file()
+        cues = pd.read_csv(tmp_path / "samples/cues.csv.xz")
+        assert cues["video"].tolist() == cues["cue"].tolist() == sorted(PAIRS)
+    elif kept:
+        recorded = pd.read_csv(FOLDER / "tuning.csv")["changes"]
+        assert pd.read_csv(tmp_path / "tuning.csv")["changes"].isin(recorded).all()
+
+
+def test_holms_correction_counts_the_rows_that_have_not_run():
+    adjusted = SCRIPT["_holm"](pd.Series([0.04, 0.01, 0.011, 0.6]), 5).sort_index()
+    assert adjusted.tolist() == pytest.approx([0.12, 0.05, 0.05, 1.0])
