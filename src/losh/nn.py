@@ -58,13 +58,16 @@ class LongShortAttention(nn.Module):
         self.short = self._make_layer(dim, heads, dropout, aligned=False)
 
     def _make_layer(self, dim: int, heads: int, dropout: float, aligned: bool) -> ResidualAttention:
-        return ResidualAttention(Attention(dim, heads, dropout), aligned)
+        attention = _StartAttention(dim, heads, dropout)
+        layer = ResidualAttention(attention, aligned)
+        attention._followers = attention.out_proj, layer.norm
+        return layer
 
     def reset_parameters(self) -> None:
         """Set all weights to the layer's `start`, also trained ones.
 
-        Call it after your network's own initialisation of its matrices or norms. The default one
-        of transformers, in `post_init` and `from_pretrained`, keeps the start by itself.
+        Call it after your network's own initialisation of its matrices or norms, and after
+        `from_pretrained` of a checkpoint without this layer. transformers 5.23 does not need that.
         """
         self.long.reset_parameters()
         self.short.reset_parameters()
@@ -203,66 +206,59 @@ class Layout(NamedTuple):
 class ResidualAttention(nn.Module):
     """One stream's update X + A(X, S), see `LongShortAttention`."""
 
+    _aligned = False  # a pickle of 0.13.0 does not say
+
     def __init__(self, attention: Attention, aligned: bool) -> None:
         super().__init__()
-        self.attention, self.norm = attention, nn.LayerNorm(attention.out_proj.in_features)
-        self._aligned = aligned
+        self.attention, self.norm = attention, _StartLayerNorm(attention.out_proj.in_features)
+        for part in self.modules():  # FSDP resets each alone, in any order
+            vars(part)["_aligned"] = aligned
         self._set_start()
-        # FSDP resets each module alone, in any order, and torch's own values are not our start.
-        for part in self.modules():
-            if part is not self:
-                vars(part)["reset_parameters"] = self.reset_parameters
-        # transformers initialises an attention by this method, and would then set the gain to 1.
-        vars(attention)["_reset_parameters"] = self._reset_unless_loaded
-        vars(self.norm)["_is_hf_initialized"] = True
 
     def reset_parameters(self) -> None:
         """Set all weights to their start, with the random draws of a new layer."""
         Attention.reset_parameters(self.attention)
         self._set_start()
 
-    def _reset_unless_loaded(self) -> None:
-        if not getattr(self.attention.in_proj_weight, "_is_hf_initialized", False):
-            self.reset_parameters()
+    _reset_unless_loaded = reset_parameters  # a pickle of 0.14.0 names it
 
     def _set_start(self) -> None:
-        inner, outer = self.attention.in_proj_weight, self.attention.out_proj.weight
-        nn.init.xavier_uniform_(inner)
-        nn.init.xavier_uniform_(outer)
-        nn.init.zeros_(self.norm.weight)
-        nn.init.zeros_(self.norm.bias)
-        if self._aligned:
-            # A gain of zero passes no gradient to the projections, and random projections give the
-            # gain nothing to let through. Doubled queries and keys blur pretrained tokens less.
-            query, key, value = (_diagonal(inner, i * outer.shape[0]) for i in range(3))
-            inner.detach().copy_(2 * query + 2 * key + value)
-            outer.detach().copy_(_diagonal(outer, 0))
-            nn.init.constant_(self.norm.weight, 0.5)
+        attention, outer = self.attention, self.attention.out_proj
+        _start_projection(attention.in_proj_weight, attention.in_proj_bias, self._aligned)
+        _start_projection(outer.weight, outer.bias, self._aligned)
+        _start_norm(self.norm, self._aligned)
 
     def forward(self, x: Tensor, short: Tensor, for_x: Layout, for_short: Layout) -> Tensor:
         """Update x [B, L, D] from the short stream [B, S, D] -> [B, L, D]."""
         value = short.view_as(short)  # keeps the order of the gradients' sum, and so its rounding
         key = value if for_short.pos is None else value + for_short.pos
         query = x if for_x.pos is None else x + for_x.pos
-        return x + self.norm(self.attention(query, key, value, for_short.pad))
+        attended = self.attention(query, key, value, for_short.pad)
+        return x + self.norm(attended[0] if isinstance(attended, tuple) else attended)
 
 
-class Attention(nn.MultiheadAttention):
+class Attention(nn.Module):
     """Multi-head attention, softmax(Q K^T / sqrt(d)) V. The workflow's bases use it too.
 
-    It has the weights of torch's layer, but its own arguments, and returns one tensor.
+    It has the weights of nn.MultiheadAttention, and stays fused where keys and values differ.
     """
 
     def __init__(self, width: int, heads: int, dropout: float = 0.0) -> None:
-        super().__init__(width, heads, dropout)
-        self.heads = heads
+        super().__init__()
+        self.heads, self.dropout = heads, dropout
+        self.in_proj_weight = nn.Parameter(torch.empty(3 * width, width))
+        self.in_proj_bias = nn.Parameter(torch.empty(3 * width))
+        self.out_proj = nn.Linear(width, width)
+        nn.init.zeros_(self.out_proj.bias)
+        _start_projection(self.in_proj_weight, self.in_proj_bias, aligned=False)
 
     def reset_parameters(self) -> None:
         """Draw the weights of a new layer."""
         nn.Linear.reset_parameters(self.out_proj)
-        nn.MultiheadAttention._reset_parameters(self)
+        nn.init.zeros_(self.out_proj.bias)
+        _start_projection(self.in_proj_weight, self.in_proj_bias, aligned=False)
 
-    def forward(  # type: ignore[override]
+    def forward(
         self, query: Tensor, key: Tensor, value: Tensor, pad: Tensor | None = None
     ) -> Tensor:
         """Attend from query [B, L, D] to key and value [B, S, D] -> [B, L, D].
@@ -285,6 +281,67 @@ class Attention(nn.MultiheadAttention):
         scores = (q / q.shape[3] ** 0.5) @ k.transpose(2, 3)
         scores = scores if mask is None else scores.masked_fill(~mask, -math.inf)
         return F.dropout(scores.softmax(3), p) @ v
+
+
+class _StartAttention(Attention, nn.MultiheadAttention):  # type: ignore[misc]
+    """Of torch's class too, since transformers initialises `in_proj_weight` in no other."""
+
+    _aligned = False
+    _followers: tuple[Any, ...] = ()
+
+    def __init__(self, width: int, heads: int, dropout: float) -> None:
+        nn.MultiheadAttention.__init__(self, width, heads, dropout)
+        self.heads, self.batch_first = heads, True
+        self.out_proj.__class__ = _StartLinear  # a new one would draw random numbers
+
+    def reset_parameters(self) -> None:
+        _start_projection(self.in_proj_weight, self.in_proj_bias, self._aligned)
+
+    def _reset_parameters(self) -> None:
+        """Set the start for transformers' `_init_weights`, which would next set the gain to 1."""
+        for part in (self, *self._followers):
+            if not getattr(next(part.parameters()), "_is_hf_initialized", False):  # not loaded
+                part.reset_parameters()
+        for part in self._followers:
+            part._is_hf_initialized = True
+
+    def forward(self, *inputs: Any, **options: Any) -> Any:  # type: ignore[override]
+        """With keywords of torch's layer, as a hook may add them, give its tuple."""
+        is_ours = options.keys() <= {"query", "key", "value", "pad"}
+        return (Attention if is_ours else nn.MultiheadAttention).forward(self, *inputs, **options)
+
+
+class _StartLinear(nn.Linear):
+    _aligned = False
+
+    def reset_parameters(self) -> None:
+        _start_projection(self.weight, self.bias, self._aligned)
+
+
+class _StartLayerNorm(nn.LayerNorm):
+    _aligned = False
+
+    def reset_parameters(self) -> None:
+        _start_norm(self, self._aligned)
+
+
+def _start_projection(weight: Tensor, bias: Tensor, aligned: bool) -> None:
+    """Initialise a projection [D, D], or those of query, key and value, [3 D, D]."""
+    nn.init.xavier_uniform_(weight)
+    nn.init.zeros_(bias)
+    if aligned:
+        # A gain of zero passes no gradient to the projections, and random projections give the
+        # gain nothing to let through. Doubled queries and keys blur pretrained tokens less.
+        rows, dim = weight.shape
+        ones, start = torch.ones_like(weight), torch.zeros_like(weight)
+        for row in range(0, rows, dim):  # torch.eye cannot fill FSDP's shards
+            start = start + (1 if row == rows - dim else 2) * ones.triu(-row).tril(-row)
+        weight.detach().copy_(start)
+
+
+def _start_norm(norm: nn.LayerNorm, aligned: bool) -> None:
+    nn.init.constant_(norm.weight, 0.5 if aligned else 0.0)
+    nn.init.zeros_(norm.bias)
 
 
 def not_occluded(flow: Tensor, backward: Tensor, flow_stride: float = 1) -> Tensor:
@@ -341,11 +398,6 @@ def area_weights(cells: int, cell: float, pixels: int, device: torch.device) -> 
     pixel = torch.arange(pixels, device=device).float()
     shared = (torch.minimum(start + cell, pixel + 1) - torch.maximum(start, pixel)).clamp(min=0)
     return shared / shared.sum(1, keepdim=True).clamp(min=1e-6)
-
-
-def _diagonal(like: Tensor, row: int) -> Tensor:
-    """Return zeros with an identity matrix from `row` on; torch.eye cannot fill FSDP's shards."""
-    return torch.ones_like(like).triu(-row).tril(-row)
 
 
 def _at_least_float32(x: Tensor) -> Tensor:

@@ -2,6 +2,7 @@
 
 import copy
 import re
+import sys
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
@@ -25,6 +26,7 @@ from losh.checks.building import _build_model
 from losh.core.configuration import add_defaults, check_params
 from losh.errors import UserError
 from losh.inference.factory import Options, load_segmenter
+from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import Objective
 from losh.networks.losh.structures import (
     InputFormat,
@@ -278,6 +280,28 @@ def test_a_frozen_own_text_encoder_may_give_half_precision_and_integer_padding(
     assert not [*tmp_path.rglob("text_features.pt")]
 
 
+def test_a_frozen_own_text_encoder_runs_outside_the_step(adapter, monkeypatch):
+    def forward(encoder, *tokens, usual=adapter.Words.forward):
+        assert not (torch.is_grad_enabled() or torch.is_autocast_enabled("cpu") or encoder.training)
+        with torch.inference_mode():
+            return usual(encoder, *tokens)
+
+    monkeypatch.setattr(adapter.Words, "forward", forward)
+    encoder = losh.build_network(params_of()).text_encoder
+    with torch.autocast("cpu", torch.float16):
+        text = TextCache(encoder, torch.device("cpu")).inputs(["a red car", "it"])
+    assert text.words.dtype == torch.float32 and not text.words.is_inference()
+    assert text.words[text.pad].all() and text.pad.any() and encoder.training
+
+
+def test_a_network_in_bfloat16_runs():
+    network = losh.build_network(params_of()).eval().bfloat16()
+    clips = small_clips(clips=1, frames=1, size=(32, 48), annotated=(0,))
+    ids = TextIds(*network.text_encoder.tokenize(["a red car"]))
+    masks = network(replace(clips, frames=clips.frames.bfloat16()), ids, ids).long[-1].masks
+    assert masks.isfinite().all()
+
+
 def test_padding_may_be_given_as_integers(adapter, monkeypatch):
     encoder, feats = losh.build_network(params_of()).text_encoder, adapter.TextFeats
     expected = encoder.features(["a red car", "a dog"])[1].words
@@ -362,21 +386,52 @@ def test_strides_of_a_resizing_backbone_are_refused_only_if_the_loss_reads_them(
 @pytest.mark.parametrize("rounds_up", [False, True])
 @pytest.mark.parametrize("training", [False, True])
 def test_a_forgotten_multiple_is_named_before_the_first_step(
-    rounds_up, training, adapter, tiny_data, tmp_path, monkeypatch
+    rounds_up, training, adapter, tiny_data, tmp_path, monkeypatch, capsys
 ):
     def heads(net, coarse, fine, usual=adapter.MyNet.heads):
         pooled = F.avg_pool2d(fine, 2, ceil_mode=rounds_up)
         return usual(net, coarse, fine + F.interpolate(pooled, scale_factor=2))
 
-    monkeypatch.setattr(Trainer, "_step", lambda *_: pytest.fail("it trains"))
+    monkeypatch.setattr(Trainer, "_step", lambda *_: sys.exit())
     monkeypatch.setattr(adapter.MyNet, "heads", heads)
     forgetful = staticmethod(
         lambda training, at=training: InputFormat(multiple=1 if training == at else 8)
     )
     monkeypatch.setattr(adapter.Pipeline, "input_format", forgetful)
     monkeypatch.setattr(adapter.Pipeline, "window_format", lambda _: InputFormat(multiple=8))
-    with one_line_error("65 x 191", "input_format"):
+    with pytest.raises(SystemExit):
         run(tiny_data, tmp_path)
+    assert re.search("warning: .* 65 x 191 .*input_format", capsys.readouterr().out)
+
+
+def test_the_odd_size_is_one_that_resizing_can_give(
+    adapter, tiny_data, tmp_path, monkeypatch, capsys
+):
+    sizes, usual = set(), adapter.OwnBackbone.maps
+    monkeypatch.setattr(
+        adapter.OwnBackbone, "maps", lambda b, x: sizes.add(x.shape[2:]) or usual(b, x)
+    )
+    listed = InputFormat(mean=[0.5] * 3, std=[0.5] * 3, multiple=8)  # lists have no hash
+    monkeypatch.setattr(adapter.Pipeline, "input_format", staticmethod(lambda training: listed))
+    run(tiny_data, tmp_path, train__long_side=64)
+    assert len(sizes) > 1 and max(map(max, sizes)) == 64
+    assert "warning" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda x: F.interpolate(x, (48, 64)),  # the size of the data
+        lambda x: F.pad(x, (0, 0, 0, x.shape[3] - x.shape[2])),  # to a square
+    ],
+)
+def test_strides_that_fit_the_data_are_not_refused(
+    change, adapter, tiny_data, tmp_path, monkeypatch, capsys
+):
+    usual = adapter.OwnBackbone.maps
+    monkeypatch.setattr(adapter.OwnBackbone, "maps", lambda b, x: usual(b, change(x)))
+    assert run(tiny_data, tmp_path)["loss"]["consistency"] > 0
+    assert "warning: the backbone declares the strides" in capsys.readouterr().out
 
 
 def test_maps_that_fall_short_of_the_frame_are_named(
@@ -389,21 +444,20 @@ def test_maps_that_fall_short_of_the_frame_are_named(
 
 
 @pytest.mark.parametrize("way", ["requires_grad", "no_grad", "first level"])
-def test_a_consistency_loss_that_trains_nothing_is_refused(
-    way, adapter, after_init, tiny_data, tmp_path, monkeypatch
+def test_a_consistency_loss_that_trains_nothing_gets_a_warning(
+    way, adapter, after_init, tiny_data, tmp_path, monkeypatch, capsys
 ):
     if way == "no_grad":
         monkeypatch.setattr(adapter.OwnBackbone, "maps", torch.no_grad()(adapter.OwnBackbone.maps))
     else:
         after_init(lambda net: net.cnn[: 1 if way == "first level" else 2].requires_grad_(False))
     changes = {"train__consistency__levels": [0 if way == "first level" else 1]}
-    for stage in (
-        lambda: _build_model(params_of(**changes)),
-        partial(run, tiny_data, tmp_path, **changes),
-    ):
-        with one_line_error("train.losses.consistency", "frozen"):
-            stage()
-    _build_model(params_of(**changes, train__losses__consistency=0.0))
+    assert run(tiny_data, tmp_path, **changes)["loss"]["consistency"] > 0
+    for said in ("\n".join(_build_model(params_of(**changes))), capsys.readouterr().out):
+        assert re.search("warning: .*train.losses.consistency.*frozen", said)
+    assert "consistency" not in str(
+        _build_model(params_of(**changes, train__losses__consistency=0.0))
+    )
 
 
 def test_a_frozen_backbone_with_a_trained_neck_keeps_its_consistency_loss(
@@ -414,18 +468,20 @@ def test_a_frozen_backbone_with_a_trained_neck_keeps_its_consistency_loss(
 
     after_init(lambda net: net.cnn.requires_grad_(False))
     monkeypatch.setattr(adapter.OwnBackbone, "maps", maps)
-    _build_model(params_of())
+    assert "consistency" not in str(_build_model(params_of()))
     assert run(tiny_data, tmp_path)["loss"]["consistency"] > 0
 
 
-def test_an_intersection_loss_on_frozen_masks_is_refused(adapter, tiny_data, tmp_path, monkeypatch):
+def test_an_intersection_loss_on_frozen_masks_gets_a_warning(
+    adapter, tiny_data, tmp_path, monkeypatch, capsys
+):
     def heads(*arguments, usual=adapter.MyNet.heads):
         masks, scores = usual(*arguments)
         return masks.detach(), scores
 
     monkeypatch.setattr(adapter.MyNet, "heads", heads)
-    with one_line_error("train.losses.intersection", "frozen"):
-        run(tiny_data, tmp_path)
+    assert "intersection" in run(tiny_data, tmp_path)["loss"]
+    assert re.search("warning: .*train.losses.intersection.*frozen", capsys.readouterr().out)
 
 
 def test_many_frozen_layers_make_a_short_warning(after_init):
@@ -471,6 +527,19 @@ def test_offline_the_error_names_the_model_that_a_base_loads(library, after_init
         after_init(lambda _: module.AutoModel.from_pretrained("nobody/encoder"))
     with one_line_error("nobody/encoder", "own_base", "HF_HUB_OFFLINE"):
         losh.load_network("model.safetensors")
+
+
+def test_the_hub_is_not_blamed_for_a_missing_fallback(after_init, monkeypatch):
+    def load(_):
+        try:
+            hf_hub_download("nobody/encoder", "config.json")
+        except OSError:
+            torch.load("fallback.pth")
+
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    after_init(load)
+    with pytest.raises(FileNotFoundError, match=r"fallback\.pth"):
+        losh.build_network(params_of())
 
 
 def test_a_gated_model_of_a_base_gets_its_own_address(after_init, monkeypatch):

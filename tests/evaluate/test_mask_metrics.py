@@ -8,7 +8,6 @@ import numpy as np
 import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.repository import tracked
 from fixtures.tiny_training import tiny_params
 
 import losh
@@ -46,7 +45,7 @@ def test_an_own_iou_equals_ours(protocol, column, model, copied_data, tmp_path, 
         monkeypatch.setitem(PUBLISHED, protocol := "a2d", AnnotatedFrames(by_split=True))
     all_pixels = {"evaluate__threshold": 1e-30}
     scores = scores_by(protocol, model, copied_data, tmp_path, **all_pixels)
-    assert {*scores.get("test", scores)} - _TAKEN == {*MASK_METRICS}
+    assert {*scores.get("test", scores)} >= {*MASK_METRICS}
     table = pd.read_csv(copied_data / "evaluate/tiny/expressions.csv")
     assert table["mine"].tolist() == pytest.approx(table[column].tolist(), abs=1e-5)
     main = json.loads((tmp_path / "main/tiny.json").read_text())["main"]["tiny"]
@@ -89,11 +88,21 @@ def test_a_taken_name_is_refused_by_check_and_by_any_protocol(
         score()
 
 
-def test_the_taken_names_cover_the_tables_and_the_recorded_scores():
+def test_a_name_of_another_protocols_score_is_free(model, copied_data, tmp_path, monkeypatch):
+    monkeypatch.setitem(MASK_METRICS, "t_acc", lambda mask, truth: 0.5)
+    assert scores_by("a2d", model, copied_data, tmp_path)["t_acc"] == 0.5
+    monkeypatch.setitem(MASK_METRICS, "precision_at_60", lambda mask, truth: 0.5)
+    with one_line_error("'precision_at_60'"):
+        scores_by("a2d", model, copied_data, tmp_path)
+
+
+def test_the_taken_names_cover_the_tables_and_what_is_added_to_a_protocols_scores(
+    model, copied_data, tmp_path, monkeypatch
+):
     row = [field.name for field in fields(ExpressionRow)]
     names = {*row[: row.index("found")], *results.COLUMNS, *results.DATA, *runs.SCORES.values()}
-    for path in tracked("metrics/*/*.json"):  # a user's run rewrites those of eval/
-        if path.parent.name != "eval" and "samples" in (scores := json.loads(path.read_text())):
-            numbers = pd.json_normalize(scores).select_dtypes("number")
-            names |= {key.rpartition(".")[2] for key in numbers if "_interval." not in key}
-    assert "calibration_error" in names and names - _TAKEN == {*MASK_METRICS}
+    names |= {key.partition(".")[0] for key in results.SCORES if "_interval" not in key}
+    names -= {"per_expression", "davis_unsupervised"}  # sections of one protocol
+    monkeypatch.setattr(AnnotatedFrames, "score", lambda *_: Result({"mean_iou": 1.0}))
+    names |= {*scores_by("a2d", model, copied_data, tmp_path)}
+    assert "scored_samples" in names and names - _TAKEN == {*MASK_METRICS}

@@ -2,7 +2,9 @@
 
 import subprocess
 import sys
+import weakref
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -71,6 +73,48 @@ def test_a_block_from_the_meta_device_gets_its_start_module_by_module(start, gai
     assert all(weight.abs().max() <= 2 for weight in block.parameters())
     assert (block.long.norm.weight == gain).all() and not block.short.norm.weight.any()
     assert torch.equal(block.long.attention.out_proj.weight, torch.eye(8)) == (start == "aligned")
+
+
+def random_block():
+    block = LongShortAttention(8, 2)
+    for weight in block.parameters():
+        torch.nn.init.normal_(weight)
+    return block
+
+
+@pytest.mark.parametrize("name", ["long.norm", "long.attention", "short.attention.out_proj"])
+def test_a_part_resets_only_its_own_weights(name):
+    block = random_block()
+    before = {key: x.clone() for key, x in block.state_dict().items()}
+    dict(block.named_modules())[name].reset_parameters()
+    changed = [key for key, x in block.state_dict().items() if not torch.equal(x, before[key])]
+    assert [key.rpartition(".")[0] for key in changed] == [name, name]
+
+
+@pytest.mark.skipif(not hasattr(torch.serialization, "safe_globals"), reason="needs torch 2.5")
+def test_a_whole_block_loads_with_its_classes_alone_and_is_freed_at_once(tmp_path):
+    block, streams = random_block(), torch.randn(2, 3, 5, 8)
+    torch.save(block, tmp_path / "block.pt")
+    with torch.serialization.safe_globals([*{type(part) for part in block.modules()}]):
+        loaded = torch.load(tmp_path / "block.pt", weights_only=True)
+    assert torch.equal(loaded(*streams)[0], block(*streams)[0])
+    weight = weakref.ref(block.long.attention.in_proj_weight)
+    del block
+    assert weight() is None
+
+
+@pytest.mark.skipif(not hasattr(torch.device, "__enter__"), reason="needs torch 2.0")
+def test_a_hook_for_torchs_attention_gets_its_maps_and_changes_no_result():
+    block, streams, maps = random_block(), torch.randn(2, 3, 5, 8), []
+    pad = torch.arange(5).expand(3, 5) > 2
+    expected = block(*streams, short_pad=pad)
+    for part in (x for x in block.modules() if isinstance(x, torch.nn.MultiheadAttention)):
+        part.register_forward_pre_hook(
+            lambda _, x, k: (x, {"need_weights": True}), with_kwargs=True
+        )
+        part.register_forward_hook(lambda _, x, out: maps.append(out[1]))
+    assert all(map(partial(torch.allclose, atol=1e-4), block(*streams, short_pad=pad), expected))
+    assert [x.shape for x in maps] == [(3, 5, 5)] * 2 and not maps[0][..., 3:].any()
 
 
 @pytest.mark.integration

@@ -121,6 +121,32 @@ def test_transformers_gives_a_new_block_its_start_and_keeps_a_trained_one(start,
 
 
 @pytest.mark.integration
+@pytest.mark.parametrize(("inherits", "gain"), [(False, 0.25), (True, 0.5)])
+def test_an_own_initialiser_sets_the_block_unless_it_calls_the_inherited_one(
+    inherits, gain, tmp_path
+):
+    class Host(transformers.BertModel):
+        def __init__(self, config):
+            super().__init__(config)
+            self.block = LongShortAttention(8, 2)
+            self.post_init()
+
+        def _init_weights(self, module):
+            if inherits:
+                super()._init_weights(module)
+            if isinstance(module, torch.nn.LayerNorm) or not inherits:
+                for weight in module.parameters(recurse=False):
+                    torch.nn.init.constant_(weight, 0.25)
+
+    sizes = {"hidden_size": 8, "intermediate_size": 8, "num_attention_heads": 2, "vocab_size": 4}
+    config = transformers.BertConfig(**sizes, num_hidden_layers=1)
+    transformers.BertModel(config).save_pretrained(tmp_path)
+    for host in (Host(config), Host.from_pretrained(tmp_path)):
+        assert (host.block.long.norm.weight == gain).all()
+        assert all((weight == 0.25).all() != inherits for weight in host.block.parameters())
+
+
+@pytest.mark.integration
 @torch.no_grad()
 def test_a_pretrained_detr_keeps_its_outputs_under_the_example_and_the_readme(example):
     name = ZeroShotParams().class_detector

@@ -91,7 +91,7 @@ def _build_model(params: Params) -> list[str]:
     if sections.has_own_base:  # train also runs it: its layers may need a GPU
         config = model_config(params, params.frames.window)
         reloaded(model, config, resolve_in_repo(SCRATCH / "check"))
-        _require_trained_maps(model, params)
+        notes += _frozen_maps_warning(model, params)
     if model.text_encoder.origin:  # SigLIP has none, and pads every sentence to one length
         model.text_encoder.require_masked_padding()
     if sections.text_encoder != "embedded" and (files := model.text_encoder.tokenizer_files):
@@ -106,37 +106,30 @@ def _build_model(params: Params) -> list[str]:
     return notes
 
 
-def _require_trained_maps(model: "LoSh", params: Params) -> None:
-    """Refuse a consistency loss that would train nothing, before its flow is computed.
+def _frozen_maps_warning(model: "LoSh", params: Params) -> list[str]:
+    """Warn of a consistency loss that may train nothing, before its flow is computed.
 
-    Only a pass tells: a backbone may run under no_grad, or call trained layers that it does not
-    list. The network is of no use afterwards.
+    A backbone may run under no_grad, or call trained layers that it does not list, so this takes a
+    pass. It may also thaw later, so this refuses nothing. The network is of no use afterwards.
     """
     import torch
 
     from losh.data.clips.batches import pad_frames
-    from losh.networks.losh.own_encoders import OwnBackbone
-    from losh.train.optimizers import group_rate
+    from losh.train.optimizers import make_optimizer
 
     options, base = params.train, model.train().base
-    if not (options.losses.consistency and isinstance(base.backbone, OwnBackbone)):
-        return
-    for name, weights in model.parameter_groups().items():
-        for weight in weights if not group_rate(name, options) else ():
-            weight.requires_grad_(False)
+    if not options.losses.consistency:
+        return []
     side = max(options.short_side, base.min_side)
     clip = torch.zeros(2, side, side, 3, dtype=torch.uint8)
     frames, pad = pad_frames([clip], torch.device("cpu"), base.input_format(training=True))
-    try:
+    with suppress(Exception):  # its layers may need a GPU; `train` judges it there
+        make_optimizer(model, options)  # freezes the groups without a rate
         with torch.autograd.graph.saved_tensors_hooks(lambda _: None, lambda x: x):  # keeps none
             levels = base.encode_video(frames, pad).levels
-        is_trained = any(levels[i].requires_grad for i in options.consistency.levels)
-    except Exception:  # its layers may need a GPU; `train` judges it there
-        return
-    if not is_trained:
-        raise UserError(
-            "train.losses.consistency is above 0, but all that it trains is frozen in the code of "
-            f"{params.model.base}",
-            "Set it to 0, or let the backbone's maps pass through a trained layer",
-            {"train.losses.consistency": 0.0},
-        )
+        if not any(levels[i].requires_grad for i in options.consistency.levels):
+            return [
+                "warning: train.losses.consistency is above 0, but all that it trains is frozen in "
+                f"the code of {params.model.base}. Set it to 0, unless those layers thaw later"
+            ]
+    return []

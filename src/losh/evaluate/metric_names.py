@@ -7,16 +7,11 @@ from losh.evaluate.main_scores import MARKS
 from losh.evaluate.mask_metrics import MASK_METRICS
 
 _SCORES = """
-    mean_iou overall_iou precision_at_50 precision_at_60 precision_at_70 precision_at_80
-    precision_at_90 map_all_queries ap50_all_queries ap75_all_queries map_best_query ap50_best_query
-    ap75_best_query j f j_and_f t_iou v_iou n_acc t_acc right_object stability object_accuracy
-    matched_objects missed_objects false_objects box_accuracy right_candidate box_accuracy_of_rules
-    calibration_error empty_though_present mask_of_other_class mask_of_look_alike
-    mean_iou_interval box_accuracy_interval samples skipped scored_samples sampled_videos
-    trained_j_and_f kinds sets trivial untrained mean davis_unsupervised per_expression per_sentence
-    best_single_frame_guess largest_object random_object_of_named_colour
+    mean_iou overall_iou precision_at_50 precision_at_90 map_all_queries map_best_query j f j_and_f
+    right_object stability box_accuracy mean_iou_interval box_accuracy_interval samples skipped
+    scored_samples sampled_videos trained_j_and_f kinds sets trivial untrained mean
 """
-"""Keys of metrics/eval/D.json, with its sections."""
+"""Keys of metrics/eval/D.json that any protocol's tables or files have. Each refuses its own."""
 _COLUMNS = """
     video expression_set expression_id instance frame frames text short_text score iou intersection
     union kind split box_iou objects first_iou best_iou lowered_to missing_masks sources

@@ -1,6 +1,7 @@
 """Sentences as the model's input, each encoded once."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 import numpy as np
 import torch
@@ -16,7 +17,7 @@ class TextCache:
 
     With a frozen encoder each sentence is encoded once and its features stay on the CPU. Padding is
     masked, so the features do not depend on the batch beyond rounding (a test states by how much).
-    The released code runs its frozen encoder twice a step. A base's own encoder always gets tokens:
+    The released code runs its frozen encoder twice a step. A base's own encoder runs on each batch:
     its network may read the padding, which the cache drops.
 
     Args:
@@ -35,7 +36,8 @@ class TextCache:
         fold: bool = True,
     ) -> None:
         self.encoder, self.device, self.fold = encoder, device, fold
-        self.frozen = frozen and not isinstance(encoder, OwnTextEncoder)
+        self._by_batch = frozen and isinstance(encoder, OwnTextEncoder)
+        self.frozen = frozen and not self._by_batch
         self.features: dict[str, SentenceFeatures] = {}
 
     def add(self, sentences: Iterable[str]) -> None:
@@ -51,10 +53,21 @@ class TextCache:
         """Return features [B, S, D] or tokens [B, S] of a batch, on the device."""
         sentences = [self.as_read(sentence) for sentence in sentences]
         if not self.frozen:
-            ids, mask = self.encoder.tokenize(sentences)
-            return TextIds(ids, mask).to(self.device)
+            tokens = TextIds(*self.encoder.tokenize(sentences)).to(self.device)
+            return self._encoded(tokens) if self._by_batch else tokens
         self.add(sentences)
         return pad_features([self.features[sentence] for sentence in sentences]).to(self.device)
+
+    @torch.no_grad()
+    def _encoded(self, tokens: TextIds) -> TextFeats:
+        """Compute a batch's features as `add` does, but with those of the padding."""
+        mode = self.encoder.training
+        with torch.autocast(self.device.type, enabled=False):
+            features = self.encoder.eval().to(self.device)(tokens.ids, tokens.mask)
+        self.encoder.train(mode)
+        # Copies: a backward pass cannot save the tensors of inference_mode.
+        features = features.each(lambda x: x.to(torch.float32, copy=True))
+        return replace(features, pad=features.pad.bool())
 
     def embedding(self, sentence: str) -> np.ndarray:
         """Return the frozen encoder's vector of a whole sentence, with a length of 1."""

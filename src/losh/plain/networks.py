@@ -19,6 +19,7 @@ from losh.core.params.risks import risk_notes
 from losh.core.recipes import RECIPES, SHIPPED_RECIPE, recipe_values
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import PARAMS, ROOT
+from losh.core.runtime.state_dicts import _uncompiled
 from losh.errors import UserError
 from losh.model_kinds import kind_of
 from losh.networks.backbones.weights import few_of, misfits
@@ -234,16 +235,14 @@ def _plain_weights(network: LoSh) -> dict[str, Tensor]:
     """Return the weights by the names that they have where no layer is wrapped."""
     weights = network.state_dict()
     for place, module in reversed([*network.named_modules(remove_duplicate=False)]):
-        if isinstance(module, _WRAPPERS) or hasattr(module, COMPILED):
-            inner = f"{place}.{COMPILED if hasattr(module, COMPILED) else 'module'}."
-            weights = {name.replace(inner, f"{place}.", 1): x for name, x in weights.items()}
-    return weights
+        if isinstance(module, _WRAPPERS):
+            weights = {k.replace(f"{place}.module.", f"{place}.", 1): x for k, x in weights.items()}
+    return _uncompiled(weights)
 
 
 def _described(network: LoSh, config: dict[str, Any], has_params: bool) -> LoSh:
     network.config, origin = config, _origin(network)
-    weights = network.state_dict()
-    origin.shapes = {name.replace(f"{COMPILED}.", ""): x.to("meta") for name, x in weights.items()}
+    origin.shapes = {name: x.to("meta") for name, x in _uncompiled(network.state_dict()).items()}
     origin.has_params = has_params
     return network
 

@@ -87,7 +87,7 @@ def try_saved_model(
         folder: for a temporary model file.
 
     Raises:
-        UserError: the two differ, or see `_try_odd_size`.
+        UserError: the two differ, or see `_stride_warning`.
     """
     device, base = next(model.parameters()).device, params.model.base
     gpus = [device] if device.type == "cuda" else []
@@ -165,68 +165,77 @@ def _try_odd_size(model: LoSh, params: Params, clip: LoadedClip, usual: VideoFea
 
     Args:
         usual: the maps of the clip at its own size.
-
-    Raises:
-        UserError: the network fails there, or see `_stride_warning`.
     """
     base, (height, width) = model.base, clip.frames.shape[1:3]
     # One above and one below a multiple: layers may round a size down or up.
-    height = math.ceil(height / 64) * 64 + 1
-    width = math.ceil(max(width, height) / 64) * 64 + 63
+    height = _padded(height) + 1
+    width = min(_padded(max(width, height)) + 63, (params.train.long_side - 1) | 1)
+    if height >= width:
+        height = max(height - 128, width // 16 * 8 + 1)
+    height, width = max(height, base.min_side), max(width, base.min_side)
     frames = F.interpolate(clip.frames.movedim(3, 1), (height, width)).movedim(1, 3)
-    odd = replace(clip, frames=frames, features=())
-    warnings = set()
-    for padding in {base.window_format(), base.input_format(False), base.input_format(True)}:
+    odd, warnings = replace(clip, frames=frames, features=()), set()
+    paddings = base.window_format(), base.input_format(False), base.input_format(True)
+    for padding in {one.multiple: one for one in paddings}.values():
         try:
             video = _predict(model, odd, padding=padding)[1]
         except Exception as error:
-            if is_out_of_memory(error):
-                raise
-            raise UserError(
-                f"{params.model.base} fails on frames of {height} x {width} px, so it could not "
-                f"mask every video ({first_line(error)})",
-                f"If their sides must be multiples of N, {_MULTIPLE}. If it takes one size only, "
-                "resize them in the backbone's `maps`",
-            ) from None
+            video = usual
+            warnings.add(
+                f"warning: {params.model.base} cannot mask every video: it fails on {height} x "
+                f"{width} px ({first_line(error)}). If sides must be multiples of N, {_MULTIPLE}. "
+                "If it takes one size only, resize the frames in the backbone's `maps`"
+            )
         if isinstance(base.backbone, OwnBackbone):
             warnings.add(_stride_warning(video, usual, params))
     return warnings - {""}
 
 
-def _stride_warning(video: VideoFeats, usual: VideoFeats, params: Params) -> str:
+def _stride_warning(odd: VideoFeats, usual: VideoFeats, params: Params) -> str:
     """Compare the maps' heights and widths with their strides; return a warning, or "".
 
     Raises:
-        UserError: the consistency loss would warp to wrong places, or a map has no stride.
+        UserError: a map has no stride, or the consistency loss would warp the `usual` maps, those
+            of the data's own size, to wrong places.
     """
-    sides, sizes = video.size, [size_of(level.shape[-2:]) for level in video.levels]
-    found = " and ".join(
-        str([round(sides[axis] / size[axis]) for size in sizes]) for axis in (0, 1)
-    )
-    wrong = UserError(
+    if len(usual.levels) != len(usual.strides):
+        raise _wrong_strides(usual)
+    warped = params.train.consistency.levels if params.train.losses.consistency else []
+    warning = ""
+    for level, stride in enumerate(usual.strides):
+        if not stride:
+            continue
+        own, size = (size_of(video.levels[level].shape[-2:]) for video in (usual, odd))
+        is_resized = own == size and [*map(_padded, odd.size)] != [*map(_padded, usual.size)]
+        for cells, side in zip(own, usual.size, strict=True) if level in warped else ():
+            error = abs(cells - side / stride)
+            may_pad = side <= cells * stride <= _padded(max(usual.size))
+            if (is_resized and error >= 1) or (error > max(1, cells / 4) and not may_pad):
+                raise _wrong_strides(usual)
+        surplus = [cells - side / stride for cells, side in zip(size, odd.size, strict=True)]
+        is_far = any(abs(x) > max(1, n / 4) for x, n in zip(surplus, size, strict=True))
+        if min(surplus) < 0 and not (is_resized or is_far):
+            warning = (
+                f"warning: at stride {stride}, the backbone's map covers {size[0] * stride} x "
+                f"{size[1] * stride} px of a frame of {odd.size[0]} x {odd.size[1]}, so masks are "
+                f"stretched. Check the stride. If it drops what is left of N px, {_MULTIPLE}"
+            )
+        elif level in warped and (is_resized or is_far or max(surplus) > 1):
+            warning = warning or f"warning: {_wrong_strides(odd)}"
+    return warning
+
+
+def _padded(side: int) -> int:
+    return math.ceil(side / 64) * 64
+
+
+def _wrong_strides(video: VideoFeats) -> UserError:
+    height, width = video.size
+    down = [round(height / level.shape[-2]) for level in video.levels]
+    across = [round(width / level.shape[-1]) for level in video.levels]
+    return UserError(
         f"the backbone declares the strides {[x or None for x in video.strides]}, but its maps "
-        f"have {found} down and across a frame of {sides[0]} x {sides[1]} px",
+        f"have {down} and {across} down and across a frame of {height} x {width} px",
         "Declare one for each map [M, C, h, w] that it returns. If it resizes the frames, declare "
         "None for each",
     )
-    if len(sizes) != len(video.strides):
-        raise wrong
-    warped = params.train.consistency.levels if params.train.losses.consistency else []
-    warning = ""
-    for level, (size, stride) in enumerate(zip(sizes, video.strides, strict=True)):
-        if not stride:
-            continue
-        surplus = [cells - side / stride for cells, side in zip(size, sides, strict=True)]
-        is_resized = size == usual.levels[level].shape[-2:] and sides[1] >= usual.size[1] + stride
-        if is_resized or any(abs(x) > max(1, n / 4) for x, n in zip(surplus, size, strict=True)):
-            if level in warped:
-                raise wrong
-        elif min(surplus) < 0:
-            warning = (
-                f"warning: at stride {stride}, the backbone's map covers {size[0] * stride} x "
-                f"{size[1] * stride} px of a frame of {sides[0]} x {sides[1]}, so masks are "
-                f"stretched. Check the stride. If it drops what is left of N px, {_MULTIPLE}"
-            )
-        elif max(surplus) > 1 and level in warped:
-            warning = warning or f"warning: {wrong}"
-    return warning

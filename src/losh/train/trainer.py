@@ -164,6 +164,7 @@ class Trainer:
             )
         self.progress = TrainingState(**state["progress"]) if state else TrainingState()
         self._unreached: list[str] = []
+        self._frozen_losses: list[str] = []
         if self.progress.epoch < params.epochs:
             self._try_a_step()
         total = params.epochs * batches.steps
@@ -267,7 +268,7 @@ class Trainer:
         """Choose the micro-batch, and print which parameters no loss reaches.
 
         Raises:
-            UserError: no micro-batch fits, or one of LoSh's losses or the total trains nothing.
+            UserError: no micro-batch fits, or no parameter is reached.
         """
         self.model.train()
         if self.micro_batching:
@@ -277,6 +278,8 @@ class Trainer:
         if self._unreached and self.processes.is_main:
             shown = ", ".join(self._unreached[:8]) + (", ..." if len(self._unreached) > 8 else "")
             print(f"train: no loss trains {shown}")
+        for name in self._frozen_losses if self.processes.is_main else ():
+            print(f"warning: all that train.losses.{name} trains is frozen in the first step")
 
     def _attempt(self, loaded: list[Any]) -> None:
         """Do the first micro-batch's passes in this process alone; note what gets no gradient.
@@ -290,12 +293,8 @@ class Trainer:
                 "no loss reaches a parameter whose learning rate is above 0",
                 "Raise a loss's weight, or a learning rate",
             )
-        for name in ("intersection", "consistency"):
-            if name in losses and not losses[name].requires_grad:
-                raise UserError(
-                    f"train.losses.{name} is above 0, but all that it trains is frozen",
-                    "Set it to 0, or let the network's code pass its gradient to a trained layer",
-                )
+        of_losh = [name for name in ("intersection", "consistency") if name in losses]
+        self._frozen_losses = [name for name in of_losh if not losses[name].requires_grad]
         losses["total"].backward()
         trained = [(name, p) for name, p in self.model.named_parameters() if p.requires_grad]
         self._unreached = sorted({name.rpartition(".")[0] for name, p in trained if p.grad is None})

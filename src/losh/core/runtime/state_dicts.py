@@ -58,7 +58,7 @@ def state_dict_in(content: Any, wanted: Collection[str] = ()) -> dict[str, Tenso
             return inner
     if not (content and all(map(torch.is_tensor, content.values()))):
         return {}
-    state = {re.sub(r"^module\.|\b_orig_mod\.", "", str(name)): x for name, x in content.items()}
+    state = _uncompiled({str(name).removeprefix("module."): x for name, x in content.items()})
     fitting = []
     for prefix in _OUTER if state.keys().isdisjoint(wanted) else ():
         part = {k.removeprefix(prefix): x for k, x in state.items() if k.startswith(prefix)}
@@ -68,3 +68,8 @@ def state_dict_in(content: Any, wanted: Collection[str] = ()) -> dict[str, Tenso
         if not inner.keys().isdisjoint(wanted):
             fitting.append(inner)
     return fitting[0] if len(fitting) == 1 else state  # of two networks, the user must choose
+
+
+def _uncompiled(state: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values by the names that they have without `torch.compile`."""
+    return {re.sub(r"\b_orig_mod\.", "", name): x for name, x in state.items()}

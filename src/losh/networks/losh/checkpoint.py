@@ -19,6 +19,7 @@ from torch import Tensor, nn
 from losh.bases import pipeline_class
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.runtime.hub import explained
+from losh.core.runtime.state_dicts import _uncompiled
 from losh.errors import UserError
 from losh.legacy.model_files import match_cross_blocks, translate_config
 from losh.networks.backbones.weights import few_of, misfits
@@ -78,7 +79,7 @@ def _model_on_the_hub(error: BaseException | None) -> str | None:
             is_client = frame.f_globals.get("__name__", "").startswith("huggingface_hub.")
             if is_client and isinstance(name := frame.f_locals.get("repo_id"), str):
                 return name
-        error = error.__cause__ or error.__context__
+        error = error.__cause__  # not the context: the base may have handled that error
     return None
 
 
@@ -155,12 +156,12 @@ def read_model_file(path: Path, weights: bool = True) -> tuple[dict[str, Any], d
         UserError: a missing file, one that is not a LoSh model file, or one of a newer format.
     """
     config, state = read_stored(path, weights)
-    return translate_config(config), {k.replace(f"{COMPILED}.", ""): x for k, x in state.items()}
+    return translate_config(config), _uncompiled(state)
 
 
 def _named_as_in(model: nn.Module, state: dict[str, Tensor]) -> dict[str, Tensor]:
     """Give the weights of `read_model_file` their names in a model with compiled layers."""
-    names = {name.replace(f"{COMPILED}.", ""): name for name in model.state_dict()}
+    names = _uncompiled({name: name for name in model.state_dict()})
     return {names.get(name, name): x for name, x in state.items()}
 
 

@@ -91,9 +91,9 @@ class LoSh(TwoStreams):
 
         # One visual encoder and one text encoder serve both streams.
         video, selected = self._video(clips, video)
-        texts = [self._text(long)]
+        texts = [self._text(long, clips)]
         if short is not None and self.short_stream and (joint or self.one_batch):
-            texts.append(self._text(short))
+            texts.append(self._text(short, clips))
 
         # One transformer too. In its encoder, the long stream may attend to the short one.
         if self.one_batch:
@@ -144,10 +144,11 @@ class LoSh(TwoStreams):
         video = video or self.base.encode_video(clips.frames, clips.pad, clips.features)
         return video, self.base.select_frames(video, clips.annotated, clips.rows)
 
-    def _text(self, text: Text) -> TextFeats:
+    def _text(self, text: Text, clips: Clips) -> TextFeats:
         features = self.text_encoder(text.ids, text.mask) if isinstance(text, TextIds) else text
-        if isinstance(self.text_encoder, OwnTextEncoder):  # the types that cached features have
-            features = replace(features.each(Tensor.float), pad=features.pad.bool())
+        if isinstance(self.text_encoder, OwnTextEncoder):  # it may give any types
+            features = features.each(lambda x: x.to(clips.frames.dtype))
+            features = replace(features, pad=features.pad.bool())
         return self.base.encode_text(features)
 
     def _encode(self, video: VideoFeats, text: TextFeats) -> tuple[Tensor, Tokens]:
