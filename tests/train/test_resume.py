@@ -195,6 +195,31 @@ def test_buffers_augmentation_and_a_trained_text_encoder_resume_to_the_bit(
     assert sum(moved) > 0.5 * len(moved), "the encoder did not learn"
 
 
+def test_muon_resumes_with_its_schedule(tiny_data: Path, tmp_path: Path):
+    params = tiny_params(
+        mttr__d_model=64,
+        mttr__encoder_layers=1,
+        mttr__decoder_layers=1,
+        train__muon_learning_rate=0.01,
+        train__epochs=1,
+        train__steps_per_epoch=2,
+        train__batch_size=1,
+        train__schedule="cosine",
+        train__validation_fraction=0.0,
+    )
+
+    def learnt(out: Path) -> dict[str, torch.Tensor]:
+        train(params, out / "model", out / "metrics", tiny_data, out / "scratch")
+        return load_file(out / "model" / "last.safetensors")
+
+    with stopped_at(1):
+        learnt(tmp_path / "stopped")
+    resumed, whole = learnt(tmp_path / "stopped"), learnt(tmp_path / "whole")
+    torch.testing.assert_close(resumed, whole, atol=0, rtol=0)
+    (state,) = tmp_path.glob("whole/scratch/train/*/state.pt")
+    assert torch.load(state, weights_only=True)["optimizer"]["parts"][1]["state"], "Muon ran"
+
+
 @pytest.mark.integration
 def test_a_stopped_experiment_leaves_its_state_in_the_repository(
     tiny_data: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -17,7 +17,7 @@ from losh.networks.losh.checkpoint import build_model, load_model
 from losh.train.criterion import Criterion
 from losh.train.curves import draw_curves, write_curves
 from losh.train.inputs import validation_videos
-from losh.train.trainer import make_optimizer, rate_factor, update_weights
+from losh.train.trainer import Trainer, make_optimizer, rate_factor, update_weights
 from losh.train.training import train
 
 
@@ -59,6 +59,19 @@ def test_denormals_are_flushed_in_a_step_and_nowhere_else(tiny_data: Path, tmp_p
     monkeypatch.setattr("losh.train.trainer.update_weights", watched)
     run(tmp_path, tiny_data, train__epochs=1)
     assert seen and all(seen) and not is_flushed()
+
+
+def test_each_step_draws_other_dropout(tiny_data: Path, tmp_path: Path, monkeypatch):
+    states, forward = [], Trainer._forward
+
+    def watched(trainer, *arguments):
+        states.append(torch.get_rng_state().numpy().tobytes())
+        return forward(trainer, *arguments)
+
+    monkeypatch.setattr(Trainer, "_forward", watched)
+    short = {"train__batch_size": 1, "train__validation_fraction": 0.0}
+    run(tmp_path, tiny_data, train__epochs=2, train__steps_per_epoch=2, **short)
+    assert len({*states[-4:]}) == 4
 
 
 def test_curves_are_written_in_a_repository_without_a_commit(tmp_path: Path, monkeypatch):

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from fixtures.dataset_fixtures import one_line_error
+from fixtures.dataset_fixtures import make_jhmdb, one_line_error
 from fixtures.tiny_training import SHARED
 
 from losh.core.params import PairsParams, PublishedParams
@@ -56,6 +56,16 @@ def test_pairs_cover_the_clips_evenly_and_leave_out_words_for_sides():
 
 def test_a_source_video_may_have_an_action_in_its_name():
     assert source_of("How_to_run_fast_walk_f_cm_np1_le_med_3") == "how_to_run_fast"
+
+
+def test_a_pair_names_the_sources_of_both_its_clips(tmp_path):
+    """The intervals over videos draw these."""
+    root = make_jhmdb(tmp_path, videos=2)
+    reader = reader_class("jhmdb_pairs")("pairs", "jhmdb_pairs", root)
+    clips = sorted(reader.texts, reverse=True)
+    pair = {"split": "test", "kind": SAME, "clips": clips, "frames": [1]}
+    (video,) = replace(reader, record={"pairs": {"pair": pair}}).videos()
+    assert video.sources == tuple(map(source_of, clips)) and len({*video.sources}) == 2
 
 
 @real
