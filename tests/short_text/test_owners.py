@@ -33,6 +33,8 @@ a box lying on a box on the left | a box
 a man holding a cup that is on the left | a man
 a cow in the back eating hay on the left | a cow | a cow in the back
 a man standing on the left watching a dog on the right | a man | a man on the left
+a cap on a policewoman on the left | a cap
+the cyclist ahead of the bus on the left | the cyclist
 a hat on a man on the left | a hat
 watching the dog on the left, a man smiles | a man
 """
@@ -51,7 +53,30 @@ a girl reading a letter on the right | a girl | a girl on the right
 a boy kicking a football on the right | a boy | a boy on the right
 a man sitting at a table on the left | a man | a man on the left
 a man scratching his head on the left | a man | a man on the left
+A goat facing to the left is standing on the grass on the right | A goat | A goat on the right
+a zebra facing the back is running on the grass on the right | a zebra | a zebra on the right
+a cat sleeping on an ottoman on the left | a cat | a cat on the left
+a man eating ramen on the right | a man | a man on the right
 a circle moving in circles at the top | a circle | a circle at the top
+"""
+WHOLE_PHRASES = """
+an owl with two glowing eyes is turning its head | an owl with two glowing eyes
+a woman in long sleeved pajamas is pouring tea | a woman in long sleeved pajamas
+a girl in a long flowing dress is dancing | a girl in a long flowing dress
+a dog with one torn ear sits | a dog with one torn ear
+a man in black holding flowers | a man in black
+a man on the left slowly eating soup | a man | a man on the left
+A kite on the left and top is rising | A kite | A kite on the left and top
+a bird at the right and bottom of the screen walks | a bird | a bird at the right and bottom
+"""
+RELATIONS = """
+the cyclist ahead of the red bus | the cyclist
+the man right ahead of the bus is running | the man
+the house opposite the church | the house
+the kid far away from the dog is playing | the kid
+the cat atop the fridge | the cat
+the man ahead is running | the man ahead
+a man half out of the picture is running | a man half out of the picture
 """
 
 
@@ -59,7 +84,7 @@ a circle moving in circles at the top | a circle | a circle at the top
     "line",
     [
         line
-        for kind in (ANOTHERS_LOOKS, ANOTHERS_POSITION, OWN)
+        for kind in (ANOTHERS_LOOKS, ANOTHERS_POSITION, OWN, WHOLE_PHRASES, RELATIONS)
         for line in kind.split("\n")
         if line
     ],

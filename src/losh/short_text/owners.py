@@ -6,11 +6,10 @@ be the other's, or is true of both. In doubt it is dropped: a short text may fit
 
 import re
 from collections.abc import Iterator
-from itertools import pairwise
 from typing import NamedTuple
 
 from losh.short_text import words as lists
-from losh.short_text.sides import GOING
+from losh.short_text.sides import GOING, Role, sides_of
 from losh.short_text.tags import END
 from losh.short_text.words import Word, is_being, is_head, is_participle, is_person, listed
 
@@ -45,9 +44,12 @@ def shares_position(words: list[Word], between: range) -> bool:
         return True
     # A second position tells the other from the subject, and so does a clause of its own.
     first = next(i for i in between if words[i] is others[0].noun)
+    # "facing the front" is no more a position than "facing the left".
+    text = " ".join("left" if w.lower in lists.PLACES else w.lower for w in words[: first + 1])
+    places = {text.count(" ", 0, one.start) for one in sides_of(text) if one.role is Role.PLACE}
     placed = any(
-        word.lower in lists.PLACES - {"top"} and before.lower in {"the", "on", "in", "at"}
-        for before, word in pairwise(words[:first])
+        words[i].lower != "top" and words[i - 1].lower in {"the", "on", "in", "at"}
+        for i in places - {0, first}
     )
     if placed or any(word.lower in lists.RELATIVES for word in words[first : between.stop]):
         return False

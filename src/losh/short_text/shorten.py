@@ -229,11 +229,13 @@ POSITION = re.compile(
 )
 # The rest of an ordinal: "third car parking from the left".
 COUNTED = re.compile(rf"{POSITION.pattern}|(?<!\S){_FROM}(?!\S)")
+_LINKS = (lists.PREPOSITIONS - {"of"}) | lists.WEARING
 # In a subject also "the second from the left man" and "man to the right".
 SUBJECT_POSITION = re.compile(
-    rf"(?<!\S)(?:{_RANK}|{_FIRST}|{_AT}|(?:{_ORDINAL} )?{_FROM}|to (?:the )?{_SIDE})(?!\S)"
+    rf"(?<!\S)(?:{_RANK}|{_FIRST}|{_AT}|(?:{_ORDINAL} )?{_FROM}|to (?:the )?{_SIDE})"
+    # "on the left and top", but not "on the left and the right dog"
+    rf"(?: (?:and|or) (?:the )?{_SIDE}(?=$| {any_of(_LINKS | {'and', 'or', 'of'})} ))*(?!\S)"
 )
-_LINKS = (lists.PREPOSITIONS - {"of"}) | lists.WEARING
 _CLOTHED = re.compile(r"\S*(?:suit|shirt|coat|wear|dress|jacket|uniform|pants|shorts)")
 
 

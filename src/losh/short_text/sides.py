@@ -78,7 +78,8 @@ _LEADS = lists.DETERMINERS | lists.PLACES - {"behind"} | lists.PLACE_DEGREES | l
 _WHERE = (
     r"(?:beside|by|next|behind|above|below|under|underneath|beneath|near|between|over|inside"
     r"|outside|against|across|opposite|alongside|atop|before|after|at|there|here|now|away|where"
-    r"|alone|open|unattended|up (?:front|close|against)|close to|in (?:front|between|middle|center)"
+    r"|ahead|beyond|alone|open|unattended|up (?:front|close|against)|close to"
+    r"|in (?:front|between|middle|center)"
     rf"|on top|(?:in|on) (?:the|an?|his|her|its)(?! {any_of(lists.COLOURS | lists.GARMENTS)}s? )) "
 )
 # The first rule decides whose patterns fit before and after the word. Without one, it is a place.

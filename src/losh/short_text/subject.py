@@ -5,6 +5,7 @@ from itertools import takewhile
 
 from losh.short_text import words as lists
 from losh.short_text.words import (
+    _TWO_WORDS,
     NOUN_TAGS,
     VERB_TAGS,
     Word,
@@ -19,7 +20,7 @@ from losh.short_text.words import (
 _PICTURE = "|".join(sorted(lists.PICTURE))
 BESIDE = re.compile(
     r"(?:(?:on|to|at) (?:the )?(?:(?:far|very|extreme|immediate) )?(?:left|right)(?: hand)?"
-    rf"(?: side)?|in front|on top) (?:of|from(?= the (?!{lists.any_of(lists.PLACES)}\b))) "
+    rf"(?: side)?|in (?:front|back)|on top) (?:of|from(?= the (?!{lists.any_of(lists.PLACES)}\b))) "
     rf"(?!(?:the )?(?:{_PICTURE})\b)"
 )
 # A full stop, but not that of "Mr." or "no. 7".
@@ -149,6 +150,8 @@ def is_verb(words: list[Word], i: int) -> bool:
     tag = words[i].tag
     if tag in {"VB", "VBP"} and i + 1 == len(words):
         return words[i].lower in lists.VERBS or words[i - 1].tag == "NNS"
+    if tag in {"VBN", "VBD"} and _is_inside_phrase(words, i):
+        return False
     return tag in VERB_TAGS and not (words[i].lower.endswith("ed") and past_describes(words, i))
 
 
@@ -176,9 +179,35 @@ def participle_describes(words: list[Word], start: int, i: int) -> bool:
     )
     return (
         fresh
+        or _is_inside_phrase(words, i)
         or words[i].lower in lists.COMPOUNDS
         or words[i - 1].lower in lists.PREPOSITIONS | lists.DETERMINERS | lists.WEARING
     )
+
+
+def _is_inside_phrase(words: list[Word], i: int) -> bool:
+    """Whether a participle stands between a preposition's first modifiers and its noun.
+
+    "with two glowing eyes", "in long sleeved pajamas"; but "in plaid holding a cup" has ended.
+    """
+
+    def modifies(word: Word) -> bool:
+        if word.tag == "RB":  # "long", "neatly"; an adverb of manner announces the verb in -ing
+            acts = is_participle(words[i]) and lists.is_manner(word.lower)
+            return not acts and word.lower not in lists.ADVERBS | lists.DIRECTIONS
+        return is_modifier(word) and word.lower not in lists.BEINGS
+
+    before = [word.lower for word in takewhile(modifies, reversed(words[:i]))]
+    if not 0 < len(before) < i or not begins_noun(words, i + 1):
+        return False
+    if before[0] in lists.COLOURS or not (lists.PLACES | lists.ORDINALS).isdisjoint(before):
+        return False
+    link = words[i - len(before) - 1].lower
+    if before[-1] in {"a", "an"} or link in lists.WEARING | {"with", "without"}:
+        return link in lists.PREPOSITIONS | lists.WEARING | lists.CONJUNCTIONS
+    noun = takewhile(lambda word: word.lower not in lists.FUNCTION_WORDS, words[i + 1 : i + 4])
+    is_worn = any(listed(word.lower, lists.GARMENTS | lists.BODY) for word in noun)
+    return is_worn and link in lists.PREPOSITIONS | lists.CONJUNCTIONS
 
 
 def past_describes(words: list[Word], i: int) -> bool:
@@ -202,8 +231,10 @@ def begins_relation(words: list[Word], i: int) -> bool:
     after = lower[1:2]
     if lower[0] in {"on", "to", "at", "in"} and BESIDE.match(" ".join(lower)):
         return True
-    if lower[0] == "next":
-        return after == ["to"]
+    if after and lower[0] in _TWO_WORDS.get(after[0], ()):
+        return lower[0] == "next" or words[i - 1].lower not in lists.DETERMINERS | {"to"}
+    if lower[0] == "opposite":  # not "the opposite side"
+        return bool(after) and after[0] in lists.DETERMINERS
     if lower[0] == "behind":  # "on the middle behind" is a position
         return (
             bool(after)
@@ -225,6 +256,7 @@ def begins_relation(words: list[Word], i: int) -> bool:
 def trimmed(words: list[Word], indices: list[int]) -> list[int]:
     """Drop conjunctions, prepositions, articles and adverbs at the end of the chosen words."""
     loose = lists.CONJUNCTIONS | lists.PREPOSITIONS | {"a", "an", "the"} | lists.ADVERBS
+    loose |= {"far", "farther", "further"}  # of "far away from"
     while len(indices) > 1:
         last = words[indices[-1]]
         if last.lower in lists.PLACES or not (

@@ -49,11 +49,20 @@ PREPOSITIONS = _words(
 )
 # Those that begin a relation to another thing, even without a verb ("a man under the net is ...").
 RELATIONS = PREPOSITIONS - _words("in on at of with without from to like up down off about for")
+RELATIONS |= _words("beyond atop amid amidst amongst aboard astride upon")
+# Those that need a second word: "the car ahead of the bus", but "the car ahead".
+_TWO_WORDS = {
+    "to": _words("next opposite"),
+    "of": _words("ahead abreast north south east west"),
+    "from": _words("away far opposite"),
+}
 
 # The same with a preposition after them, unless they precede a noun ("the closest dog").
 NEARNESS = _words("closest nearest farthest furthest close closer nearer adjacent")
 # First words of the relations that place the subject by a neighbour: "next to", "to the left of".
-NEIGHBOURS = _words("next beside behind between on to at in left right")
+NEIGHBOURS = _words("beside behind between beyond on to at in left right").union(
+    *_TWO_WORDS.values()
+)
 
 # Verbs that the tagger takes for nouns: "the ball moves left".
 MOVES = _words(
@@ -108,7 +117,8 @@ ANIMALS = _words(
     "animal rabbit bunny monkey ape gorilla cow calf bull cattle sheep lamb goat pig deer bear "
     "panda tiger lion leopard elephant giraffe zebra camel donkey pony fox wolf mouse mice rat "
     "hamster squirrel kangaroo duck goose geese swan hen chicken parrot pigeon eagle owl penguin "
-    "fish goldfish shark whale dolphin seal turtle lizard snake frog crab bee butterfly spider"
+    "fish goldfish shark whale dolphin seal turtle lizard snake frog crab bee butterfly spider "
+    "doberman caiman cayman"
 )
 ROLES = _words(
     "adult toddler athlete runner rider cyclist skier skater skateboarder surfer swimmer dancer "
@@ -168,6 +178,11 @@ _OTHER_PEOPLE = _words(
     "husband bride groom couple crowd doctor nurse teacher student coach trainer keeper officer "
     "soldier farmer chef waiter clown singer musician performer tourist passenger jockey diver "
     "climber snowboarder biker opponent partner"
+)
+# They only end like "fireman" or "cowboy".
+_NO_PEOPLE = _words(
+    "ottoman talisman walkman pullman snowman snowmen ramen specimen abdomen stamen omen bitumen "
+    "lumen regimen tallboy lowboy gameboy doberman caiman cayman"
 )
 _PETS = _words("dog puppy cat kitten bird horse other")
 # Places and things that wear no clothes.
@@ -268,6 +283,7 @@ def is_being(word: Word) -> bool:
 def is_person(word: Word) -> bool:
     """Whether a word names a person: "nurse", "policeman"."""
     compound = word.lower.endswith(("man", "men", "boy", "girl", "person"))
+    compound = compound and word.lower not in _NO_PEOPLE
     return compound or listed(word.lower, (BEINGS - _PETS) | ROLES | _OTHER_PEOPLE)
 
 
