@@ -8,13 +8,13 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import one_line_error
-from fixtures.repository import WHOLE_PARAMS, default_params, git, recipe_text
+from fixtures.repository import default_params, git, recipe_text
 from fixtures.tiny_training import changed, shipped, tiny_params
 
 from losh.core.dotted import flat
 from losh.core.params import check_params, parse_yaml
-from losh.experiments.ablation.results import params_digest, runs_of
-from losh.experiments.ablation.rows import BASE, RULE, SEED, SWITCHES, plan, run_here
+from losh.experiments.ablation.results import newest, params_digest, read_table, runs_of
+from losh.experiments.ablation.rows import BASE, RULE, SEED, SWITCHES, name_of, plan, row_of
 from losh.experiments.ablation.shares import shares
 from losh.experiments.ablation.show import (
     differences,
@@ -25,7 +25,7 @@ from losh.experiments.ablation.show import (
     show,
     summarise,
 )
-from losh.experiments.runs import Experiment, Reference
+from losh.experiments.runs import Experiment
 
 PARAMS = check_params(shipped(evaluate__rule="mean"))
 """The rule is the one that the rows start from, whatever params.yaml ships."""
@@ -133,21 +133,26 @@ def test_wrong_rows_are_refused(changes, base, wanted, named):
         plan(PARAMS, [0], changes, base, wanted)
 
 
-def test_rows_in_the_workspace_skip_finished_ones_and_restore_the_parameters(tmp_path, monkeypatch):
-    before, ran = WHOLE_PARAMS.read_text(), []
-    monkeypatch.chdir(tmp_path)
-    Path("params.yaml").write_text(before)
+@pytest.mark.parametrize("changes", [{}, {"train.backbone_learning_rate": 0.0, CONSISTENCY: 0.0}])
+def test_a_row_is_known_by_its_parameters_whatever_its_name(changes):
+    start = flat(shipped(evaluate__rule="mean", **changes))
+    rows = plan(check_params(shipped(evaluate__rule="mean", **changes)), [0], [])
+    for name, values in rows.items():
+        assert name_of("sgmg", row_of(name, start | values), 0) == name
+    assert row_of("ablation-sgmg-all-0", start | rows["ablation-sgmg-short-0"]) == "short"
+    both = rows["ablation-sgmg-all-0"] | {SHORT_TEXT: 0.5}
+    assert row_of("ablation-sgmg-all-0", start | both) == "other"
 
-    def dvc(*arguments, shown):
-        ran.append(arguments[3])
-        Path("params.yaml").write_text("as -S left it")
 
-    saved = [Reference("ablation-sgmg-all-0", "", "a"), Reference("ablation-sgmg-base-0", "", "b")]
-    monkeypatch.setattr("losh.experiments.ablation.rows.dvc", dvc)
-    monkeypatch.setattr("losh.experiments.ablation.rows.references", lambda: saved)
-    monkeypatch.setattr("losh.experiments.ablation.rows.git", lambda *_: "a\n")
-    run_here([0], [], wanted=["all", "base"])
-    assert ran == ["ablation-sgmg-base-0"] and Path("params.yaml").read_text() == before
+def test_the_shipped_lines_give_the_recorded_effect(tmp_path, monkeypatch):
+    (file := tmp_path / "ablation.csv").write_text(git("show", ":./metrics/ablation.csv"))
+    recorded = json.loads(git("show", ":./metrics/losh_effect.json"))["moving_shapes"]["sgmg"]
+    monkeypatch.chdir(tmp_path)  # where no commit is at hand
+    runs = newest(table := read_table(file))
+    assert len(runs) == len(table) and runs["parameters"].nunique() == 4
+    found = effect(runs, "mean_iou", lambda *_: None)["moving_shapes"]["sgmg"]
+    for key in ("base", "losh", "difference", "settings", "data", "tuned"):
+        assert found[key] == recorded[key]
 
 
 def samples(rev: str, _: str) -> pd.DataFrame:

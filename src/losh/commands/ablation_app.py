@@ -21,13 +21,12 @@ def queue(
         list[int] | None, typer.Option(min=0, help="training seeds (default: 0)")
     ] = None,
     changes: Annotated[
-        list[str] | None, typer.Option("--set", "-S", help="KEY=VALUE in every row")
+        list[str] | None,
+        typer.Option("--set", "-S", help="KEY=VALUE in every row; KEY=A,B for both"),
     ] = None,
-    now: Annotated[
-        bool, typer.Option("--now", help="run them in the workspace instead; skips finished ones")
-    ] = False,
+    now: Annotated[bool, typer.Option("--now", help="run them in the workspace instead")] = False,
 ) -> None:
-    """Queue the rows as experiments; `dvc queue start` runs them."""
+    """Queue the missing and failed rows as experiments; `dvc queue start` runs them."""
     require_repository("losh ablation")
     from losh.experiments.ablation.rows import queue as later
     from losh.experiments.ablation.rows import run_here

@@ -6,7 +6,7 @@ import subprocess
 import sys
 import textwrap
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -30,6 +30,7 @@ from losh.evaluate.report.scores import (
     partial_start,
     splits_of,
 )
+from losh.experiments.identity import Origin
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
@@ -102,6 +103,8 @@ class Experiment:
     """What else its metrics say that a reader of its scores must know."""
     is_resumed: bool = False
     """Whether the first steps of its training ran before an edit."""
+    origin: Origin = field(default_factory=Origin)
+    """Of an experiment; empty for commits and the workspace."""
 
 
 def compare(everything: bool = False) -> None:
@@ -301,6 +304,8 @@ def _rows(entry: Experiment, changed: str) -> list[dict[str, Any]]:
 def read_experiments(all_commits: bool = False) -> list[Experiment]:
     """Read the workspace, the current commit and its experiments (or every commit's that has any).
 
+    Those of other projects in the git repository are left out.
+
     Raises:
         UserError: DVC cannot show them.
     """
@@ -317,7 +322,13 @@ def read_experiments(all_commits: bool = False) -> list[Experiment]:
             state = ((saved.get("executor") or {}).get("state") or "success").lower()
             entry = saved["revs"][0]
             own_name = saved.get("name") or entry["rev"][:7]
-            experiments.append(_experiment(own_name, state, name, rev, entry))
+            origin = Origin.of_commit(entry["rev"])
+            run = replace(_experiment(own_name, state, name, rev, entry), origin=origin)
+            # Each project has a queue of its own.
+            if state != "success" or not origin.is_of_another_project(
+                rev, run.rev, bool(run.scores)
+            ):
+                experiments.append(run)
     return experiments
 
 
@@ -329,9 +340,9 @@ def dvc(*arguments: str, shown: bool = False) -> str:
     """
     if RWLOCK.is_file() and not RWLOCK.stat().st_size:
         RWLOCK.unlink(missing_ok=True)
-    done = subprocess.run(
-        [sys.executable, "-m", "dvc", *arguments], capture_output=not shown, text=True
-    )
+    command = [sys.executable, "-m", "dvc", *arguments]
+    # A run in the workspace inherits the ablation's lock.
+    done = subprocess.run(command, capture_output=not shown, text=True, close_fds=not shown)
     if shown and done.returncode:
         raise UserError(f"`dvc {' '.join(arguments[:2])}` failed", "See above")
     if done.returncode:

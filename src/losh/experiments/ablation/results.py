@@ -3,27 +3,27 @@
 Experiments belong to one clone, the CSV is committed. Runs of another machine therefore stay in it.
 """
 
+import json
+import re
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pandas as pd
 
+from losh.core.configuration import parse_yaml
+from losh.core.dotted import flat
+from losh.core.params.unread import some_of
+from losh.core.runtime.git import text_at
 from losh.errors import UserError
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.report.control import MAIN_SCORES as MAIN_SCORES
 from losh.evaluate.report.control import SET_BY_ROWS, params_digest
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
+from losh.evaluate.report.provenance import changed_code
 from losh.evaluate.report.scores import as_text
-from losh.experiments.ablation.rows import (
-    _AMOUNTS,
-    BASE,
-    PREFIX,
-    ROWS,
-    RULE,
-    SEED,
-    name_of,
-)
+from losh.experiments.ablation.rows import _AMOUNTS, BASE, PREFIX, ROWS, RULE, SEED, row_of
+from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.runs import Experiment, cached_output
 
 GROUP = ["base", "row", "changes", "weights", "dataset"]
@@ -44,23 +44,32 @@ SCORES = [
 ]
 """Columns of the CSV after those, as far as a run has them."""
 DATA = [SCORED, TRAINED]
-"""The last columns of the CSV, as far as runs have them: `RunData.names`."""
+"""Columns of the CSV after the scores, as far as runs have them: `RunData.names`."""
+IDENTITY = ["parameters", "amounts", "code", "edited", "settings"]
+"""The last columns, which say what ran without any commit at hand: `shared_parameters`; the weights
+and the probability of the parts that are on; `Origin.files` as JSON; the source files that differ
+from those of `start`; and its `params_digest_at`. They are "" where that is unknown."""
 
 
 def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
     """Return a line per ablation experiment and dataset, failed and waiting ones included.
 
-    Columns: COLUMNS, `rev` (the experiment's own commit), SCORES and DATA, NaN where a run has
-    none. `dataset` is "" before a run has scores.
+    Columns: COLUMNS, `rev` (the experiment's own commit), IDENTITY, and SCORES and DATA, NaN where
+    a run has none. `dataset` is "" before a run has scores.
     """
     starts = {run.name: run.params for run in experiments if run.name == run.baseline}
-    runs = [(run, _row_of(run)) for run in experiments if run.name.startswith(f"{PREFIX}-")]
-    usual_rules = [run.params[RULE] for run, row in runs if not row.startswith("all:")]
+    own = (run for run in experiments if run.name.startswith(f"{PREFIX}-"))
+    runs = [(run, row_of(run.name, run.params)) for run in own]
+    tables = [shared_parameters(run.params | {RULE: None}) for run, _ in runs]
+    usual_rules: dict[str, str] = {}
+    for (run, row), table in zip(runs, tables, strict=True):
+        if not row.startswith("all:"):
+            usual_rules.setdefault(table, run.params[RULE])
     lines = []
-    for run, row in runs:
+    for (run, row), table in zip(runs, tables, strict=True):
         params, start = run.params, starts.get(run.baseline, {})
         if row.startswith("all:"):  # it belongs to the rows of the usual rule
-            params = params | {RULE: usual_rules[0] if usual_rules else start.get(RULE)}
+            params = params | {RULE: usual_rules.get(table, start.get(RULE))}
         line = {
             "base": params[BASE],
             "row": row,
@@ -70,16 +79,31 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
             "start": run.start[:7],
             "state": run.state,
             "rev": run.rev,
+            **_identity(params, run.origin, run.code),
+            "settings": params_digest_at(run.start[:7], params[BASE]),
         }
         for dataset, scores in run.scores.items() or [("", {})]:
             name, _, split = dataset.partition(" ")
             names = run.data.get(name, RunData()).names(split)
             lines.append(line | {"dataset": dataset} | scores | names)
-    return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *SCORES, *DATA])
+    return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *SCORES, *DATA, *IDENTITY])
+
+
+def _identity(params: dict[str, Any], origin: Origin, edited: list[str]) -> dict[str, str]:
+    amounts = (f"{key}={float(params[key])}" for key, _ in _AMOUNTS.values() if params.get(key))
+    return {
+        "parameters": shared_parameters(params),
+        "amounts": " ".join(amounts),
+        "code": json.dumps(origin.files, sort_keys=True) if origin.files else "",
+        "edited": " ".join(edited),
+    }
 
 
 def read_table(path: Path) -> pd.DataFrame:
     """Read the successful runs of metrics/ablation.csv; an empty table where there is no file.
+
+    Lines of releases before 0.15.0 get their IDENTITY from their `start`, if that is at hand.
+    Further columns stay, as text.
 
     Raises:
         UserError: the file is not such a table.
@@ -87,16 +111,46 @@ def read_table(path: Path) -> pd.DataFrame:
     if not path.exists():
         return runs_of([])
     try:
-        table = pd.read_csv(path, dtype=str, keep_default_na=False)
-        scores = table.reindex(columns=SCORES).apply(pd.to_numeric)
-        data = table.reindex(columns=DATA)
-        table = table[COLUMNS].assign(seed=table["seed"].astype(int), rev="")
-        table = table.join([scores, data.mask(data == "")])
-    except (KeyError, ValueError):
+        read = pd.read_csv(path, dtype=str, keep_default_na=False)
+        scores = read.reindex(columns=SCORES).apply(pd.to_numeric)
+        others = read.drop(columns=[*COLUMNS, *SCORES, *IDENTITY, "rev"], errors="ignore")
+        others = others.reindex(columns=[*dict.fromkeys([*DATA, *others])])
+        table = read[COLUMNS].assign(seed=read["seed"].astype(int), rev="")
+        identity = read.reindex(columns=IDENTITY, fill_value="")
+        table = table.join([scores, others.mask(others == ""), identity])
+        table = table[table["state"] == "success"].reset_index(drop=True)
+        for index, line in table[table["parameters"] == ""].iterrows():
+            for column, value in _identity_by_start(line).items():
+                table.loc[index, column] = value
+        for code in filter(None, table["code"]):
+            dict(json.loads(code))
+    except (KeyError, TypeError, ValueError):
         raise UserError(
             f"{path} is not a table of `losh ablation show`", "Restore it from Git, or remove it"
         ) from None
-    return table[table["state"] == "success"].reset_index(drop=True)
+    return table
+
+
+def _identity_by_start(line: pd.Series) -> dict[str, str]:
+    if not (start := _params_at(line["start"])):
+        return {}
+    parts = ROWS.get(line["row"], [()])[0]
+    params = start | {BASE: line["base"]} | _values(line["changes"])
+    for part, (key, usual) in _AMOUNTS.items():
+        params[key] = (start.get(key) or usual) if part in parts else 0
+    identity = _identity(params | _values(line["weights"]), Origin.of_commit(line["start"]), [])
+    return identity | {"settings": params_digest_at(line["start"], line["base"])}
+
+
+def _params_at(commit: str) -> dict[str, Any]:
+    is_commit = re.fullmatch(r"[0-9a-f]+|HEAD", commit)  # a cell is no option of git
+    return flat((is_commit and parse_yaml(text_at(commit, "params.yaml") or "")) or {})
+
+
+def _values(changes: str) -> dict[str, Any]:
+    """Read what `_changes` and `_weights` write."""
+    _, *parts = re.split(r"(?:^| )(\w+\.[\w.-]+|trial)=", changes)
+    return {key: parse_yaml(text) for key, text in zip(parts[::2], parts[1::2], strict=True)}
 
 
 def names_of(runs: pd.DataFrame) -> list[dict[str, str]]:
@@ -104,16 +158,52 @@ def names_of(runs: pd.DataFrame) -> list[dict[str, str]]:
     return [row.dropna().to_dict() for _, row in runs.reindex(columns=DATA).iterrows()]
 
 
+def other_code(runs: pd.DataFrame) -> str:
+    """Say in which source files or named files some runs differ; "" if in none."""
+    if "code" not in runs:
+        return ""
+    runs = runs[runs["code"] != ""].drop_duplicates("code")
+    files = pd.DataFrame([json.loads(code) for code in runs["code"]])
+    names = {str(name) for name in files if files[name].nunique() > 1}
+    if folders := names & {"src", "stages"}:
+        first, *others = runs["rev"].where(runs["rev"] != "", runs["start"])
+        found = {name for commit in others for name in changed_code(first, commit)}
+        elsewhere = runs.loc[runs["rev"] == "", "edited"]
+        names = names - folders | (found.union(*map(str.split, elsewhere)) or folders)
+    return f"other code or files: {some_of(sorted(names))}" if names else ""
+
+
 def newest(runs: pd.DataFrame) -> pd.DataFrame:
     """Keep the first run of each row, seed, change and dataset; `runs` has the newest first.
 
-    Runs from a commit with other parameters than the newest of their table are left out.
+    Runs with equal parameters get equal `changes` and `weights`, wherever they were started. Of
+    tables with equal `changes`, that of the current commit's parameters stays, or else the newest.
     """
-    starts = zip(runs["start"], runs["base"], strict=True)
-    settings = pd.Series([params_digest_at(*start) for start in starts], runs.index, dtype=object)
-    table = [runs["base"], runs["changes"], runs["dataset"]]
-    alike = settings == settings.groupby(table).transform("first")
-    return runs[alike].drop_duplicates([*GROUP, "seed"])
+    unknown = "of " + runs["start"] + " " + runs["changes"]
+    runs = runs.assign(parameters=runs["parameters"].where(runs["parameters"] != "", unknown))
+    head, is_current = _params_at("HEAD"), pd.Series(False, runs.index)
+    for (base, parameters), table in runs.groupby(["base", "parameters"]):
+        labels = table["changes"].iloc[0], table["settings"].iloc[0] or table["start"].iloc[0]
+        if head and parameters == shared_parameters(head | {BASE: base}):
+            labels = "", params_digest(text_at("HEAD", "params.yaml") or "", str(base))
+            is_current[table.index] = True
+        runs.loc[table.index, ["changes", "settings"]] = labels
+        runs.loc[table.index, "weights"] = _common_weights(table)
+    runs = pd.concat([runs[is_current], runs[~is_current]])
+    first = runs.groupby(["base", "changes", "dataset"])["parameters"].transform("first")
+    return runs[runs["parameters"] == first].drop_duplicates([*GROUP, "seed"])
+
+
+def _common_weights(table: pd.DataFrame) -> list[str]:
+    """Name the amounts that differ from those which the newest runs took for the usual ones."""
+    amounts, named = ([*map(_values, table[column])] for column in ("amounts", "weights"))
+    usual: dict[str, float] = {}
+    for own, others in zip(amounts, named, strict=True):
+        usual = {key: value for key, value in own.items() if key not in others} | usual
+    return [
+        " ".join(f"{key}={as_text(x)}" for key, x in (own or others).items() if usual.get(key) != x)
+        for own, others in zip(amounts, named, strict=True)
+    ]
 
 
 @cache
@@ -124,12 +214,6 @@ def params_digest_at(commit: str, base: str) -> str:
     """
     text = cached_output(Path("params.yaml"), commit)
     return commit if text is None else params_digest(text, base)
-
-
-def _row_of(run: Experiment) -> str:
-    names = {name_of(run.params[BASE], row, run.params[SEED]): row for row in ROWS}
-    without_digest = run.name.rpartition("-")[0]  # of its changes, where it has any
-    return names.get(run.name) or names.get(without_digest, "other")
 
 
 def _changes(params: dict[str, Any], start: dict[str, Any]) -> str:

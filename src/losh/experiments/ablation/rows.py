@@ -3,23 +3,29 @@
 Each row sets every switch, so that it means the same whatever params.yaml holds.
 """
 
+import shlex
 import sys
+from collections import Counter
+from contextlib import suppress
+from itertools import count, product
 from pathlib import Path
 from typing import Any
 
 from losh import bases
-from losh.core.configuration import load_params, parse_yaml
-from losh.core.dotted import flat
+from losh.core.configuration import check_params, load_params, parse_yaml
+from losh.core.dotted import as_options, flat, with_values
 from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
-from losh.core.runtime.files import atomic_write, fingerprint
+from losh.core.runtime.files import fingerprint
 from losh.core.runtime.git import git
 from losh.errors import UserError
-from losh.evaluate.report.control import _AUGMENTATION, BASE, RULE, SEED, SWITCHES
+from losh.evaluate.report.control import _AUGMENTATION, BASE, RULE, SEED, SET_BY_ROWS, SWITCHES
 from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
-from losh.experiments.runs import dvc, references
+from losh.experiments.ablation.workspace import own_workspace, restoring
+from losh.experiments.identity import Origin, shared_parameters
+from losh.experiments.runs import Experiment, dvc, read_experiments, references
 
 WEIGHTS = {"intersection": 0.8, "consistency": 0.5}
 """Weights of the losses where params.yaml has switched them off, and no `losh_` recipe fits it."""
@@ -50,18 +56,41 @@ def name_of(base: str, row: str, seed: int) -> str:
     return f"{PREFIX}-{base}-{words.replace(':', '-').replace('_', '-')}-{seed}"
 
 
+def row_of(name: str, values: dict[str, Any]) -> str:
+    """Return the row that has these parameters, or "other". Of equal rows, `name` chooses."""
+    switches = SWITCHES | {"augmentation": _AUGMENTATION}
+    parts = {part for part, key in switches.items() if values.get(key)}
+    if "short_stream" not in parts:  # they need it
+        parts -= {"cross_attention", "intersection"}
+    rows = [row for row in ROWS if row.partition(":")[2] in ("", values.get(RULE))]
+    if (params := _checked(values)) and not params.train.consistency_has_weights:
+        fitting = [
+            r for r in rows if "consistency" not in r and ROWS[r][0] - {"consistency"} == parts
+        ]
+    else:
+        fitting = [row for row in rows if ROWS[row][0] == parts]
+    named = (
+        r for r in fitting if f"{name}-".startswith(f"{name_of(values[BASE], r, values[SEED])}-")
+    )
+    return next(named, fitting[0] if fitting else "other")
+
+
+def _checked(values: dict[str, Any]) -> Params | None:
+    with suppress(UserError):  # the stage check says what is wrong
+        return check_params(with_values({}, values))
+    return None
+
+
 def queue(
     seeds: list[int],
     changes: list[str],
     base: str | None = None,
     wanted: list[str] | None = None,
 ) -> None:
-    """Queue the wanted rows (None: all) with every seed; `dvc queue start` runs them."""
-    experiments = plan(load_params(), seeds, changes, base, wanted)
-    for name, values in experiments.items():
-        dvc("exp", "run", "--queue", "--name", name, *_options(values))
+    """Queue the wanted rows (None: all) with every seed, unless they have run or are waiting."""
+    started, skipped = _start(seeds, changes, base, wanted, now=False)
     print(
-        f"queued {len(experiments)} experiments. Run them with `dvc queue start`, watch them with "
+        f"queued {started} experiments{skipped}. Run them with `dvc queue start`, watch them with "
         "`dvc queue status`, then `losh ablation show`"
     )
 
@@ -69,28 +98,86 @@ def queue(
 def run_here(
     seeds: list[int], changes: list[str], base: str | None = None, wanted: list[str] | None = None
 ) -> None:
-    """Run the rows that this commit lacks, one by one in the workspace; params.yaml is restored.
+    """Run those rows one by one in the workspace instead; params.yaml is restored.
 
     A queued experiment checks out and hashes all data anew, which can outlast a light training.
     """
-    experiments, path = plan(load_params(), seeds, changes, base, wanted), Path("params.yaml")
-    head, before = (git(Path(), "rev-parse", "HEAD") or "").strip(), path.read_bytes()
-    done = {saved.name for saved in references() if saved.start == head}
-    try:
-        for name, values in experiments.items():
-            if name not in done:
-                dvc("exp", "run", "--name", name, *_options(values), shown=True)
-    finally:
-        with atomic_write(path) as part:
-            part.write_bytes(before)
-    print("all rows have run. Next: `losh ablation show`; `dvc repro` restores your own outputs")
+    started, skipped = _start(seeds, changes, base, wanted, now=True)
+    print(
+        f"ran {started} experiments{skipped}. Next: `losh ablation show`; `dvc repro` restores "
+        "your own outputs"
+    )
 
 
-def _options(values: dict[str, Any]) -> list[str]:
-    present = flat(project_params())  # an earlier params.yaml may leave a key to its default
+def _start(
+    seeds: list[int], changes: list[str], base: str | None, wanted: list[str] | None, now: bool
+) -> tuple[int, str]:
+    """Run or queue the missing rows; return their number, and words on the others."""
+    with own_workspace():
+        params, own, planned = load_params(), flat(project_params()), {}
+        for each in product(*map(_each_value, changes)):
+            planned |= plan(params, seeds, [*each], base, wanted)
+        runs = [one for one in read_experiments(all_commits=True) if one.name != one.baseline]
+        head = (git(Path(), "rev-parse", "HEAD") or "").strip()
+        taken = {one.name for one in (*runs, *references()) if one.start == head}
+        newest: dict[str, list[Experiment]] = {}
+        for run in (one for one in runs if one.name.startswith(f"{PREFIX}-")):
+            newest.setdefault(_identity(run.name, run.params), []).append(run)
+        states, seen = Counter[str](), set[str]()
+        for name, values in planned.items():
+            given = flat({key.lstrip("+"): value for key, value in values.items()})
+            if (identity := _identity(name, own | given)) in seen:  # a sweep of a part that is off
+                continue
+            seen.add(identity)
+            origin = Origin.of_workspace(_checked(own | given) or params)
+            states[state := _state(newest.get(identity, []), origin)] += 1
+            if state == "missing":
+                # DVC refuses a name that any project has used at this commit.
+                names = (f"{name}-{n}" if n > 1 else name for n in count(1))
+                options = ["--name", next(one for one in names if one not in taken)]
+                options += ["--message", origin.message, *_options(values, own)]
+                with restoring(given, origin.message):
+                    dvc("exp", "run", *([] if now else ["--queue"]), *options, shown=now)
+    started = states.pop("missing", 0)
+    kinds = ", ".join(f"{number} {state}" for state, number in sorted(states.items()))
+    return started, f", and skipped {states.total()} ({kinds})" if states else ""
+
+
+def _identity(name: str, values: dict[str, Any]) -> str:
+    of_row = [values.get(key) or 0 for key in sorted(SET_BY_ROWS)]
+    numbers = [float(x) if isinstance(x, int) else x for x in of_row]
+    return fingerprint(row_of(name, values), shared_parameters(values), numbers)
+
+
+def _state(runs: list[Experiment], origin: Origin) -> str:
+    """Say whether a row is finished, waiting or missing, given its runs, the newest first.
+
+    Only the newest that has scores counts, since `losh ablation show` takes that one.
+    """
+    scored = next((run for run in runs if run.scores and not run.outdated), None)
+    if scored and scored.origin == origin:
+        return "finished"
+    waiting = (run.origin.files for run in runs if run.state in ("queued", "running"))
+    # Their code is fixed; they read all other files when they start.
+    codes = ([files.get(key) for key in ("src", "stages")] for files in (origin.files, *waiting))
+    return "waiting" if next(codes) in codes else "missing"
+
+
+def _each_value(change: str) -> list[str]:
+    """Split a sweep, such as KEY=1,2 or KEY=range(3), as DVC would."""
+    from dvc.utils.hydra import get_hydra_sweeps
+
+    with suppress(Exception):  # of Hydra's grammar; `plan` reads YAML, which allows more
+        if len(sweeps := get_hydra_sweeps({"params.yaml": [change]})) > 1:
+            return [one["params.yaml"][0] for one in sweeps]
+    return [change]
+
+
+def _options(values: dict[str, Any], present: dict[str, Any]) -> list[str]:
+    """Return DVC's options; an earlier params.yaml may leave a key to its default."""
     absent = {key for key in values if key.startswith((*OF_LOSH, _AUGMENTATION))} - present.keys()
     keys = {key: f"+{key}" if key in absent else key for key in values}
-    return [part for key in values for part in ("-S", f"{keys[key]}={as_text(values[key])}")]
+    return shlex.split(as_options({keys[key]: value for key, value in values.items()}))
 
 
 def plan(
@@ -156,7 +243,7 @@ def plan(
             f"--rows {unknown[0]}: these parameters have no such row",
             f"Use {', '.join(rows)}",
         )
-    # DVC refuses a name that it has, so other changes need other names.
+    # Other changes get other names, for those who read `dvc exp show`.
     suffix = f"-{fingerprint(sorted(changes))[:6]}" if changes else ""
     if Start(given.get("train.start_from", params.train.start.name)).is_embedded:
         print(

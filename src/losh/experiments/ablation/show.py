@@ -17,7 +17,16 @@ from losh.evaluate import bootstrap
 from losh.evaluate.report.control import MISLEADING
 from losh.evaluate.report.likeness import caveat_among
 from losh.experiments.ablation import results
-from losh.experiments.ablation.results import COLUMNS, DATA, GROUP, MAIN_SCORES, SCORES, names_of
+from losh.experiments.ablation.results import (
+    COLUMNS,
+    DATA,
+    GROUP,
+    IDENTITY,
+    MAIN_SCORES,
+    SCORES,
+    names_of,
+    other_code,
+)
 from losh.experiments.ablation.rows import ROWS
 from losh.experiments.runs import cached_output, read_experiments
 
@@ -25,13 +34,15 @@ Samples = Callable[[str, str], pd.DataFrame | None]
 """(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""
 BESIDE = ("kinds.", "sets.", "stability")
 """Scores that are shown beside the main one."""
+_ROW = ["base", "row", "seed", "parameters", "amounts"]
+"""Columns that are equal where a row was run again."""
 BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to here -->"
 
 
 def show() -> None:
     """Print every run, and write metrics/ablation.csv and metrics/ablation.md with its picture.
 
-    Runs in the CSV whose experiments are not here stay in it.
+    A line of the CSV stays, unless an experiment here ran the same.
 
     Raises:
         UserError: no experiment is here, and the CSV has no run.
@@ -43,23 +54,31 @@ def show() -> None:
             f"no experiment of the ablation is here, and {path} has no run",
             "Run `losh ablation queue`, then `dvc queue start`",
         )
-    here["here"], earlier["here"] = True, False
+    # A failure counts until its row is started again.
+    here = here[(here["state"] != "failed") | ~here.duplicated(_ROW)]
+    here, earlier = here.assign(here=True), earlier.assign(here=False)
     everything = pd.concat([part for part in (here, earlier) if len(part)], ignore_index=True)
     runs = results.newest(everything).sort_values(
         ["base", "changes", "row", "weights", "seed", "dataset"],
         key=lambda column: column.map([*ROWS, "other"].index) if column.name == "row" else column,
-        ignore_index=True,
     )
+    lines = _lines(everything, runs.index)
+    shown = len(runs := runs.reset_index(drop=True))
     runs = runs.drop(columns=[key for key in (*SCORES, *DATA) if runs[key].isna().all()])
     by_score = _by_main_score(runs)
     texts = {score: markdown(part, score, read_samples) for score, part in by_score.items()}
     print("\n\n".join(texts.values()))
+    if len(lines) > shown:
+        why = "they have other parameters, or a newer run of their row has other code or data"
+        print(f"\nleft out of the tables, since {why}: {len(lines) - shown}. They stay in {path}")
+    if missing := sorted({*lines.loc[lines["parameters"] == "", "start"]}):
+        print(f"\nthe lines of {', '.join(missing)} stand apart until git has fetched that commit")
     if here.empty:
         print(f"\nno experiment is here: these are the runs of {path}; no file was written")
         return
     with atomic_write(path) as part:
-        table = runs[[*COLUMNS, *(key for key in (*SCORES, *DATA) if key in runs)]]
-        table.to_csv(part, index=False, lineterminator="\n")
+        filled = lines.drop(columns=[*COLUMNS, *IDENTITY, "rev", "here"]).dropna(axis=1, how="all")
+        lines[[*COLUMNS, *filled, *IDENTITY]].to_csv(part, index=False, lineterminator="\n")
     effects: dict[str, Any] = {}
     for score, part in by_score.items():
         if score:
@@ -69,11 +88,21 @@ def show() -> None:
             texts[score] = f"![Scores of the rows]({picture})\n\n{texts[score]}"
     write_json(path.with_name("losh_effect.json"), effects)
     _write_between(path.with_suffix(".md"), "\n\n".join(texts.values()))
-    replaced = everything.duplicated([*GROUP, "seed"]) & ~everything["here"]
-    if left_out := len(everything) - len(runs) - int(replaced.sum()):
-        print(f"\nleft out (a newer commit ran them again or has other parameters): {left_out}")
     if kept := int((~runs["here"]).sum()):
         print(f"\nkept from {path}, their experiments are not here: {kept} (delete a line there)")
+
+
+def _lines(everything: pd.DataFrame, shown: pd.Index) -> pd.DataFrame:
+    """Return the CSV's lines: those of the tables, then all earlier ones that these do not replace.
+
+    In that order, `results.newest` finds the same tables without the experiments.
+    """
+    rest = everything.drop(shown)
+    new = everything.loc[shown].query("here")
+    rest = rest[~rest["here"]]
+    same = [*_ROW, "dataset", "code", *DATA]
+    repeated = rest[same].merge(new[same].drop_duplicates(), "left", indicator=True)["_merge"]
+    return pd.concat([everything.loc[shown], rest[(repeated != "both").to_numpy()]])
 
 
 def _by_main_score(runs: pd.DataFrame) -> dict[str, pd.DataFrame]:
@@ -125,12 +154,16 @@ def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
 
 
 def _caveats(runs: pd.DataFrame) -> list[str]:
-    """Return a sentence for each dataset whose runs are not all of the same data."""
+    """Return a sentence for each dataset whose runs are not all of the same data and code."""
     return [
         f"Not like with like: among the runs of {dataset}, {caveat}."
         for dataset, part in runs.groupby("dataset", sort=False)
-        if (caveat := caveat_among(names_of(part)))
+        if (caveat := _caveat(part))
     ]
+
+
+def _caveat(runs: pd.DataFrame) -> str:
+    return " and ".join(filter(None, [caveat_among(names_of(runs)), other_code(runs)]))
 
 
 @cache
@@ -175,7 +208,7 @@ def differences(
     Columns: GROUP, `against`, `text` (the difference with both tests), `mine`, `theirs` (the scores
     by seed), `difference`, and its 95 % interval `low`, `high` over seeds and clips: the widths of
     both intervals, Student's t over seeds and the bootstrap over clips, added as squares.
-    `caveat` says if the data of the runs differ; `text` then has it instead of the tests.
+    `caveat` says if the data or code of the runs differ; `text` then has it instead of the tests.
     """
     scored = runs.dropna(subset=[score])
     lines = []
@@ -201,7 +234,7 @@ def differences(
             covered = f" of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
         text = gain_text(gains.mean(), p_value, interval, covered)
         compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
-        if caveat := caveat_among(names_of(compared)):  # the tests would credit the row with that
+        if caveat := _caveat(compared):  # the tests would credit the row with that
             text = f"{gains.mean():+.3f} ({caveat})"
         by_seed = stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
         low, high = interval or (math.nan, math.nan)
@@ -209,8 +242,9 @@ def differences(
         mean = gains.mean()
         scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]
         lines.append([*key, other, text, *scores, mean, mean - half, mean + half, caveat])
+        lines[-1].append(not other_code(compared))
     numbers = ["mine", "theirs", "difference", "low", "high"]
-    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, "caveat"])
+    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, "caveat", "same_code"])
 
 
 def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[str, Any]]:
@@ -221,21 +255,20 @@ def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[s
         scores by seed), `difference`, `low` and `high` (`differences`; null where unknown), the
         same of misleading sentences in `misleading`, and `settings` (`results.params_digest_at`).
         Where they are known also `data` (`RunData.names`), or `caveat` if the runs' data differ,
-        and `tuned` (see `_tuned_base`).
+        and `tuned` (see `_tuned_base`). Rows of different code get no entry.
     """
     runs = runs[runs["weights"] == ""]
     table: dict[str, dict[str, Any]] = {}
     for key in (score, MISLEADING):
         found = differences(runs, key, {"all": "base"}, samples) if key in runs else runs[:0]
-        for row in found.itertuples():
+        for row in (one for one in found.itertuples() if one.same_code):
             numbers = {"difference": row.difference, "low": row.low, "high": row.high}
             known = {k: None if math.isnan(x) else round(x, 4) for k, x in numbers.items()}
             entry = {"base": row.theirs, "losh": row.mine, **known}
             place = table.setdefault(f"{row.dataset} {row.changes}".strip(), {})
             if key == score:
                 same = (runs["base"] == row.base) & (runs["changes"] == row.changes)
-                start = runs.loc[same, "start"].iloc[0]
-                place[row.base] = entry | {"settings": results.params_digest_at(start, row.base)}
+                place[row.base] = entry | {"settings": runs.loc[same, "settings"].iloc[0]}
                 used = runs[same & (runs["dataset"] == row.dataset) & (runs["row"] == "base")]
                 about: dict[str, Any] = (
                     {"caveat": row.caveat} if row.caveat else {"data": names_of(used)[0]}
@@ -252,17 +285,18 @@ def _tuned_base(runs: pd.DataFrame, usual: pd.DataFrame, score: str) -> dict[str
 
     Returns:
         `base` (the scores by seed), the same in `misleading`, `changes` and `rates_tried`; nothing
-        if no other rate has run with the same seeds, parameters and data.
+        if no other rate has run with the same seeds, parameters, code and data.
     """
 
     def kind(run: pd.Series) -> tuple[Any, ...]:
         others = [one for one in run["changes"].split() if "learning_rate=" not in one]
-        settings = results.params_digest_at(run["start"], run["base"])
-        return settings, others, run.reindex(["base", "row", "dataset", *DATA]).dropna().tolist()
+        same = ["settings", "base", "row", "dataset", *DATA]
+        return others, run.reindex(same).dropna().tolist()
 
     wanted, seeds = kind(usual.iloc[0]), set(usual["seed"])
     alike = runs[[kind(run) == wanted and run["seed"] in seeds for _, run in runs.iterrows()]]
     by_rate = [part for _, part in alike.groupby("changes") if part[score].count() == len(seeds)]
+    by_rate = [part for part in by_rate if not other_code(pd.concat([usual, part]))]
     if len(by_rate) < 2:
         return {}
     best = max(by_rate, key=lambda part: part[score].mean())
