@@ -305,7 +305,7 @@ class _StartAttention(Attention, nn.MultiheadAttention):  # type: ignore[misc]
         for part in self._followers:
             part._is_hf_initialized = True
 
-    def forward(self, *inputs: Any, **options: Any) -> Any:  # type: ignore[override]
+    def forward(self, *inputs: Any, **options: Any) -> Any:
         """With keywords of torch's layer, as a hook may add them, give its tuple."""
         is_ours = options.keys() <= {"query", "key", "value", "pad"}
         return (Attention if is_ours else nn.MultiheadAttention).forward(self, *inputs, **options)

@@ -117,10 +117,14 @@ def lab(template, tmp_path):
 
 def test_two_projects_of_one_repository_keep_their_own_experiments(tmp_path):
     top = repository(tmp_path / "lab")
-    one, two = (Lab(top / name, tmp_path).create() for name in ("one", "two"))
+    one = Lab(top / "one", tmp_path).create()
+    one.run("dvc exp run -n early -S train.seed=6")  # at a commit without the other
+    one.run("git checkout .")
+    two = Lab(top / "two", tmp_path).create()
     one.run("dvc exp run -n plain -S train.seed=7")
     one.now("--rows base")
-    assert "plain" not in two.run("losh compare") and "plain" in one.run("losh compare")
+    assert not re.search("plain|early", two.run("losh compare -A"))
+    assert "plain" in one.run("losh compare")
     assert "no experiment" in two.run("losh ablation show", fails=True)
     assert "ran 1 experiments." in two.now("--rows base --seeds 0")
     assert two.show()[1]["row"].tolist() == ["base"]

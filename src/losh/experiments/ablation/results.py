@@ -22,7 +22,7 @@ from losh.evaluate.report.control import SET_BY_ROWS, params_digest
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
 from losh.evaluate.report.provenance import changed_code
 from losh.evaluate.report.scores import as_text
-from losh.experiments.ablation.rows import _AMOUNTS, BASE, PREFIX, ROWS, RULE, SEED, row_of
+from losh.experiments.ablation.rows import _AMOUNTS, BASE, ROWS, RULE, SEED, row_of, rows_among
 from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.runs import Experiment, cached_output
 
@@ -58,8 +58,7 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
     a run has none. `dataset` is "" before a run has scores.
     """
     starts = {run.name: run.params for run in experiments if run.name == run.baseline}
-    own = (run for run in experiments if run.name.startswith(f"{PREFIX}-"))
-    runs = [(run, row_of(run.name, run.params)) for run in own]
+    runs = [(run, row_of(run.name, run.params)) for run in rows_among(experiments)]
     tables = [shared_parameters(run.params | {RULE: None}) for run, _ in runs]
     usual_rules: dict[str, str] = {}
     for (run, row), table in zip(runs, tables, strict=True):

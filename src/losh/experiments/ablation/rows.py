@@ -56,6 +56,12 @@ def name_of(base: str, row: str, seed: int) -> str:
     return f"{PREFIX}-{base}-{words.replace(':', '-').replace('_', '-')}-{seed}"
 
 
+def rows_among(experiments: list[Experiment]) -> list[Experiment]:
+    """Return those that were started as rows, and have parameters."""
+    started = (one for one in experiments if one.name != one.baseline and BASE in one.params)
+    return [one for one in started if one.name.startswith(f"{PREFIX}-")]
+
+
 def row_of(name: str, values: dict[str, Any]) -> str:
     """Return the row that has these parameters, or "other". Of equal rows, `name` chooses."""
     switches = SWITCHES | {"augmentation": _AUGMENTATION}
@@ -114,33 +120,37 @@ def _start(
 ) -> tuple[int, str]:
     """Run or queue the missing rows; return their number, and words on the others."""
     with own_workspace():
-        params, own, planned = load_params(), flat(project_params()), {}
-        for each in product(*map(_each_value, changes)):
-            planned |= plan(params, seeds, [*each], base, wanted)
-        runs = [one for one in read_experiments(all_commits=True) if one.name != one.baseline]
+        params, own = load_params(), flat(project_params())
+        plans = [
+            plan(params, seeds, [*each], base, wanted)
+            for each in product(*map(_each_value, changes))
+        ]
+        runs: dict[str, list[Experiment]] = {}
+        for run in rows_among(read_experiments(all_commits=True)):
+            runs.setdefault(_identity(run.name, run.params), []).append(run)
+        # DVC refuses a name that any project has used at this commit.
         head = (git(Path(), "rev-parse", "HEAD") or "").strip()
-        taken = {one.name for one in (*runs, *references()) if one.start == head}
-        newest: dict[str, list[Experiment]] = {}
-        for run in (one for one in runs if one.name.startswith(f"{PREFIX}-")):
-            newest.setdefault(_identity(run.name, run.params), []).append(run)
-        states, seen = Counter[str](), set[str]()
-        for name, values in planned.items():
+        taken = {one.name for one in references() if one.start == head}
+        taken |= {run.name for same in runs.values() for run in same if run.start == head}
+        states: dict[str, str] = {}
+        for name, values in (item for one in plans for item in one.items()):
             given = flat({key.lstrip("+"): value for key, value in values.items()})
-            if (identity := _identity(name, own | given)) in seen:  # a sweep of a part that is off
+            if (
+                identity := _identity(name, own | given)
+            ) in states:  # a sweep of a part that is off
                 continue
-            seen.add(identity)
             origin = Origin.of_workspace(_checked(own | given) or params)
-            states[state := _state(newest.get(identity, []), origin)] += 1
-            if state == "missing":
-                # DVC refuses a name that any project has used at this commit.
+            states[identity] = _state(runs.get(identity, []), origin)
+            if states[identity] == "missing":
                 names = (f"{name}-{n}" if n > 1 else name for n in count(1))
                 options = ["--name", next(one for one in names if one not in taken)]
                 options += ["--message", origin.message, *_options(values, own)]
                 with restoring(given, origin.message):
                     dvc("exp", "run", *([] if now else ["--queue"]), *options, shown=now)
-    started = states.pop("missing", 0)
-    kinds = ", ".join(f"{number} {state}" for state, number in sorted(states.items()))
-    return started, f", and skipped {states.total()} ({kinds})" if states else ""
+    skipped = Counter(states.values())
+    started = skipped.pop("missing", 0)
+    kinds = ", ".join(f"{number} {state}" for state, number in sorted(skipped.items()))
+    return started, f", and skipped {skipped.total()} ({kinds})" if skipped else ""
 
 
 def _identity(name: str, values: dict[str, Any]) -> str:
