@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pandas as pd
+from ruamel.yaml import YAMLError
 
 from losh.core.configuration import parse_yaml
 from losh.core.dotted import flat
@@ -121,9 +122,10 @@ def read_table(path: Path) -> pd.DataFrame:
         for index, line in table[table["parameters"] == ""].iterrows():
             for column, value in _identity_by_start(line).items():
                 table.loc[index, column] = value
-        for code in filter(None, table["code"]):
+        for code in filter(None, table["code"]):  # a damaged cell fails here, and not in a table
             dict(json.loads(code))
-    except (KeyError, TypeError, ValueError):
+        _common_weights(table)
+    except (KeyError, TypeError, ValueError, YAMLError):
         raise UserError(
             f"{path} is not a table of `losh ablation show`", "Restore it from Git, or remove it"
         ) from None
