@@ -15,6 +15,7 @@
   train.schedule: milestones
   train.flip: 0.5
   train.augmentation.mirror: before_resizing
+  train.augmentation.short_text: 0.0
   train.precision: fp32
   train.seed: 42
   train.tf32: true # PyTorch 1.10 or 1.11 on A6000, A40 or RTX 3090

@@ -58,6 +58,7 @@ FREE = (
     "train.augmentation.pairs.",  # off unless a recipe of JHMDB's halves sets it
     "model.backbone.stages",  # null: all that the base takes, as published
     "train.scale",  # null: whole frames, as published
+    "train.augmentation.short_text",  # 0 unless a recipe sets it; the published ones are checked
     "trial",  # null: the whole run
     *("evaluate.pictures", "evaluate.candidates", "evaluate.chooser", "evaluate.refine"),
 )
