@@ -182,7 +182,7 @@ def test_a_shallow_clone_and_other_parameters_lose_no_line(lab):
     second.commit()
     second.now("--rows base")
     said, table, effects = second.show()
-    assert len(table) == 5 and "4. They stay" in said and not effects
+    assert len(table) == 5 and "4. No line leaves" in said and not effects
 
 
 def test_a_sweep_gives_each_row_for_each_value(lab):

@@ -180,6 +180,7 @@ def newest(runs: pd.DataFrame) -> pd.DataFrame:
     Runs with equal parameters get equal `changes` and `weights`, wherever they were started. Of
     tables with equal `changes`, that of the current commit's parameters stays, or else the newest.
     """
+    runs = runs.assign(**{column: "" for column in IDENTITY if column not in runs})
     unknown = "of " + runs["start"] + " " + runs["changes"]
     runs = runs.assign(parameters=runs["parameters"].where(runs["parameters"] != "", unknown))
     head, is_current = _params_at("HEAD"), pd.Series(False, runs.index)

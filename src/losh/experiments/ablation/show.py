@@ -36,6 +36,8 @@ BESIDE = ("kinds.", "sets.", "stability")
 """Scores that are shown beside the main one."""
 _ROW = ["base", "row", "seed", "parameters", "amounts"]
 """Columns that are equal where a row was run again."""
+_RUN = [*_ROW, "dataset", "code", *DATA]
+"""Columns that are equal where it ran the same again."""
 BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to here -->"
 
 
@@ -62,15 +64,14 @@ def show() -> None:
         ["base", "changes", "row", "weights", "seed", "dataset"],
         key=lambda column: column.map([*ROWS, "other"].index) if column.name == "row" else column,
     )
-    lines = _lines(everything, runs.index)
-    shown = len(runs := runs.reset_index(drop=True))
+    lines, runs = _lines(everything, runs.index), runs.reset_index(drop=True)
     runs = runs.drop(columns=[key for key in (*SCORES, *DATA) if runs[key].isna().all()])
     by_score = _by_main_score(runs)
     texts = {score: markdown(part, score, read_samples) for score, part in by_score.items()}
     print("\n\n".join(texts.values()))
-    if len(lines) > shown:
+    if (left_out := len(everything.drop_duplicates(_RUN)) - len(runs)) > 0:
         why = "they have other parameters, or a newer run of their row has other code or data"
-        print(f"\nleft out of the tables, since {why}: {len(lines) - shown}. They stay in {path}")
+        print(f"\nleft out of the tables, since {why}: {left_out}. No line leaves {path}")
     if missing := sorted({*lines.loc[lines["parameters"] == "", "start"]}):
         print(f"\nthe lines of {', '.join(missing)} stand apart until git has fetched that commit")
     if here.empty:
@@ -100,8 +101,7 @@ def _lines(everything: pd.DataFrame, shown: pd.Index) -> pd.DataFrame:
     rest = everything.drop(shown)
     new = everything.loc[shown].query("here")
     rest = rest[~rest["here"]]
-    same = [*_ROW, "dataset", "code", *DATA]
-    repeated = rest[same].merge(new[same].drop_duplicates(), "left", indicator=True)["_merge"]
+    repeated = rest[_RUN].merge(new[_RUN].drop_duplicates(), "left", indicator=True)["_merge"]
     return pd.concat([everything.loc[shown], rest[(repeated != "both").to_numpy()]])
 
 
@@ -209,6 +209,7 @@ def differences(
     by seed), `difference`, and its 95 % interval `low`, `high` over seeds and clips: the widths of
     both intervals, Student's t over seeds and the bootstrap over clips, added as squares.
     `caveat` says if the data or code of the runs differ; `text` then has it instead of the tests.
+    `same_code` is False if their code does.
     """
     scored = runs.dropna(subset=[score])
     lines = []
@@ -241,8 +242,8 @@ def differences(
         half = math.hypot(by_seed, (high - low) / 2)
         mean = gains.mean()
         scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]
-        lines.append([*key, other, text, *scores, mean, mean - half, mean + half, caveat])
-        lines[-1].append(not other_code(compared))
+        bounds = mean - half, mean + half
+        lines.append([*key, other, text, *scores, mean, *bounds, caveat, not other_code(compared)])
     numbers = ["mine", "theirs", "difference", "low", "high"]
     return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, "caveat", "same_code"])
 
