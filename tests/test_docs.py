@@ -165,6 +165,12 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         x = {name: float(value) for name, value in by_score[key].items()}
         gain = f"{x['difference']:z.2f} ({between(x)})"
         assert f"{label} | {x['base']:.3f} | {x['losh']:.3f} | {gain} |" in text
+    control, *_ = csv.DictReader(recorded("real_video/jhmdb_gain/controls.csv").splitlines())
+    assert control["row"] == "augmentation" and f"it scored {float(control['score']):.3f}" in text
+    cues = csv.DictReader(recorded("real_video/jhmdb_gain/cues.csv").splitlines())
+    pairs = {row["cue"]: int(row["pairs"]) for row in cues}
+    share = f"{100 * pairs['sex'] / sum(pairs.values()):.0f} % of th"
+    assert share in text and share in results
     text = " ".join((ROOT / "docs/video_tool/README.md").read_text("utf-8").split())
     masked = partial(column, "real_video/losh_sam2_presence.csv", "masked")
     absent, there = (

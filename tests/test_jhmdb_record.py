@@ -44,9 +44,25 @@ def test_each_runs_scores_are_those_of_its_samples():
 
 
 @pytest.mark.integration
-def test_the_command_gives_the_recorded_table():
-    recorded = pd.read_csv(FOLDER / "gain.csv")
-    pd.testing.assert_frame_equal(SCRIPT["gain"](FOLDER), recorded, atol=2e-4)
+@pytest.mark.parametrize("function", ["gain", "_cues", "_controls"])
+def test_the_command_gives_the_recorded_table(function):
+    recorded = pd.read_csv(FOLDER / f"{function.lstrip('_')}.csv")
+    pd.testing.assert_frame_equal(SCRIPT[function](FOLDER), recorded, atol=2e-4)
+
+
+@pytest.mark.integration
+def test_a_control_that_equals_losh_gets_its_interval(tmp_path):
+    shutil.copytree(FOLDER, tmp_path, dirs_exist_ok=True)
+    runs = pd.read_csv(FOLDER / "runs.csv").query("row in ('base', 'all')")
+    pd.concat([runs, runs[runs["row"] == "all"].assign(row="short")]).to_csv(tmp_path / "runs.csv")
+    for file in FOLDER.glob("samples/all_1*_pairs.csv.xz"):
+        shutil.copy(file, tmp_path / "samples" / file.name.replace("all", "short"))
+    over_base, over_losh = (line for _, line in SCRIPT["_controls"](tmp_path).iterrows())
+    gain = pd.read_csv(FOLDER / "gain.csv").iloc[0]
+    for key in ("difference", "low", "high"):
+        assert over_base[key] == pytest.approx(gain[key], abs=2e-4) and over_losh[key] == 0
+    assert over_base["holm_seeds"] == pytest.approx(5 * gain["p"], abs=1e-3)
+    assert over_base["holm_videos"] < 0.05 and over_losh["holm_videos"] == 1
 
 
 def test_a_run_without_its_partner_is_refused(tmp_path):

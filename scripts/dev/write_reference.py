@@ -34,6 +34,16 @@ JHMDB = {
     "right_other_action": "other action",
 }
 """Columns of the recorded runs on JHMDB -> their headings."""
+_CONTROLS = {
+    "base": "the base",
+    "all": "LoSh",
+    "augmentation": "the augmentation",
+    "augmentation_unfiltered": "the augmentation without the filter",
+    "short": "the short stream alone",
+    "all_unfiltered": "LoSh without the filter",
+    "base_third": "the base at a third of its rates",
+}
+"""Rows of the test on JHMDB -> their names."""
 
 
 def table(head: str, rows: Iterable[Iterable[Any]], digits: int = 3) -> str:
@@ -242,10 +252,45 @@ def jhmdb_gain() -> str:
         gain = f"{x['difference']:.4f}"
         rows.append([names[row["score"]], x["base"], x["losh"], gain, interval, x["p"]])
     head = "means of five seeds | the tuned base | LoSh | difference | 95 % interval | p over seeds"
-    file, runs = "real_video/jhmdb_gain/runs.csv", {"the tuned base": "base", "LoSh": "all"}
-    seeds = " | ".join(f"seed {seed:.0f}" for seed in column(file, "seed", row="all"))
-    by_seed = ([name, *column(file, "right_same_action", row=row)] for name, row in runs.items())
-    return f"{table(head, rows)}\n\n{table(f'right person, same action | {seeds}', by_seed)}"
+    return table(head, rows)
+
+
+def jhmdb_controls() -> str:
+    """Show every run of both plans, and the tests of the rows that have all their seeds."""
+    runs = recorded("real_video/jhmdb_gain/runs.csv")
+    right = {(run["row"], run["seed"]): float(run["right_same_action"]) for run in runs}
+    seeds, by_seed = sorted({seed for _, seed in right}), []
+    for row, name in _CONTROLS.items():
+        each = [right.get((row, seed)) for seed in seeds]
+        known = [one for one in each if one is not None]
+        whole = mean(known) if known == each else "not finished"
+        by_seed.append([name, *(one or "" for one in each), whole])
+    scores = table(f"right person, same action | seed {' | seed '.join(seeds)} | mean", by_seed)
+    tests = []
+    for one in recorded("real_video/jhmdb_gain/controls.csv"):
+        x = {key: float(one[key]) for key in one.keys() - {"row", "against"} if one[key]}
+        names = _CONTROLS[one["row"]], _CONTROLS[one["against"]]
+        cpu = f"{x['cpu']:.2f}" if "cpu" in x else ""
+        tests.append([*names, _with_interval(x), x["holm_seeds"], x["holm_videos"], cpu])
+    head = "row | minus | difference (95 % interval) | corrected p: seeds | videos | its CPU time"
+    return f"{scores}\n\n{table(head, tests)}"
+
+
+def _with_interval(x: dict[str, float]) -> str:
+    return "{difference:+.3f} ({low:+.3f} to {high:+.3f})".format_map(x)
+
+
+def jhmdb_cues() -> str:
+    """Split each finished row's gain by what tells the two people apart."""
+    names = {"sex": "sex", "colour": "the top's colour alone", "age": "adult or baby"}
+    cells: dict[str, list[Any]] = {}
+    rows = recorded("real_video/jhmdb_gain/cues.csv")
+    for one in rows:
+        x = {key: float(one[key]) for key in ("base", "difference", "low", "high")}
+        start = [names[one["cue"]], f"{int(one['pairs']):,}", x["base"]]
+        cells.setdefault(one["cue"], start).append(_with_interval(x))
+    gains = " | ".join(f"gain of {_CONTROLS[row]}" for row in dict.fromkeys(x["row"] for x in rows))
+    return table(f"the sentences differ in | pairs | the base | {gains}", cells.values())
 
 
 def jhmdb_rates() -> str:
@@ -258,8 +303,9 @@ def jhmdb_rates() -> str:
         "three times": ["0.006"],
     }.items():
         (run,) = (x for x in changes if re.findall(r"train\.learning_rate=(\S+)", x) == rate)
-        rows.append([name, *(each := column(file, "pairs_mean_iou", changes=run)), mean(each)])
-    return table("the base's rates | pairs' mean IoU: seed 0 | seed 1 | mean", rows)
+        scores = (column(file, key, changes=run) for key in ("pairs_mean_iou", "right_same_action"))
+        rows.append([name, *map(mean, scores)])
+    return table("the base's rates | pairs' mean IoU | right person, same action", rows)
 
 
 def headline() -> str:

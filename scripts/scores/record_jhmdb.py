@@ -265,11 +265,14 @@ def _controls(folder: Path) -> pd.DataFrame:
 def _cpu_ratios(folder: Path) -> dict[str, float]:
     """Return each control's CPU time over that of `base_third`, which computes what the base does.
 
-    They are of the one machine that times.json records under `controls`.
+    A row's ratio is of the first machine, under `controls` in times.json, that ran both.
     """
-    seconds = json.loads((folder / "times.json").read_text()).get("controls", {}).get("cpu_seconds")
-    means = pd.Series(seconds, dtype=float).groupby(lambda run: run.rpartition("_")[0]).mean()
-    return dict(means / means["base_third"]) if "base_third" in means else {}
+    ratios: dict[str, float] = {}
+    for machine in json.loads((folder / "times.json").read_text()).get("controls", []):
+        means = pd.Series(machine["cpu_seconds"]).groupby(lambda run: run.rpartition("_")[0]).mean()
+        if "base_third" in means:
+            ratios = dict(means / means["base_third"]) | ratios
+    return ratios
 
 
 def main() -> None:
