@@ -246,7 +246,8 @@ def _controls(folder: Path) -> pd.DataFrame:
     for row in filter(runs.__contains__, _CONTROLS):
         for against in ("base", "all"):
             ours, theirs = (runs[one][_DECIDING].to_numpy() for one in (row, against))
-            gains = (drawn[row] - drawn[against]).to_numpy()
+            # Rounded, since a tie must not depend on the order in which threads add.
+            gains = (drawn[row] - drawn[against]).to_numpy().round(12)
             low, high = percentile_interval(gains)
             beyond = min((gains <= 0).sum(), (gains >= 0).sum())
             lines.append(
