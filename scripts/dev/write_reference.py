@@ -283,14 +283,17 @@ def _with_interval(x: dict[str, float]) -> str:
 def jhmdb_cues() -> str:
     """Split each finished row's gain by what tells the two people apart."""
     names = {"sex": "sex", "colour": "the top's colour alone", "age": "adult or baby"}
-    cells: dict[str, list[Any]] = {}
     rows = recorded("real_video/jhmdb_gain/cues.csv")
+    by_cue = {one["cue"]: one for one in rows}
+    cells: dict[str, list[Any]] = {
+        "pairs": [f"{int(one['pairs']):,}" for one in by_cue.values()],
+        "the base": [float(one["base"]) for one in by_cue.values()],
+    }
     for one in rows:
-        x = {key: float(one[key]) for key in ("base", "difference", "low", "high")}
-        start = [names[one["cue"]], f"{int(one['pairs']):,}", x["base"]]
-        cells.setdefault(one["cue"], start).append(_with_interval(x))
-    gains = " | ".join(f"gain of {_CONTROLS[row]}" for row in dict.fromkeys(x["row"] for x in rows))
-    return table(f"the sentences differ in | pairs | the base | {gains}", cells.values())
+        x = {key: float(one[key]) for key in ("difference", "low", "high")}
+        cells.setdefault(f"gain of {_CONTROLS[one['row']]}", []).append(_with_interval(x))
+    head = " | ".join(["the sentences differ in", *(names[cue] for cue in by_cue)])
+    return table(head, ([name, *each] for name, each in cells.items()))
 
 
 def jhmdb_rates() -> str:
@@ -313,7 +316,10 @@ def headline() -> str:
     runs = recorded("default.json")["other_clips"]
     parts = {"**long**": runs["long"], "already short": runs["already_short"], "all": runs}
     names = {"base": "the tuned base", "losh": "LoSh"}
-    rows = ([kind, names[k], *one[k], mean(one[k])] for kind, one in parts.items() for k in names)
+    rows = [[kind, names[k], *one[k], mean(one[k])] for kind, one in parts.items() for k in names]
+    for epochs, one in reversed(recorded("default.json")["augmentation"]["long"].items()):
+        each = one["mean_iou"]
+        rows.insert(1, ["**long**", f"the augmentation, {epochs} epochs", *each, mean(each)])
     seeds = " | ".join(f"seed {seed}" for seed in runs["seeds"])
     between = "{low:.2f} to {high:.2f}".format_map
     gains = (
@@ -326,13 +332,28 @@ def headline() -> str:
     return f"{scores}\n\n{table(f'sentences | {head}', gains)}"
 
 
+def augmentation() -> str:
+    """Compare the augmentation with the tuned base and LoSh, on those clips' long sentences."""
+    seconds, rows = recorded("times.json")["training_on_other_clips"], []
+    for epochs, one in recorded("default.json")["augmentation"]["long"].items():
+        cpu = mean(seconds["augmentation_by_epochs"][epochs]) / mean(seconds["losh"])
+        differences = (_with_interval(one["minus"][row]) for row in ("base", "losh"))
+        rows.append([epochs, f"{cpu:.2f}", *differences])
+    head = "the augmentation's epochs | CPU time over LoSh's | minus the tuned base | minus LoSh"
+    return table(head, rows)
+
+
 def rates() -> str:
-    """Show the base alone at each learning rate."""
+    """Show the base at each learning rate, without and with the augmentation."""
     both = "train.learning_rate={0} train.backbone_learning_rate={0}".format
     runs = {"5e-4, as LoSh": ""} | {x: both(float(x)) for x in ("1.5e-4", "5e-5", "1.5e-5")}
     scores = {x: column("ablation.csv", "mean_iou", row="base", changes=runs[x]) for x in runs}
-    rows = ([rate, *each, mean(each)] for rate, each in scores.items())
-    return table("the base's rate | mean IoU: seed 0 | seed 1 | seed 2 | mean", rows)
+    augmented = recorded("default.json")["augmentation"]["rates"]
+    rows = [["the base", rate, *each, mean(each)] for rate, each in scores.items()]
+    for rate in runs:
+        each = augmented[str(float(rate.partition(",")[0]))]
+        rows.append(["the augmentation", rate, *each, mean(each)])
+    return table("mean IoU of | rate | seed 0 | seed 1 | seed 2 | mean", rows)
 
 
 def default() -> str:

@@ -3,8 +3,8 @@
 Usage, with the default's data in data/: python scripts/scores/record_default.py
 
 It holds what `losh ablation show` does not: the gain on other clips, each row against the default,
-and how much of the long mask lies inside the short one.
-If this clone has only the runs on other clips, the rest of the record stays.
+how much of the long mask lies inside the short one, and the scores of the augmentation.
+A part of the record stays as it is if this clone has none of its runs.
 """
 
 import json
@@ -34,12 +34,14 @@ from losh.networks.losh.structures import FrameSizes, size_of
 from losh.short_text.shorten import folded
 
 _NAME, _DATA = "moving_shapes", Path("data")
+_OTHER_CLIPS = f"{_NAME}.seed="
+"""What the `changes` of a run hold if it has other clips than the default."""
 
 
 def _on_other_clips(runs: pd.DataFrame) -> dict[str, Any]:
     """Compare LoSh with its base where each seed has its own clips."""
     losh, base = samples_of_other_clips(runs)
-    is_long = losh["text"].map(folded) != losh["short_text"].map(folded)
+    is_long = _is_long(losh)
     ours, theirs = (always_right(side[side["shares_action"]]) for side in (losh, base))
     return {
         "seeds": losh["seed"].unique().tolist(),
@@ -55,9 +57,13 @@ def _on_other_clips(runs: pd.DataFrame) -> dict[str, Any]:
     }
 
 
+def _is_long(samples: pd.DataFrame) -> pd.Series:
+    return samples["text"].map(folded) != samples["short_text"].map(folded)
+
+
 def samples_of_other_clips(runs: pd.DataFrame) -> list[pd.DataFrame]:
     """Return LoSh's and the base's scored samples, row by row the same, with `seed` and `rev`."""
-    runs = runs[runs["changes"].str.contains(f"{_NAME}.seed=")].sort_values("seed")
+    runs = runs[runs["changes"].str.contains(_OTHER_CLIPS)].sort_values("seed")
     losh, base = (runs[runs["row"] == row] for row in ("all", "base"))
     if len(losh) < 2 or losh["seed"].tolist() != base["seed"].tolist():
         raise UserError("the runs on other clips are not in pairs", "Run those of docs/results.md")
@@ -133,14 +139,66 @@ def _share_inside(rev: str) -> float:
     return fmean(shares)
 
 
+def _augmentation(
+    runs: pd.DataFrame, params: dict[str, dict[str, Any]], others: dict[str, Any]
+) -> dict[str, Any]:
+    """Return its mean IoUs by seed: at each rate, and by epochs on other clips' long sentences.
+
+    Args:
+        runs: of the row `augmentation`.
+        params: the parameters of each `rev`.
+        others: the record of LoSh and its base on other clips.
+
+    Raises:
+        UserError: a rate lacks a seed, or the runs on other clips lack the best rate.
+    """
+    runs = runs.sort_values("seed")
+    runs = runs.assign(
+        rate=[params[rev]["train.learning_rate"] for rev in runs["rev"]],
+        epochs=[params[rev]["sgmg.epochs"] for rev in runs["rev"]],
+    )
+    is_other = runs["changes"].str.contains(_OTHER_CLIPS)
+    by_rate, other = runs[~is_other].groupby("rate"), runs[is_other]
+    if by_rate["seed"].agg(tuple).nunique() != 1:
+        raise UserError("the augmentation's rates lack seeds", "Run those of docs/results.md")
+    if {*other["rate"]} != {best := by_rate["mean_iou"].mean().idxmax()}:
+        raise UserError(f"the augmentation is best at the rate {best}", "Run other clips with it")
+    return {
+        "rates": {str(rate): one["mean_iou"].tolist() for rate, one in by_rate},
+        "long": {str(epochs): _beside(one, others) for epochs, one in other.groupby("epochs")},
+    }
+
+
+def _beside(runs: pd.DataFrame, others: dict[str, Any]) -> dict[str, Any]:
+    """Compare runs with the recorded base and LoSh on long sentences, by paired t intervals."""
+    samples = pd.concat(map(_samples, runs.itertuples()), ignore_index=True)
+    long, theirs = samples[_is_long(samples)], others["long"]
+    if runs["seed"].tolist() != others["seeds"] or len(always_right(long)) != theirs["sentences"]:
+        raise UserError("the augmentation has other clips than LoSh", "See docs/results.md")
+    ours = long.groupby("seed")["iou"].mean().round(4)
+    minus = {
+        row: {"difference": (ours - theirs[row]).mean()}
+        | stats.ttest_rel(ours, theirs[row]).confidence_interval()._asdict()
+        for row in ("base", "losh")
+    }
+    return {"mean_iou": ours.tolist(), "minus": minus}
+
+
 def main() -> None:
     """Read the experiments of this clone, and write the record."""
-    runs = newest(runs_of(read_experiments(all_commits=True)))
+    experiments = read_experiments(all_commits=True)
+    runs = newest(runs_of(experiments))
     runs = runs[runs["dataset"] == _NAME]
-    path = Path("metrics/default.json")
-    has_rows = ((runs["changes"] == "") & (runs["row"] != "base")).any()
-    rows = _against_the_default(runs) if has_rows else read_json(path, "git checkout")["rows"]
-    write_json(path, rounded({"other_clips": _on_other_clips(runs), "rows": rows}))
+    augmented, runs = runs[runs["row"] == "augmentation"], runs[runs["row"] != "augmentation"]
+    record = read_json(path := Path("metrics/default.json"), "git checkout")
+    if (runs["changes"].str.contains(_OTHER_CLIPS) & (runs["row"] == "base")).any():
+        record["other_clips"] = _on_other_clips(runs)
+    if ((runs["changes"] == "") & (runs["row"] != "base")).any():
+        record["rows"] = _against_the_default(runs)
+    if len(augmented):
+        params = {run.rev: run.params for run in experiments}
+        record["augmentation"] = _augmentation(augmented, params, record["other_clips"])
+    write_json(path, rounded(record))
 
 
 if __name__ == "__main__":
