@@ -165,8 +165,15 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         x = {name: float(value) for name, value in by_score[key].items()}
         gain = f"{x['difference']:z.2f} ({between(x)})"
         assert f"{label} | {x['base']:.3f} | {x['losh']:.3f} | {gain} |" in text
-    control, *_ = csv.DictReader(recorded("real_video/jhmdb_gain/controls.csv").splitlines())
-    assert control["row"] == "augmentation" and f"it scored {float(control['score']):.3f}" in text
+    controls = csv.DictReader(recorded("real_video/jhmdb_gain/controls.csv").splitlines())
+    tested = {(one["row"], one["against"]): one for one in controls}
+    for row, words, beats_base in ("short", "it scored", True), ("augmentation", "its", False):
+        assert f"{words} {float(tested[row, 'base']['score']):.3f}" in text
+        for against, is_significant in {"base": beats_base, "all": False}.items():
+            p = max(float(tested[row, against][f"holm_{test}"]) for test in ("seeds", "videos"))
+            assert (p < 0.05) == is_significant
+    other = column("real_video/jhmdb_gain/runs.csv", "right_other_action", row="short")
+    assert f"it fell to {mean(other):.3f}" in text
     cues = csv.DictReader(recorded("real_video/jhmdb_gain/cues.csv").splitlines())
     pairs = {row["cue"]: int(row["pairs"]) for row in cues}
     share = f"{100 * pairs['sex'] / sum(pairs.values()):.0f} % of th"

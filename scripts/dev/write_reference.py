@@ -270,10 +270,23 @@ def jhmdb_controls() -> str:
     for one in recorded("real_video/jhmdb_gain/controls.csv"):
         x = {key: float(one[key]) for key in one.keys() - {"row", "against"} if one[key]}
         names = _CONTROLS[one["row"]], _CONTROLS[one["against"]]
-        cpu = f"{x['cpu']:.2f}" if "cpu" in x else ""
+        cpu = f"{x['cpu']:.2f}" if "cpu" in x and one["against"] == "base" else ""
         tests.append([*names, _with_interval(x), x["holm_seeds"], x["holm_videos"], cpu])
     head = "row | minus | difference (95 % interval) | corrected p: seeds | videos | its CPU time"
     return f"{scores}\n\n{table(head, tests)}"
+
+
+def jhmdb_other_scores() -> str:
+    """Show the finished controls' means of the scores that decide nothing."""
+    folder = "real_video/jhmdb_gain"
+    finished = dict.fromkeys(one["row"] for one in recorded(f"{folder}/controls.csv"))
+    scores = {key: name for key, name in JHMDB.items() if key != "right_same_action"}
+    scores["right_other_action"] = "right person, other action"
+    rows = []
+    for row in ("base", *finished):
+        means = (mean(column(f"{folder}/runs.csv", key, row=row)) for key in scores)
+        rows.append([_CONTROLS[row], *(round(x, 4) for x in means)])  # as in gain.csv
+    return table(" | ".join(["means of five seeds", *scores.values()]), rows)
 
 
 def _with_interval(x: dict[str, float]) -> str:
