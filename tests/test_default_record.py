@@ -1,4 +1,4 @@
-"""The augmentation's part of metrics/default.json follows from its runs, or is refused."""
+"""A part of metrics/default.json follows from its runs, is said to be kept, or is refused."""
 
 import json
 import runpy
@@ -34,12 +34,11 @@ def record(tmp_path, monkeypatch):
         names = {"video": str(run.seed), "expression_id": ["0", "1"], "seed": run.seed}
         return pd.DataFrame(texts | names | {"iou": [run.mean_iou, 0.0]})
 
-    def run(runs):
+    def run(runs, row="augmentation"):
         table = pd.DataFrame(runs, columns=["rate", "epochs", "seed", "mean_iou"])
-        table = table.assign(row="augmentation", dataset="moving_shapes", rev=table.index)
-        table["changes"] = [
-            f"datasets.moving_shapes.seed={x}" if x > 200 else "" for x in table.seed
-        ]
+        table = table.assign(row=row, dataset="moving_shapes", rev=table.index)
+        changes = [f"datasets.moving_shapes.seed={x}" if x > 200 else "" for x in table.seed]
+        table["changes"] = pd.Series(changes, dtype=str)
         experiments = [
             Experiment("", "", "", {"train.learning_rate": x[0], "sgmg.epochs": x[1]}, {}, rev=rev)
             for rev, x in enumerate(runs)
@@ -57,10 +56,12 @@ def record(tmp_path, monkeypatch):
     return run
 
 
-def test_long_sentences_are_compared_and_the_other_parts_stay(record):
+def test_long_sentences_are_compared_and_the_other_parts_stay(record, capsys):
     written = record(TUNING + OTHER)
     augmentation = written.pop("augmentation")
     assert written == BEFORE
+    said = capsys.readouterr().out
+    assert all(f"{part}: kept" in said for part in BEFORE) and "augmentation: written" in said
     assert augmentation["rates"] == {"0.0005": [0.6, 0.8], "5e-05": [0.7, 0.75]}
     assert augmentation["long"]["3"]["mean_iou"] == [0.6, 0.8]
     margin = 12.7062 * 0.1  # Student's t with one degree of freedom, times the standard error
@@ -80,3 +81,12 @@ def test_long_sentences_are_compared_and_the_other_parts_stay(record):
 def test_runs_that_are_not_comparable_are_refused(record, runs, words):
     with one_line_error(words):
         record(runs)
+
+
+@pytest.mark.parametrize(
+    ("runs", "row", "words"),
+    [([], "all", "has no runs"), (TUNING, "base", "has no runs"), (OTHER, "all", "not in pairs")],
+)
+def test_the_old_record_is_not_passed_off_as_new(record, runs, row, words):
+    with one_line_error(words):
+        record(runs, row)

@@ -4,7 +4,7 @@ Usage, with the default's data in data/: python scripts/scores/record_default.py
 
 It holds what `losh ablation show` does not: the gain on other clips, each row against the default,
 how much of the long mask lies inside the short one, and the scores of the augmentation.
-A part of the record stays as it is if this clone has none of its runs.
+A part of the record stays as it is if this clone has none of its runs; the script says which.
 """
 
 import json
@@ -99,8 +99,12 @@ def _compared(losh: pd.DataFrame, base: pd.DataFrame) -> dict[str, Any]:
         "losh": ours.round(4).tolist(),
         "base": theirs.round(4).tolist(),
         "over_clips": dict(zip(("low", "high"), over_clips, strict=True)),
-        "over_runs": stats.ttest_rel(ours, theirs).confidence_interval()._asdict(),
+        "over_runs": _t_interval(ours, theirs),
     }
+
+
+def _t_interval(ours: Any, theirs: Any) -> dict[str, float]:
+    return stats.ttest_rel(ours, theirs).confidence_interval()._asdict()
 
 
 def _against_the_default(runs: pd.DataFrame) -> dict[str, dict[str, Any]]:
@@ -177,28 +181,36 @@ def _beside(runs: pd.DataFrame, others: dict[str, Any]) -> dict[str, Any]:
         raise UserError("the augmentation has other clips than LoSh", "See docs/results.md")
     ours = long.groupby("seed")["iou"].mean().round(4)
     minus = {
-        row: {"difference": (ours - theirs[row]).mean()}
-        | stats.ttest_rel(ours, theirs[row]).confidence_interval()._asdict()
+        row: {"difference": (ours - theirs[row]).mean()} | _t_interval(ours, theirs[row])
         for row in ("base", "losh")
     }
     return {"mean_iou": ours.tolist(), "minus": minus}
 
 
 def main() -> None:
-    """Read the experiments of this clone, and write the record."""
+    """Read the experiments of this clone, and write the parts of the record that they give.
+
+    Raises:
+        UserError: they give no part, or the runs of a part are incomplete.
+    """
     experiments = read_experiments(all_commits=True)
     runs = newest(runs_of(experiments))
     runs = runs[runs["dataset"] == _NAME]
     augmented, runs = runs[runs["row"] == "augmentation"], runs[runs["row"] != "augmentation"]
     record = read_json(path := Path("metrics/default.json"), "git checkout")
-    if (runs["changes"].str.contains(_OTHER_CLIPS) & (runs["row"] == "base")).any():
-        record["other_clips"] = _on_other_clips(runs)
+    parts = {}
+    if runs["changes"].str.contains(_OTHER_CLIPS).any():
+        parts["other_clips"] = _on_other_clips(runs)
     if ((runs["changes"] == "") & (runs["row"] != "base")).any():
-        record["rows"] = _against_the_default(runs)
+        parts["rows"] = _against_the_default(runs)
     if len(augmented):
         params = {run.rev: run.params for run in experiments}
-        record["augmentation"] = _augmentation(augmented, params, record["other_clips"])
-    write_json(path, rounded(record))
+        parts["augmentation"] = _augmentation(augmented, params, (record | parts)["other_clips"])
+    if not parts:
+        raise UserError(f"this clone has no runs for {path}", "Run those of docs/results.md")
+    write_json(path, rounded(record | parts))
+    for part in record | parts:
+        print(f"{part}: {'written' if part in parts else 'kept, since its runs are not here'}")
 
 
 if __name__ == "__main__":
