@@ -167,7 +167,11 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
         assert f"{label} | {x['base']:.3f} | {x['losh']:.3f} | {gain} |" in text
     controls = csv.DictReader(recorded("real_video/jhmdb_gain/controls.csv").splitlines())
     tested = {(one["row"], one["against"]): one for one in controls}
-    for row, words, beats_base in ("short", "it scored", True), ("augmentation", "its", False):
+    for row, words, beats_base in (
+        ("short", "it scored", True),
+        ("all_unfiltered", "LoSh scored", True),
+        ("augmentation", "its", False),
+    ):
         assert f"{words} {float(tested[row, 'base']['score']):.3f}" in text
         for against, is_significant in {"base": beats_base, "all": False}.items():
             p = max(float(tested[row, against][f"holm_{test}"]) for test in ("seeds", "videos"))

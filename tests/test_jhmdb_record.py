@@ -22,8 +22,7 @@ def test_the_runs_are_those_of_the_plan():
     tuning, runs = (pd.read_csv(FOLDER / f"{name}.csv") for name in ("tuning", "runs"))
     assert tuning.groupby("changes")["seed"].agg(list).tolist() == [[0, 1]] * 3
     seeds = runs.groupby("row")["seed"].agg(list)
-    assert seeds["base"] == seeds["all"] == [11, 12, 13, 14, 15]
-    assert {*runs["seed"]} == {*seeds["all"]} and {*seeds.index} <= {*SCRIPT["_TESTED"]}
+    assert seeds.to_dict() == dict.fromkeys(SCRIPT["_TESTED"], [11, 12, 13, 14, 15])
     best = tuning.groupby("changes")["pairs_mean_iou"].mean().idxmax()
     for changes in runs.loc[runs["row"] == "base", "changes"]:
         rates = ([one for one in text.split() if "rate=" in one] for text in (changes, best))

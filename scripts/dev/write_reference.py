@@ -256,15 +256,13 @@ def jhmdb_gain() -> str:
 
 
 def jhmdb_controls() -> str:
-    """Show every run of both plans, and the tests of the rows that have all their seeds."""
+    """Show every run of both plans, and the tests of the controls."""
     runs = recorded("real_video/jhmdb_gain/runs.csv")
     right = {(run["row"], run["seed"]): float(run["right_same_action"]) for run in runs}
     seeds, by_seed = sorted({seed for _, seed in right}), []
     for row, name in _CONTROLS.items():
-        each = [right.get((row, seed)) for seed in seeds]
-        known = [one for one in each if one is not None]
-        whole = mean(known) if known == each else "not finished"
-        by_seed.append([name, *(one or "" for one in each), whole])
+        each = [right[row, seed] for seed in seeds]
+        by_seed.append([name, *each, mean(each)])
     scores = table(f"right person, same action | seed {' | seed '.join(seeds)} | mean", by_seed)
     tests = []
     for one in recorded("real_video/jhmdb_gain/controls.csv"):
@@ -277,14 +275,13 @@ def jhmdb_controls() -> str:
 
 
 def jhmdb_other_scores() -> str:
-    """Show the finished controls' means of the scores that decide nothing."""
-    folder = "real_video/jhmdb_gain"
-    finished = dict.fromkeys(one["row"] for one in recorded(f"{folder}/controls.csv"))
+    """Show the base's and the controls' means of the scores that decide nothing."""
+    file = "real_video/jhmdb_gain/runs.csv"
     scores = {key: name for key, name in JHMDB.items() if key != "right_same_action"}
     scores["right_other_action"] = "right person, other action"
     rows = []
-    for row in ("base", *finished):
-        means = (mean(column(f"{folder}/runs.csv", key, row=row)) for key in scores)
+    for row in (row for row in _CONTROLS if row != "all"):
+        means = (mean(column(file, key, row=row)) for key in scores)
         rows.append([_CONTROLS[row], *(round(x, 4) for x in means)])  # as in gain.csv
     return table(" | ".join(["means of five seeds", *scores.values()]), rows)
 
