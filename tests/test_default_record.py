@@ -39,6 +39,7 @@ def record(tmp_path, monkeypatch):
         table = table.assign(row=row, dataset="moving_shapes", rev=table.index)
         changes = [f"datasets.moving_shapes.seed={x}" if x > 200 else "" for x in table.seed]
         table["changes"] = pd.Series(changes, dtype=str)
+        table.loc[table.epochs != 2, "changes"] += " sgmg.epochs=" + table.epochs.astype(str)
         experiments = [
             Experiment("", "", "", {"train.learning_rate": x[0], "sgmg.epochs": x[1]}, {}, rev=rev)
             for rev, x in enumerate(runs)
@@ -70,6 +71,12 @@ def test_long_sentences_are_compared_and_the_other_parts_stay(record, capsys):
         assert augmentation["long"]["3"]["minus"][row] == pytest.approx(expected, abs=1e-4)
 
 
+def test_a_base_that_trained_longer_does_not_replace_the_tuned_base(record):
+    written = record(OTHER, "base")
+    assert written.pop("base_by_epochs")["3"]["mean_iou"] == [0.6, 0.8]
+    assert written == BEFORE
+
+
 @pytest.mark.parametrize(
     ("runs", "words"),
     [
@@ -85,7 +92,11 @@ def test_runs_that_are_not_comparable_are_refused(record, runs, words):
 
 @pytest.mark.parametrize(
     ("runs", "row", "words"),
-    [([], "all", "has no runs"), (TUNING, "base", "has no runs"), (OTHER, "all", "not in pairs")],
+    [
+        ([], "all", "has no runs"),
+        (TUNING, "base", "has no runs"),
+        ([(5e-4, 2, *run[2:]) for run in OTHER], "all", "not in pairs"),
+    ],
 )
 def test_the_old_record_is_not_passed_off_as_new(record, runs, row, words):
     with one_line_error(words):

@@ -327,9 +327,9 @@ def headline() -> str:
     parts = {"**long**": runs["long"], "already short": runs["already_short"], "all": runs}
     names = {"base": "the tuned base", "losh": "LoSh"}
     rows = [[kind, names[k], *one[k], mean(one[k])] for kind, one in parts.items() for k in names]
-    for epochs, one in reversed(recorded("default.json")["augmentation"]["long"].items()):
-        each = one["mean_iou"]
-        rows.insert(1, ["**long**", f"the augmentation, {epochs} epochs", *each, mean(each)])
+    rows[1:1] = (
+        ["**long**", name, *one["mean_iou"], mean(one["mean_iou"])] for name, _, one in _by_epochs()
+    )
     seeds = " | ".join(f"seed {seed}" for seed in runs["seeds"])
     between = "{low:.2f} to {high:.2f}".format_map
     gains = (
@@ -342,15 +342,23 @@ def headline() -> str:
     return f"{scores}\n\n{table(f'sentences | {head}', gains)}"
 
 
-def augmentation() -> str:
-    """Compare the augmentation with the tuned base and LoSh, on those clips' long sentences."""
-    seconds, rows = recorded("times.json")["training_on_other_clips"], []
-    for epochs, one in recorded("default.json")["augmentation"]["long"].items():
+def _by_epochs() -> Iterator[tuple[str, str, dict[str, Any]]]:
+    """Yield the name, CPU time over LoSh's if measured, and record of each one-stream training."""
+    record, seconds = recorded("default.json"), recorded("times.json")["training_on_other_clips"]
+    for epochs, one in record["base_by_epochs"].items():
+        yield f"the tuned base, {epochs} epochs", "", one
+    for epochs, one in record["augmentation"]["long"].items():
         cpu = mean(seconds["augmentation_by_epochs"][epochs]) / mean(seconds["losh"])
-        differences = (_with_interval(one["minus"][row]) for row in ("base", "losh"))
-        rows.append([epochs, f"{cpu:.2f}", *differences])
-    head = "the augmentation's epochs | CPU time over LoSh's | minus the tuned base | minus LoSh"
-    return table(head, rows)
+        yield f"the augmentation, {epochs} epochs", f"{cpu:.2f}", one
+
+
+def augmentation() -> str:
+    """Compare one-stream trainings with the tuned base and LoSh, on those clips' long sentences."""
+    rows = (
+        [name, cpu, *(_with_interval(one["minus"][row]) for row in ("base", "losh"))]
+        for name, cpu, one in _by_epochs()
+    )
+    return table("training | CPU time over LoSh's | minus the tuned base | minus LoSh", rows)
 
 
 def rates() -> str:

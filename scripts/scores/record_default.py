@@ -3,7 +3,8 @@
 Usage, with the default's data in data/: python scripts/scores/record_default.py
 
 It holds what `losh ablation show` does not: the gain on other clips, each row against the default,
-how much of the long mask lies inside the short one, and the scores of the augmentation.
+how much of the long mask lies inside the short one, and the augmentation's and the base's scores
+by epochs.
 A part of the record stays as it is if this clone has none of its runs; the script says which.
 """
 
@@ -36,6 +37,7 @@ from losh.short_text.shorten import folded
 _NAME, _DATA = "moving_shapes", Path("data")
 _OTHER_CLIPS = f"{_NAME}.seed="
 """What the `changes` of a run hold if it has other clips than the default."""
+_EPOCHS = "sgmg.epochs"
 
 
 def _on_other_clips(runs: pd.DataFrame) -> dict[str, Any]:
@@ -63,11 +65,16 @@ def _is_long(samples: pd.DataFrame) -> pd.Series:
 
 def samples_of_other_clips(runs: pd.DataFrame) -> list[pd.DataFrame]:
     """Return LoSh's and the base's scored samples, row by row the same, with `seed` and `rev`."""
-    runs = runs[runs["changes"].str.contains(_OTHER_CLIPS)].sort_values("seed")
+    runs = runs[runs["changes"].str.contains(_OTHER_CLIPS) & ~_has_other_epochs(runs)]
+    runs = runs.sort_values("seed")
     losh, base = (runs[runs["row"] == row] for row in ("all", "base"))
     if len(losh) < 2 or losh["seed"].tolist() != base["seed"].tolist():
         raise UserError("the runs on other clips are not in pairs", "Run those of docs/results.md")
     return [pd.concat(map(_samples, side.itertuples()), ignore_index=True) for side in (losh, base)]
+
+
+def _has_other_epochs(runs: pd.DataFrame) -> pd.Series:
+    return runs["changes"].str.contains(f"{_EPOCHS}=")
 
 
 def _samples(run: Any) -> pd.DataFrame:
@@ -157,10 +164,7 @@ def _augmentation(
         UserError: a rate lacks a seed, or the runs on other clips lack the best rate.
     """
     runs = runs.sort_values("seed")
-    runs = runs.assign(
-        rate=[params[rev]["train.learning_rate"] for rev in runs["rev"]],
-        epochs=[params[rev]["sgmg.epochs"] for rev in runs["rev"]],
-    )
+    runs = runs.assign(rate=[params[rev]["train.learning_rate"] for rev in runs["rev"]])
     is_other = runs["changes"].str.contains(_OTHER_CLIPS)
     by_rate, other = runs[~is_other].groupby("rate"), runs[is_other]
     if by_rate["seed"].agg(tuple).nunique() != 1:
@@ -169,8 +173,15 @@ def _augmentation(
         raise UserError(f"the augmentation is best at the rate {best}", "Run other clips with it")
     return {
         "rates": {str(rate): one["mean_iou"].tolist() for rate, one in by_rate},
-        "long": {str(epochs): _beside(one, others) for epochs, one in other.groupby("epochs")},
+        "long": _by_epochs(other, params, others),
     }
+
+
+def _by_epochs(
+    runs: pd.DataFrame, params: dict[str, dict[str, Any]], others: dict[str, Any]
+) -> dict[str, Any]:
+    epochs = runs["rev"].map(lambda rev: params[rev][_EPOCHS])
+    return {str(n): _beside(one.sort_values("seed"), others) for n, one in runs.groupby(epochs)}
 
 
 def _beside(runs: pd.DataFrame, others: dict[str, Any]) -> dict[str, Any]:
@@ -178,7 +189,7 @@ def _beside(runs: pd.DataFrame, others: dict[str, Any]) -> dict[str, Any]:
     samples = pd.concat(map(_samples, runs.itertuples()), ignore_index=True)
     long, theirs = samples[_is_long(samples)], others["long"]
     if runs["seed"].tolist() != others["seeds"] or len(always_right(long)) != theirs["sentences"]:
-        raise UserError("the augmentation has other clips than LoSh", "See docs/results.md")
+        raise UserError("these runs have other clips than LoSh", "See docs/results.md")
     ours = long.groupby("seed")["iou"].mean().round(4)
     minus = {
         row: {"difference": (ours - theirs[row]).mean()} | _t_interval(ours, theirs[row])
@@ -197,15 +208,19 @@ def main() -> None:
     runs = newest(runs_of(experiments))
     runs = runs[runs["dataset"] == _NAME]
     augmented, runs = runs[runs["row"] == "augmentation"], runs[runs["row"] != "augmentation"]
+    longer, runs = runs[_has_other_epochs(runs)], runs[~_has_other_epochs(runs)]
+    longer = longer[(longer["row"] == "base") & longer["changes"].str.contains(_OTHER_CLIPS)]
     record = read_json(path := Path("metrics/default.json"), "git checkout")
     parts = {}
     if runs["changes"].str.contains(_OTHER_CLIPS).any():
         parts["other_clips"] = _on_other_clips(runs)
     if ((runs["changes"] == "") & (runs["row"] != "base")).any():
         parts["rows"] = _against_the_default(runs)
+    params, others = {run.rev: run.params for run in experiments}, (record | parts)["other_clips"]
     if len(augmented):
-        params = {run.rev: run.params for run in experiments}
-        parts["augmentation"] = _augmentation(augmented, params, (record | parts)["other_clips"])
+        parts["augmentation"] = _augmentation(augmented, params, others)
+    if len(longer):
+        parts["base_by_epochs"] = _by_epochs(longer, params, others)
     if not parts:
         raise UserError(f"this clone has no runs for {path}", "Run those of docs/results.md")
     write_json(path, rounded(record | parts))
