@@ -22,7 +22,7 @@ def test_the_runs_are_those_of_the_plan():
     tuning, runs = (pd.read_csv(FOLDER / f"{name}.csv") for name in ("tuning", "runs"))
     assert tuning.groupby("changes")["seed"].agg(list).tolist() == [[0, 1]] * 3
     seeds = runs.groupby("row")["seed"].agg(list)
-    assert seeds.to_dict() == dict.fromkeys(SCRIPT["_TESTED"], [11, 12, 13, 14, 15])
+    assert seeds.to_dict() == {row: [11, 12, 13, 14, 15] for row in SCRIPT["_TESTED"]}
     best = tuning.groupby("changes")["pairs_mean_iou"].mean().idxmax()
     for changes in runs.loc[runs["row"] == "base", "changes"]:
         rates = ([one for one in text.split() if "rate=" in one] for text in (changes, best))
