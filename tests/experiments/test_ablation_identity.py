@@ -201,7 +201,14 @@ def test_the_same_command_goes_on_after_a_signal(lab, number):
     (lab.outside / "hold").touch()
     unforked = lab.environment | {"PATH": environment()["PATH"]}
     command = f"losh ablation queue --now {rows}".split()
-    with subprocess.Popen(command, cwd=lab.root, env=unforked, start_new_session=True) as process:
+    with subprocess.Popen(
+        command,
+        cwd=lab.root,
+        env=unforked,
+        start_new_session=True,
+        # Under nohup the command would inherit an ignored SIGHUP, and never end.
+        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),
+    ) as process:
         try:
             while not (lab.outside / "ran").exists():
                 assert process.poll() is None
