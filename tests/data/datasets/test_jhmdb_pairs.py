@@ -68,6 +68,47 @@ def test_a_pair_names_the_sources_of_both_its_clips(tmp_path):
     assert video.sources == tuple(map(source_of, clips)) and len({*video.sources}) == 2
 
 
+@pytest.fixture(scope="module")
+def mixed(tmp_path_factory):
+    """Clips in every part, whose sentences give pairs of both kinds."""
+    root = make_jhmdb(tmp_path_factory.mktemp("jhmdb"), videos=40, num_frames=6)
+    rows = ["video_id,query"]
+    for i, clip in enumerate(sorted(root.glob("Rename_Images/*/*"))):
+        action = ("sit", "run")[i // 2 % 2]
+        for folder in (root / "Rename_Images", root / "puppet_mask"):
+            (folder / action).mkdir(exist_ok=True)
+            (folder / clip.parent.name / clip.name).rename(folder / action / clip.name)
+        rows.append(f'"{clip.name}",{("man", "woman")[i % 2]} {action}s')
+    (root / "jhmdb_annotation.txt").write_text("\n".join(rows))
+    return root
+
+
+def test_the_two_splits_score_each_clip_once_and_never_a_source_that_they_train_on(mixed):
+    scored = []
+    for split in ("halves", "swapped"):
+        clips = chosen(PublishedParams(kind="jhmdb_sentences", split=split), mixed).videos()
+        params = PairsParams(kind="jhmdb_pairs", split=split, train_pairs=4, test_pairs=40)
+        pairs = chosen(params, mixed).videos()
+        assert Counter(pair.split for pair in pairs) == {"train": 4, "test": 40}
+        train, test = (
+            {source for video in clips + pairs if video.split == side for source in video.sources}
+            for side in ("train", "test")
+        )
+        assert train and test and train.isdisjoint(test)
+        assert {(v.split, len(v.annotated)) for v in clips} == {("train", 1), ("test", 3)}
+        scored += [clip.video for clip in clips if clip.split == "test"]
+    assert len(scored) == len({*scored}) == 40
+
+
+def test_swapped_pairs_join_clips_of_the_whole_dev_half(mixed):
+    params = PairsParams(kind="jhmdb_pairs", split="swapped", train_pairs=0, test_pairs=40)
+    reader = chosen(params, mixed)
+    joined = {frozenset(map(part_of, video.sources)) for video in reader.videos()}
+    assert frozenset({"fit", "validation"}) in joined
+    in_dev_half = sum(part_of(source_of(clip)) != "test" for clip in reader.texts)
+    assert reader.presence() == [("test", True)] * in_dev_half
+
+
 @real
 @pytest.mark.integration
 def test_the_dev_half_is_split_by_source_video():

@@ -82,9 +82,10 @@ class PublishedParams(Section):
     require_sample_list: bool = False
     """JHMDB-Sentences: stop if the published list of scored frames is missing; false draws frames
     instead. Published: true"""
-    split: Literal["published", "halves", "dev"] = "published"
+    split: Literal["published", "halves", "swapped", "dev"] = "published"
     """JHMDB-Sentences. published: all clips are scored; halves: train on the dev half, score the
-    test half (ours); dev: train on 3/4 of the dev half, score the rest. Published: published"""
+    test half (ours); swapped: train on the test half, score the dev half; dev: train on 3/4 of the
+    dev half, score the rest. Published: published"""
     train_frames: int = Field(default=1, ge=1, le=40)
     """JHMDB-Sentences: annotated frames of a training clip, evenly spaced."""
 
@@ -116,11 +117,11 @@ class PairsParams(Section):
     """JHMDB-Sentences' folder; null: $LOSH_NAME, else that of the dataset jhmdb_sentences."""
     seed: Seed = 0
     """Seed of the pairs, their sides and their frames."""
-    split: Literal["halves", "dev"] = "halves"
-    """halves: train on the dev half, score the test half; dev: train on 3/4 of the dev half, score
-    the rest."""
+    split: Literal["halves", "swapped", "dev"] = "halves"
+    """halves: train on the dev half, score the test half; swapped: train on the test half, score
+    the dev half; dev: train on 3/4 of the dev half, score the rest."""
     train_pairs: int = Field(default=240, ge=0, le=10_000)
-    """Number of training pairs drawn from the whole dev half."""
+    """Number of training pairs drawn from the whole dev half, or with swapped the test half."""
     same_action: Fraction = 0.0
     """Share of training pairs in which both people do the same action."""
     test_pairs: int = Field(default=160, ge=1, le=10_000)

@@ -71,7 +71,8 @@ class Reader(DatasetReader):
     def presence(self) -> list[tuple[str, bool]]:
         """Count clips, not pairs: without a clip, other pairs are drawn."""
         parts = {clip: jhmdb.part_of(jhmdb.source_of(clip)) for clip in self.texts}
-        splits = {parts[pair["clips"][0]]: pair["split"] for pair in self.record["pairs"].values()}
+        pairs = self.record["pairs"].values()
+        splits = {parts[clip]: pair["split"] for pair in pairs for clip in pair["clips"]}
         there = self.singles.folders
         return [(splits[part], clip in there) for clip, part in parts.items() if part in splits]
 
@@ -81,22 +82,19 @@ class Reader(DatasetReader):
         Raises:
             UserError: the clips give fewer pairs than the parameters ask for.
         """
-        parts: dict[str, list[Clip]] = {part: [] for part in jhmdb.SPLITS[params.split]}
-        for video, text in sorted(self.texts.items()):
-            source = jhmdb.source_of(video)
-            if video in self.singles.folders and jhmdb.part_of(source) in parts:
-                action = self.singles.folders[video].partition("/")[0]
-                parts[jhmdb.part_of(source)].append(Clip(video, action, source, text))
-        # Pairs stay within a part, so `dev` trains on a subset of the pairs of `halves`.
+        splits = jhmdb.SPLITS[params.split]
+        # Training pairs stay within a part, so `dev` trains on a subset of the pairs of `halves`.
         fit = round(params.train_pairs * (1 - 1 / jhmdb.FOLDS))
-        training = {"fit": fit, "validation": params.train_pairs - fit}
+        training = {"fit": fit, "validation": params.train_pairs - fit, "test": params.train_pairs}
+        groups = [([part], "train", training[part]) for part in splits if splits[part] == "train"]
+        scored = [part for part in splits if splits[part] != "train"]
+        groups.append((scored, splits[scored[0]], params.test_pairs))
         pairs = {}
-        for part, split in jhmdb.SPLITS[params.split].items():
+        for parts, split, total in groups:
             key = "train_pairs" if split == "train" else "test_pairs"
-            total = training[part] if split == "train" else params.test_pairs
             same = round(total * (params.same_action if split == "train" else 0.5))
             for kind, count in ((SAME, same), (OTHER, total - same)):
-                drawn = list(islice(draw_pairs(parts[part], kind, params.seed), count))
+                drawn = list(islice(draw_pairs(self._clips_of(parts), kind, params.seed), count))
                 if len(drawn) < count:
                     raise UserError(
                         f"the clips in {self.root} give {len(drawn)} of {count} {split} pairs of "
@@ -109,6 +107,15 @@ class Reader(DatasetReader):
                     frames = self._draw_frames(clips, params)
                     pairs[name] = {"split": split, "kind": kind, "clips": clips, "frames": frames}
         return {"pairs": pairs}
+
+    def _clips_of(self, parts: list[str]) -> list[Clip]:
+        """Return the clips at hand whose source videos lie in these parts (`part_of`)."""
+        folders = self.singles.folders
+        return [
+            Clip(video, folders[video].partition("/")[0], jhmdb.source_of(video), text)
+            for video, text in sorted(self.texts.items())
+            if video in folders and jhmdb.part_of(jhmdb.source_of(video)) in parts
+        ]
 
     def _draw_frames(self, clips: list[str], params: PairsParams) -> list[int]:
         """Draw 0-based frames that have both masks and both neighbours."""

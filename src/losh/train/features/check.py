@@ -13,7 +13,12 @@ _USUAL = {
     "siglip": ZeroShotParams().matcher,
 }
 JHMDB_SIZE = 240, 320
-JHMDB_CLIPS = {"published": (0, 928), "halves": (461, 467), "dev": (337, 124)}
+JHMDB_CLIPS = {
+    "published": (0, 928),
+    "halves": (461, 467),
+    "swapped": (467, 461),
+    "dev": (337, 124),
+}
 """Split -> so many training and scored clips."""
 
 

@@ -45,6 +45,7 @@ FOLDS = 4
 SPLITS = {
     "published": {"fit": SPLIT, "validation": SPLIT, "test": SPLIT},
     "halves": {"fit": "train", "validation": "train", "test": SPLIT},
+    "swapped": {"test": "train", "fit": SPLIT, "validation": SPLIT},
     "dev": {"fit": "train", "validation": "val"},
 }
 """The parameter `split` -> part of the source videos (`part_of`) -> the split that it becomes."""
