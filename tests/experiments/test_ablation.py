@@ -155,6 +155,17 @@ def test_the_shipped_lines_give_the_recorded_effect(tmp_path, monkeypatch):
         assert found[key] == recorded[key]
 
 
+def test_amounts_in_the_words_of_0_15_are_read(tmp_path):
+    lines = pd.DataFrame({"base": "sgmg", "row": "all", "seed": [0, 1, 2], "state": "success"})
+    lines = lines.assign(changes="", dataset="shapes", start="0000000", parameters="abc")
+    lines["amounts"] = [f"{INTERSECTION}={x} {CONSISTENCY}=0.5" for x in (0.8, 1e-05, 8.0)]
+    lines["weights"] = ["", f"{INTERSECTION}=1e-05", ""]  # the last one's commit had 8
+    lines.to_csv(tmp_path / "ablation.csv", index=False)
+    runs = newest(read_table(tmp_path / "ablation.csv"))
+    assert json.loads(runs["amounts"][1]) == {INTERSECTION: 1e-5, CONSISTENCY: 0.5}
+    assert runs["weights"].tolist() == ["", f"{INTERSECTION}=1e-05", f"{INTERSECTION}=8.0"]
+
+
 def samples(rev: str, _: str) -> pd.DataFrame:
     """Two clips, of which `all` gains 0.1 in one and 0.3 in the other."""
     hits = (1, 3) if "all" in rev else (0, 0)

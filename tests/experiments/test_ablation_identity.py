@@ -1,118 +1,24 @@
 """A table names what really ran: `losh ablation` with real DVC, on a workflow of one stage."""
 
-import json
-import os
 import re
-import shutil
 import signal
-import subprocess
-import sys
 import time
-from pathlib import Path
+from contextlib import chdir
+from dataclasses import replace
 
 import pandas as pd
 import pytest
 import yaml
-from fixtures.repository import WHOLE_PARAMS
-from workflow.project import environment
+from fixtures.ablation_lab import NET, WORKFLOW, Lab, repository
+from fixtures.dataset_fixtures import make_jhmdb
+
+from losh.core.configuration import load_params
+from losh.experiments.ablation.results import IDENTITY, read_table
+from losh.experiments.ablation.rows import _state, name_of, rows_among
+from losh.experiments.identity import Origin
+from losh.experiments.runs import read_experiments
 
 pytestmark = pytest.mark.integration
-
-NET, SCORES = "src/losh/net.py", "metrics/eval/moving_shapes.json"
-STAGE = f"""
-import json, os, pathlib, time, yaml
-params = yaml.load(open("params.yaml"), yaml.CSafeLoader)
-train, outside = params["train"], pathlib.Path(os.environ["OUTSIDE"])
-with (outside / "ran").open("a") as log:
-    print(train["seed"], train["losses"]["consistency"], file=log)
-while (outside / "hold").exists():
-    time.sleep(0.05)
-assert not (outside / f"fail {{train['seed']}}").exists()
-score = float(train["learning_rate"]) + params["evaluate"]["threshold"] / 10 + train["seed"] / 100
-score += params["model"]["short_stream"] * float(open("{NET}").read())
-os.makedirs("metrics/eval", exist_ok=True)
-pathlib.Path("{SCORES}").write_text(json.dumps({{"mean_iou": round(score, 4), "samples": 1}}))
-"""
-WORKFLOW = {
-    "foreach": ["moving_shapes"],
-    "do": {
-        "cmd": f"{sys.executable} stages/evaluate.py",
-        "params": ["model", "train", "evaluate"],
-        "deps": [NET],
-        "metrics": [{SCORES: {"cache": False}}],
-    },
-}
-
-
-class Lab:
-    """A project in a git repository, whose runs are logged outside of it."""
-
-    def __init__(self, root, outside):
-        self.root, self.outside = root, outside
-        self.environment = environment(forked=True) | {"OUTSIDE": str(outside), "COLUMNS": "200"}
-        for who in ("AUTHOR", "COMMITTER"):
-            self.environment |= {f"GIT_{who}_NAME": "t", f"GIT_{who}_EMAIL": "t@example.invalid"}
-
-    def create(self):
-        files = {NET: "0.1", "stages/evaluate.py": STAGE, "params.yaml": WHOLE_PARAMS.read_text()}
-        files["dvc.yaml"] = yaml.safe_dump({"stages": {"evaluate": WORKFLOW}})
-        for name, text in (files | {SCORES: "{}"}).items():
-            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.root / name).write_text(text)
-        self.run("dvc init -q" + ("" if (self.root / ".git").exists() else " --subdir"))
-        self.run("dvc repro -q")
-        self.commit()
-        self.ran()
-        return self
-
-    def run(self, command, fails=False):
-        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        done = subprocess.run(command.split(), cwd=self.root, env=self.environment, **pipes)
-        assert bool(done.returncode) == fails, done.stdout
-        return done.stdout
-
-    def commit(self):
-        self.run("git add -A")
-        self.run("git commit -qm work")
-
-    def now(self, options, fails=False):
-        return self.run(f"losh ablation queue --now {options}", fails)
-
-    def ran(self):
-        """Return seed and consistency weight of each run since the last call."""
-        log = self.outside / "ran"
-        lines = log.read_text().splitlines() if log.exists() else []
-        log.unlink(missing_ok=True)
-        return lines
-
-    def edit(self, old, new):
-        text = (file := self.root / "params.yaml").read_text()
-        assert old in text
-        file.write_text(text.replace(old, new, 1))
-
-    def show(self):
-        """Return what is printed, the CSV, and the recorded effects."""
-        said, metrics = self.run("losh ablation show"), self.root / "metrics"
-        table = pd.read_csv(metrics / "ablation.csv", keep_default_na=False)
-        return said, table, json.loads((metrics / "losh_effect.json").read_text())
-
-
-def repository(root):
-    subprocess.run(["git", "init", "-q", "-b", "main", root], check=True)
-    for key, value in (("name", "t"), ("email", "t@example.invalid")):
-        subprocess.run(["git", "-C", root, "config", f"user.{key}", value], check=True)
-    return root
-
-
-@pytest.fixture(scope="module")
-def template(tmp_path_factory):
-    outside = tmp_path_factory.mktemp("template")
-    return Lab(repository(outside / "lab"), outside).create().root
-
-
-@pytest.fixture
-def lab(template, tmp_path):
-    return Lab(Path(shutil.copytree(template, tmp_path / "lab")), tmp_path)
 
 
 def test_two_projects_of_one_repository_keep_their_own_experiments(tmp_path):
@@ -141,7 +47,8 @@ def test_an_edit_between_two_rows_is_named_and_gives_no_gain(lab, is_committed):
     lab.now("--rows all")
     said, _, effects = lab.show()
     assert "+0.300 (other code or files: net.py)" in said and not effects
-    assert "ran 1 experiments, and skipped 1" in lab.now("--rows base all")
+    said = lab.now("--rows base all")
+    assert "ran 1 experiments, and skipped 1" in said and "since they had other code: 1" in said
     said, table, effects = lab.show()
     assert "other code or files" not in said and len(table) == 3
     assert effects["moving_shapes"]["sgmg"]["difference"] == 0.3
@@ -198,25 +105,8 @@ def test_a_sweep_gives_each_row_for_each_value(lab):
 def test_the_same_command_goes_on_after_a_signal(lab, number):
     lab.edit("consistency: 0.5", "consistency: 7.0")
     own, rows = (lab.root / "params.yaml").read_bytes(), "--rows short +consistency"
-    (lab.outside / "hold").touch()
-    unforked = lab.environment | {"PATH": environment()["PATH"]}
-    command = f"losh ablation queue --now {rows}".split()
-    with subprocess.Popen(
-        command,
-        cwd=lab.root,
-        env=unforked,
-        start_new_session=True,
-        # Under nohup the command would inherit an ignored SIGHUP, and never end.
-        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),
-    ) as process:
-        try:
-            while not (lab.outside / "ran").exists():
-                assert process.poll() is None
-                time.sleep(0.05)
-            assert "still runs" in lab.now(rows, fails=True)
-        finally:
-            os.killpg(process.pid, number)
-    (lab.outside / "hold").unlink()
+    with lab.in_a_stage(f"losh ablation queue --now {rows}", number):
+        assert "still runs" in lab.now(rows, fails=True)
     left = (lab.root / "params.yaml").read_bytes()
     assert (left == own) == (number == signal.SIGHUP)
     if number == signal.SIGKILL:
@@ -248,3 +138,92 @@ def test_the_queue_gets_only_missing_and_failed_rows(lab):
     finish()
     table = lab.show()[1]
     assert table["seed"].tolist() == [0, 1, 2] and {*table["state"]} == {"success"}
+
+
+def test_an_edit_during_a_row_is_credited_to_neither_code(lab):
+    lab.meanwhile(f"printf 0.3 > {NET}")
+    lab.now("--rows base all --seeds 1")  # `all` runs first, with 0.1
+    said, _, effects = lab.show()
+    assert "+0.100 (other code or files: src)" in said and not effects
+    (lab.root / NET).write_text("0.1")
+    said = lab.now("--rows base all --seeds 1")
+    assert "ran 2 experiments." in said and said.count("run again") == 1
+
+
+def test_untracked_files_count_where_dvc_commits_them(lab):
+    stage = WORKFLOW | {"do": WORKFLOW["do"] | {"deps": ["src/losh"]}}
+    (lab.root / "dvc.yaml").write_text(yaml.safe_dump({"stages": {"evaluate": stage}}))
+    (table := lab.root / "src/losh/table.txt").write_text("first")
+    lab.now("--rows base")
+    (lab.root / "src/notes.txt").write_text("no stage reads this")
+    assert "(1 finished)" in lab.now("--rows base")
+    table.write_text("second")
+    assert "ran 1 experiments." in lab.now("--rows base")
+
+
+def test_an_edit_counts_where_git_cannot_stash(lab):
+    lab.now("--rows base")
+    (lab.root / NET).write_text("0.3")
+    (lab.root / "NOTES.md").write_text("to do")
+    lab.run("git add -N NOTES.md")
+    with chdir(lab.root):
+        (run,) = rows_among(read_experiments())
+        assert _state([run], Origin.of_workspace(load_params())) == "missing"
+        (lab.root / NET).write_text("0.1")
+        now = Origin.of_workspace(load_params())
+        assert _state([run], now) == "finished"
+        # A newer run that lacks one dataset's scores is the one that `show` would take.
+        assert _state([replace(run, outdated={"other": "it has not run"}), run], now) == "missing"
+    assert " A NOTES.md" in lab.run("git status --short")
+
+
+def test_a_row_runs_again_after_a_change_of_a_datasets_files(lab):
+    clips = make_jhmdb(lab.outside / "clips", videos=1)
+    own = f"  own: {{kind: jhmdb_sentences, source: {clips}}}"
+    lab.edit("\n  moving_shapes:\n", f"\n{own}\n  moving_shapes:\n")
+    lab.now("--rows base")
+    assert "(1 finished)" in lab.now("--rows base")
+    with (clips / "jhmdb_annotation.txt").open("a") as file:
+        file.write("\n")
+    said = lab.now("--rows base")
+    assert "ran 1 experiments." in said and "since they had other data: 1" in said
+
+
+def test_a_row_waits_across_a_commit_but_not_for_a_dead_worker(lab):
+    queue = "losh ablation queue --rows base"
+    lab.run(queue)
+    lab.run("git commit -q --allow-empty -m Notes")
+    assert "`dvc queue start`" in lab.now("--rows base") and not lab.ran()
+    with lab.in_a_stage("dvc exp queue-worker dvc-exp-lab-1@localhost", signal.SIGKILL):
+        assert "(1 waiting)" in lab.run(queue)
+    assert "ran 1 experiments." in lab.now("--rows base")
+
+
+def test_an_item_of_a_list_can_be_set(lab):
+    row = "--rows all -S train.consistency.levels.0=0"
+    assert "was edited" not in lab.now(row) and "(1 finished)" in lab.now(row)
+    said = lab.now("--rows all -S train.consistency.levels.9=0", fails=True)
+    assert re.search("error: .* no item of a list", said) and "Traceback" not in said
+
+
+@pytest.mark.parametrize("was_shown", [False, True])
+def test_lines_of_0_14_keep_their_table_and_are_not_doubled(lab, was_shown):
+    """`changes` cannot say that a key is gone, and a frozen backbone has no consistency loss."""
+    values = yaml.safe_load((file := lab.root / "params.yaml").read_text())
+    lab.edit("\n  moving_shapes:\n", "\n  gone: {kind: a2d_sentences}\n  moving_shapes:\n")
+    lab.commit()
+    values["train"]["backbone_learning_rate"] = values["train"]["losses"]["consistency"] = 0.0
+    file.write_text(yaml.safe_dump(values))
+    (lab.root / NET).write_text("0.3" if not was_shown else "0.1")
+    lab.now("--rows all --seeds 0 1")
+    first = lab.show()[1]
+    first.drop(columns=IDENTITY).to_csv(path := lab.root / "metrics/ablation.csv", index=False)
+    with chdir(lab.root):
+        guessed = read_table(path)
+    assert guessed["parameters"][0] != first["parameters"][0]
+    assert guessed["amounts"].tolist() == first["amounts"].tolist()
+    if was_shown:  # in a clone without the experiments, which stored its guess
+        guessed.drop(columns="rev").to_csv(path, index=False)
+    lab.run(f"dvc exp remove {name_of('sgmg', 'all', 0)}")
+    said, table, _ = lab.show()
+    assert table["seed"].tolist() == [0, 1] and "left out" not in said

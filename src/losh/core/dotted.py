@@ -5,8 +5,9 @@ import json
 import re
 import shlex
 from collections.abc import Iterator, Mapping
-from functools import reduce
 from typing import Any
+
+from losh.errors import UserError
 
 ABSENT = object()
 
@@ -53,11 +54,24 @@ def flat(values: dict[str, Any], prefix: str = "") -> dict[str, Any]:
 
 
 def with_values(values: dict[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a copy with other values at dotted keys."""
+    """Return a copy with other values at dotted keys, whose parts may index lists.
+
+    Raises:
+        UserError: a key leads below a single value, or to no item of a list.
+    """
     values = copy.deepcopy(values)
     for key, value in changes.items():
         *parents, last = key.split(".")
-        reduce(lambda part, name: part.setdefault(name, {}), parents, values)[last] = value
+        part: Any = values
+        try:
+            for name in parents:
+                part = part[int(name)] if isinstance(part, list) else part.setdefault(name, {})
+            part[int(last) if isinstance(part, list) else last] = copy.deepcopy(value)
+        except (AttributeError, IndexError, TypeError, ValueError):
+            raise UserError(
+                f"{key} is no key of a section, and no item of a list",
+                "Set the whole value; the items of a list count from 0",
+            ) from None
     return values
 
 

@@ -1,8 +1,10 @@
 """What an experiment ran: its project, parameters, code and files. Its name says none of them."""
 
 import json
+import shutil
+import tempfile
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +17,14 @@ from losh.core.params.unread import unread_keys
 from losh.core.runtime.files import content_digest, fingerprint
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PACKAGE, SOURCE
+from losh.errors import UserError
 from losh.evaluate.report.control import BASE, RULE, params_digest
 
 _MARK = "losh ablation "
 """The beginning of a row's commit message. The JSON of an `Origin` follows."""
-_INSTALLED = "the installed losh"
+_FOLDERS, _INSTALLED = ("src", "stages"), "the installed losh"
+_EDITED = "edited during "
+"""In place of the digest of a folder that changed while a row ran. The row's commit follows."""
 _DIGITS = 8
 
 
@@ -33,24 +38,39 @@ class Origin:
     """`src`, `stages`, an installed package, or a file that a parameter names -> its digest."""
     datasets: dict[str, str] = field(default_factory=dict)
     """Dataset -> the digest of the user's files."""
+    trees: list[str] = field(default_factory=list, compare=False)
+    """`_workspace_trees` at its start; [] if the run does not say."""
 
     @classmethod
     def of_commit(cls, rev: str) -> "Origin":
-        """Read the code from a commit, and the rest from its message, if it is a row's."""
+        """Read the code from a commit, and the rest from its message, if it is a row's.
+
+        DVC commits the code of a run's end. If the start had other code, nothing tells which of
+        them a stage ran, so the run gets digests that no other has.
+        """
         said, message = cls(), git(Path(), "log", "-1", "--format=%s", rev, "--") or ""
         if message.startswith(_MARK):
             with suppress(TypeError, ValueError):  # the user's own words
                 said = cls(**json.loads(message.removeprefix(_MARK)))
-        return cls(said.project, _code_at(rev) | said.files, said.datasets)
+        code = _code_at(rev)
+        files = code | {name: one for name, one in said.files.items() if name not in _FOLDERS}
+        changed = [name for name in _FOLDERS if said.files.get(name) != code.get(name)]
+        if said.trees and changed and not said.has_code_of(rev):
+            files |= dict.fromkeys(changed, _EDITED + rev[:_DIGITS])
+        return replace(said, files=files)
 
     @classmethod
     def of_workspace(cls, params: Params) -> "Origin":
-        """Return what a run of these parameters would read now."""
+        """Return what a run of these parameters would read now.
+
+        Raises:
+            UserError: git cannot say what the code is.
+        """
         from losh.checks.check import named_files  # both are slow to import
         from losh.data.download.versions import version_of
 
-        # A commit of the tracked files, as DVC makes one. Nothing is stashed.
-        files = _code_at((git(Path(), "stash", "create") or "").strip() or "HEAD")
+        trees = _workspace_trees()
+        files = _code_at(trees[0]) if trees else {}
         if _INSTALLED in files:
             modules = sorted(PACKAGE.rglob("*.py"))
             files[_INSTALLED] = fingerprint([one.read_bytes() for one in modules])[:_DIGITS]
@@ -61,13 +81,38 @@ class Origin:
             for name, one in params.datasets.items()
             if not isinstance(one, MovingShapesParams)
         }
-        return cls(_prefix(), files, datasets)
+        return cls(_prefix(), files, datasets, trees)
 
     @property
     def message(self) -> str:
-        """The commit message for `of_commit`. The commit's own code counts, and is left out."""
-        files = {name: one for name, one in self.files.items() if name not in ("src", "stages")}
-        return _MARK + json.dumps(asdict(self) | {"files": files})
+        """The commit message for `of_commit`."""
+        return _MARK + json.dumps(asdict(self))
+
+    def has_code_of(self, rev: str) -> bool:
+        """Whether a commit has all tracked code of this workspace, and only files of it.
+
+        DVC also commits those untracked files that lie in a stage's `deps`.
+        """
+        if not self.trees:
+            return False
+        tracked, every, committed = map(_listing, (*self.trees, rev))
+        return tracked <= committed <= every
+
+    def changes_since(self, run: "Origin", rev: str) -> set[str]:
+        """Return in which of "code" and "data" this workspace is not known to equal a run.
+
+        Args:
+            run, rev: `of_commit(rev)`, and that commit.
+        """
+        names = (self.files.keys() | run.files.keys()) - {*_FOLDERS}
+        changed = {name for name in names if self.files.get(name) != run.files.get(name)}
+        is_known = run.project == self.project and _EDITED not in " ".join(run.files.values())
+        changes = set()
+        if not is_known or _INSTALLED in changed or not self.has_code_of(rev):
+            changes.add("code")
+        if run.project is not None and (changed - {_INSTALLED} or self.datasets != run.datasets):
+            changes.add("data")
+        return changes
 
     def is_of_another_project(self, start: str, rev: str, is_scored: bool) -> bool:
         """Whether an experiment ran in another folder: DVC keeps them per git repository.
@@ -86,9 +131,35 @@ def _prefix() -> str:
     return (git(Path(), "rev-parse", "--show-prefix") or "").rstrip("\n")
 
 
+def _workspace_trees() -> list[str]:
+    """Store the code as git trees: the tracked files, then with the untracked; [] without git."""
+    own = Path((git(Path(), "rev-parse", "--git-path", "index") or "").rstrip("\n"))
+    if not own.is_file():
+        return []
+    trees = []
+    with tempfile.TemporaryDirectory() as folder:
+        index = Path(shutil.copy2(own, folder))  # the user's stays as it is
+        for which in (["--cached"], ["--others", "--exclude-standard"]):
+            names = git(Path(), "ls-files", "-z", *which, "--", *_FOLDERS)
+            update = "update-index", "--add", "--remove", "--replace", "-z", "--stdin"
+            is_stored = git(Path(), *update, given=names or "", index=index) is not None
+            if not (tree := is_stored and git(Path(), "write-tree", index=index)):
+                raise UserError(
+                    "git cannot record the code in src and stages",
+                    "Finish the merge that `git status` shows, or make all files there readable",
+                )
+            trees.append(tree.strip())
+    return trees
+
+
+def _listing(tree: str) -> set[str]:
+    """Return a line with the digest of each file of code; none where git lacks the tree."""
+    return set((git(Path(), "ls-tree", "-r", tree, "--", *_FOLDERS) or "").splitlines())
+
+
 def _code_at(rev: str) -> dict[str, str]:
     """Return git's digests of the folders that `changed_code` compares; {} without that commit."""
-    listed = git(Path(), "ls-tree", rev, "--", "src", "stages")
+    listed = git(Path(), "ls-tree", rev, "--", *_FOLDERS)
     code = {line.split()[3]: line.split()[2][:_DIGITS] for line in (listed or "").splitlines()}
     is_installed = listed is not None and not git(Path(), "ls-tree", rev, "--", str(SOURCE))
     return code | ({_INSTALLED: ""} if is_installed else {})

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import textwrap
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
@@ -105,6 +106,8 @@ class Experiment:
     """Whether the first steps of its training ran before an edit."""
     origin: Origin = field(default_factory=Origin)
     """Of an experiment; empty for commits and the workspace."""
+    pid: int | None = None
+    """Of the process that a worker of DVC's queue started for it."""
 
 
 def compare(everything: bool = False) -> None:
@@ -319,11 +322,12 @@ def read_experiments(all_commits: bool = False) -> list[Experiment]:
         name = commit.get("name") or (rev if rev == "workspace" else rev[:7])
         experiments.append(_experiment(name, "success", name, rev, commit))
         for saved in commit.get("experiments") or []:
-            state = ((saved.get("executor") or {}).get("state") or "success").lower()
+            executor = saved.get("executor") or {}
+            state = (executor.get("state") or "success").lower()
             entry = saved["revs"][0]
             own_name = saved.get("name") or entry["rev"][:7]
-            origin = Origin.of_commit(entry["rev"])
-            run = replace(_experiment(own_name, state, name, rev, entry), origin=origin)
+            origin, pid = Origin.of_commit(entry["rev"]), (executor.get("local") or {}).get("pid")
+            run = replace(_experiment(own_name, state, name, rev, entry), origin=origin, pid=pid)
             # Each project has a queue of its own.
             if state != "success" or not origin.is_of_another_project(
                 rev, run.rev, bool(run.scores)
@@ -460,8 +464,15 @@ def references(root: Path = Path()) -> list[Reference]:
 
 
 def _baselines() -> list[str]:
-    """Return the commits that saved experiments were started from, the newest first."""
-    starts = sorted({reference.start for reference in references()})
+    """Return the commits of saved, queued and running experiments, the newest first."""
+    from dvc.exceptions import DvcException
+    from dvc.repo import Repo
+
+    found = {reference.start for reference in references()}
+    with suppress(DvcException), Repo() as repo:  # `dvc exp show` says what is wrong
+        queue = repo.experiments.celery_queue
+        found |= {one.baseline_rev for one in (*queue.iter_queued(), *queue.iter_active())}
+    starts = sorted(found)
     if not starts:
         return []
     by_date = git(Path(), "rev-list", "--no-walk", *starts)

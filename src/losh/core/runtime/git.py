@@ -11,12 +11,23 @@ from losh.core.runtime.files import project_folder
 from losh.errors import UserError
 
 
-def git(root: Path, *arguments: str, given: str | None = None) -> str | None:
-    """Return git's output for the input `given`; None where it fails or git is missing."""
-    command = ["git", *arguments]
+def git(
+    root: Path, *arguments: str, given: str | None = None, index: Path | None = None
+) -> str | None:
+    """Return git's output for the input `given`; None where it fails or git is missing.
+
+    Args:
+        index: a file that stands in for git's index.
+    """
     try:
         done = subprocess.run(
-            command, cwd=root, input=given, capture_output=True, encoding="utf-8", errors="replace"
+            ["git", *arguments],
+            cwd=root,
+            env=os.environ | {"GIT_INDEX_FILE": str(index)} if index else None,
+            input=given,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
         )
     except OSError:
         return None

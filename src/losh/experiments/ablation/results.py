@@ -23,7 +23,8 @@ from losh.evaluate.report.control import SET_BY_ROWS, params_digest
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
 from losh.evaluate.report.provenance import changed_code
 from losh.evaluate.report.scores import as_text
-from losh.experiments.ablation.rows import _AMOUNTS, BASE, ROWS, RULE, SEED, row_of, rows_among
+from losh.experiments.ablation import earlier_lines
+from losh.experiments.ablation.rows import _AMOUNTS, BASE, RULE, SEED, row_of, rows_among
 from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.runs import Experiment, cached_output
 
@@ -46,10 +47,11 @@ SCORES = [
 """Columns of the CSV after those, as far as a run has them."""
 DATA = [SCORED, TRAINED]
 """Columns of the CSV after the scores, as far as runs have them: `RunData.names`."""
-IDENTITY = ["parameters", "amounts", "code", "edited", "settings"]
-"""The last columns, which say what ran without any commit at hand: `shared_parameters`; the weights
-and the probability of the parts that are on; `Origin.files` as JSON; the source files that differ
-from those of `start`; and its `params_digest_at`. They are "" where that is unknown."""
+IDENTITY = ["parameters", "amounts", "usual_amounts", "code", "edited", "settings"]
+"""The last columns, which say what ran without any commit at hand: `shared_parameters`; as JSON,
+the weights and the probability of the parts that are on, those of them that `weights` leaves out,
+and `Origin.files`; the source files that differ from those of `start`; and its `params_digest_at`.
+They are "" where that is unknown."""
 
 
 def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
@@ -75,11 +77,11 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
             "row": row,
             "seed": params[SEED],
             "changes": _changes(params, start),
-            "weights": _weights(params, start),
+            "weights": _weights(_amounts(params), _usual_amounts(start)),
             "start": run.start[:7],
             "state": run.state,
             "rev": run.rev,
-            **_identity(params, run.origin, run.code),
+            **_identity(params, start, run.origin, run.code),
             "settings": params_digest_at(run.start[:7], params[BASE]),
         }
         for dataset, scores in run.scores.items() or [("", {})]:
@@ -89,21 +91,24 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
     return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *SCORES, *DATA, *IDENTITY])
 
 
-def _identity(params: dict[str, Any], origin: Origin, edited: list[str]) -> dict[str, str]:
-    amounts = (f"{key}={float(params[key])}" for key, _ in _AMOUNTS.values() if params.get(key))
+def _identity(
+    params: dict[str, Any], start: dict[str, Any], origin: Origin, edited: list[str]
+) -> dict[str, str]:
+    amounts, usual = {key: float(x) for key, x in _amounts(params).items()}, _usual_amounts(start)
     return {
         "parameters": shared_parameters(params),
-        "amounts": " ".join(amounts),
+        "amounts": json.dumps(amounts),
+        "usual_amounts": json.dumps({key: x for key, x in amounts.items() if x == usual[key]}),
         "code": json.dumps(origin.files, sort_keys=True) if origin.files else "",
         "edited": " ".join(edited),
     }
 
 
-def read_table(path: Path) -> pd.DataFrame:
+def read_table(path: Path, here: pd.DataFrame | None = None) -> pd.DataFrame:
     """Read the successful runs of metrics/ablation.csv; an empty table where there is no file.
 
-    Lines of releases before 0.15.0 get their IDENTITY from their `start`, if that is at hand.
-    Further columns stay, as text.
+    Further columns stay, as text. Lines of releases before 0.15.0 get their IDENTITY from the runs
+    `here` (of `runs_of`), or else from their `start`, if that is at hand.
 
     Raises:
         UserError: the file is not such a table.
@@ -119,39 +124,34 @@ def read_table(path: Path) -> pd.DataFrame:
         identity = read.reindex(columns=IDENTITY, fill_value="")
         table = table.join([scores, others.mask(others == ""), identity])
         table = table[table["state"] == "success"].reset_index(drop=True)
-        for index, line in table[table["parameters"] == ""].iterrows():
-            for column, value in _identity_by_start(line).items():
+        is_guess = table["parameters"] == ""
+        for index, line in table.iterrows():
+            for column, value in _missing_identity(line).items():
                 table.loc[index, column] = value
-        for code in filter(None, table["code"]):  # a damaged cell fails here, and not in a table
-            dict(json.loads(code))
-        _common_weights(table)
-    except (KeyError, TypeError, ValueError, YAMLError):
+        # A damaged cell fails here, and not in a table.
+        for cell in filter(None, table[["amounts", "usual_amounts", "code"]].to_numpy().flat):
+            dict(json.loads(cell))
+    except (KeyError, TypeError, ValueError, YAMLError, UserError):
         raise UserError(
             f"{path} is not a table of `losh ablation show`", "Restore it from Git, or remove it"
         ) from None
-    return table
+    here = runs_of([]) if here is None else here
+    return earlier_lines.corrected(table, is_guess, here, [*COLUMNS, *SCORES])
 
 
-def _identity_by_start(line: pd.Series) -> dict[str, str]:
+def _missing_identity(line: pd.Series) -> dict[str, str]:
+    if line["parameters"]:
+        return {} if line["usual_amounts"] else earlier_lines.amounts_as_json(line)
     if not (start := _params_at(line["start"])):
         return {}
-    parts = ROWS.get(line["row"], [()])[0]
-    params = start | {BASE: line["base"]} | _values(line["changes"])
-    for part, (key, usual) in _AMOUNTS.items():
-        params[key] = (start.get(key) or usual) if part in parts else 0
-    identity = _identity(params | _values(line["weights"]), Origin.of_commit(line["start"]), [])
+    params = earlier_lines.guessed_params(line, start)
+    identity = _identity(params, start, Origin.of_commit(line["start"]), [])
     return identity | {"settings": params_digest_at(line["start"], line["base"])}
 
 
 def _params_at(commit: str) -> dict[str, Any]:
     is_commit = re.fullmatch(r"[0-9a-f]+|HEAD", commit)  # a cell is no option of git
     return flat((is_commit and parse_yaml(text_at(commit, "params.yaml") or "")) or {})
-
-
-def _values(changes: str) -> dict[str, Any]:
-    """Read what `_changes` and `_weights` write."""
-    _, *parts = re.split(r"(?:^| )(\w+\.[\w.-]+|trial)=", changes)
-    return {key: parse_yaml(text) for key, text in zip(parts[::2], parts[1::2], strict=True)}
 
 
 def names_of(runs: pd.DataFrame) -> list[dict[str, str]]:
@@ -198,13 +198,12 @@ def newest(runs: pd.DataFrame) -> pd.DataFrame:
 
 def _common_weights(table: pd.DataFrame) -> list[str]:
     """Name the amounts that differ from those which the newest runs took for the usual ones."""
-    amounts, named = ([*map(_values, table[column])] for column in ("amounts", "weights"))
     usual: dict[str, float] = {}
-    for own, others in zip(amounts, named, strict=True):
-        usual = {key: value for key, value in own.items() if key not in others} | usual
+    for cell in filter(None, table["usual_amounts"]):
+        usual = json.loads(cell) | usual
     return [
-        " ".join(f"{key}={as_text(x)}" for key, x in (own or others).items() if usual.get(key) != x)
-        for own, others in zip(amounts, named, strict=True)
+        _weights(json.loads(amounts), usual) if amounts else weights
+        for amounts, weights in zip(table["amounts"], table["weights"], strict=True)
     ]
 
 
@@ -227,10 +226,15 @@ def _changes(params: dict[str, Any], start: dict[str, Any]) -> str:
     )
 
 
-def _weights(params: dict[str, Any], start: dict[str, Any]) -> str:
-    """Return the weights of losses that are neither 0 nor the usual ones."""
-    return " ".join(
-        f"{key}={as_text(params[key])}"
-        for key, usual in _AMOUNTS.values()
-        if params.get(key) and params[key] != (start.get(key) or usual)
-    )
+def _amounts(params: dict[str, Any]) -> dict[str, float]:
+    """Return the weights and the probability of the parts that are on."""
+    return {key: params[key] for key, _ in _AMOUNTS.values() if params.get(key)}
+
+
+def _usual_amounts(start: dict[str, Any]) -> dict[str, float]:
+    return {key: start.get(key) or usual for key, usual in _AMOUNTS.values()}
+
+
+def _weights(amounts: dict[str, float], usual: dict[str, float]) -> str:
+    """Return the amounts that are not the usual ones, as `-S` takes them."""
+    return " ".join(f"{key}={as_text(x)}" for key, x in amounts.items() if usual.get(key) != x)

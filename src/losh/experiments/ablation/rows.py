@@ -6,14 +6,17 @@ Each row sets every switch, so that it means the same whatever params.yaml holds
 import shlex
 import sys
 from collections import Counter
+from collections.abc import Iterable
 from contextlib import suppress
 from itertools import count, product
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
+
+import psutil
 
 from losh import bases
 from losh.core.configuration import check_params, load_params, parse_yaml
-from losh.core.dotted import as_options, flat, with_values
+from losh.core.dotted import ABSENT, as_options, flat, value_at, with_values
 from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
@@ -48,6 +51,15 @@ ROWS = {
 }
 """Row -> the parts that are on, and the row that differs from it in one part."""
 PREFIX = "ablation"
+
+
+class _Row(NamedTuple):
+    """A row with one seed, and the runs of its parameters, the newest first."""
+
+    name: str
+    values: dict[str, Any]
+    params: Params
+    runs: list[Experiment]
 
 
 def name_of(base: str, row: str, seed: int) -> str:
@@ -121,36 +133,40 @@ def _start(
     """Run or queue the missing rows; return their number, and words on the others."""
     with own_workspace():
         params, own = load_params(), flat(project_params())
-        plans = [
-            plan(params, seeds, [*each], base, wanted)
-            for each in product(*map(_each_value, changes))
-        ]
-        runs: dict[str, list[Experiment]] = {}
-        for run in rows_among(read_experiments(all_commits=True)):
-            runs.setdefault(_identity(run.name, run.params), []).append(run)
+        rows: dict[str, _Row] = {}
+        for each in product(*map(_each_value, changes)):
+            for name, values in plan(params, seeds, [*each], base, wanted).items():
+                whole = own | _by_key(values)
+                row = _Row(name, values, _checked(whole) or params, [])
+                rows.setdefault(_identity(name, whole), row)  # a sweep of a part that is off
+        runs = rows_among(read_experiments(all_commits=True))
+        for run in runs:
+            if same := rows.get(_identity(run.name, run.params)):
+                same.runs.append(run)
         # DVC refuses a name that any project has used at this commit.
         head = (git(Path(), "rev-parse", "HEAD") or "").strip()
         taken = {one.name for one in references() if one.start == head}
-        taken |= {run.name for same in runs.values() for run in same if run.start == head}
-        states: dict[str, str] = {}
-        for name, values in (item for one in plans for item in one.items()):
-            given = flat({key.lstrip("+"): value for key, value in values.items()})
-            if (
-                identity := _identity(name, own | given)
-            ) in states:  # a sweep of a part that is off
-                continue
-            origin = Origin.of_workspace(_checked(own | given) or params)
-            states[identity] = _state(runs.get(identity, []), origin)
-            if states[identity] == "missing":
-                names = (f"{name}-{n}" if n > 1 else name for n in count(1))
+        taken |= {run.name for run in runs if run.start == head}
+        _say_why_rows_repeat(rows.values())
+        states: Counter[str] = Counter()
+        for row in rows.values():
+            origin = Origin.of_workspace(row.params)  # anew: the row before may have taken hours
+            states[state := _state(row.runs, origin)] += 1
+            if state == "missing":
+                names = (f"{row.name}-{n}" if n > 1 else row.name for n in count(1))
                 options = ["--name", next(one for one in names if one not in taken)]
-                options += ["--message", origin.message, *_options(values, own)]
-                with restoring(given, origin.message):
+                options += ["--message", origin.message, *_options(row.values, own)]
+                with restoring(_by_key(row.values), origin.message):
                     dvc("exp", "run", *([] if now else ["--queue"]), *options, shown=now)
-    skipped = Counter(states.values())
-    started = skipped.pop("missing", 0)
-    kinds = ", ".join(f"{number} {state}" for state, number in sorted(skipped.items()))
-    return started, f", and skipped {skipped.total()} ({kinds})" if skipped else ""
+    if now and states["waiting"]:
+        print("note: `dvc queue start` runs the rows that wait in DVC's queue", file=sys.stderr)
+    started = states.pop("missing", 0)
+    kinds = ", ".join(f"{number} {state}" for state, number in sorted(states.items()))
+    return started, f", and skipped {states.total()} ({kinds})" if states else ""
+
+
+def _by_key(values: dict[str, Any]) -> dict[str, Any]:
+    return flat({key.lstrip("+"): value for key, value in values.items()})
 
 
 def _identity(name: str, values: dict[str, Any]) -> str:
@@ -160,17 +176,42 @@ def _identity(name: str, values: dict[str, Any]) -> str:
 
 
 def _state(runs: list[Experiment], origin: Origin) -> str:
-    """Say whether a row is finished, waiting or missing, given its runs, the newest first.
-
-    Only the newest that has scores counts, since `losh ablation show` takes that one.
-    """
-    scored = next((run for run in runs if run.scores and not run.outdated), None)
-    if scored and scored.origin == origin:
+    """Say whether a row is finished, waiting or missing, given its runs, the newest first."""
+    scored = _newest_scored(runs)
+    if scored and not origin.changes_since(scored.origin, scored.rev):
         return "finished"
-    waiting = (run.origin.files for run in runs if run.state in ("queued", "running"))
-    # Their code is fixed; they read all other files when they start.
-    codes = ([files.get(key) for key in ("src", "stages")] for files in (origin.files, *waiting))
-    return "waiting" if next(codes) in codes else "missing"
+    # A waiting run's code is fixed; it reads all other files when it starts.
+    if any(_will_end(run) and origin.has_code_of(run.rev) for run in runs):
+        return "waiting"
+    return "missing"
+
+
+def _newest_scored(runs: list[Experiment]) -> Experiment | None:
+    """Return the run that `losh ablation show` takes, if it has the scores of all datasets."""
+    newest = next((run for run in runs if run.scores), None)
+    return None if newest is None or newest.outdated else newest
+
+
+def _will_end(run: Experiment) -> bool:
+    """Whether a run is queued, or runs. DVC goes on calling that of a dead worker running."""
+    if run.state == "running" and run.pid:
+        with suppress(psutil.Error):  # after a reboot, another process may have that number
+            return run.rev in " ".join(psutil.Process(run.pid).cmdline())
+    return run.state == "queued"
+
+
+def _say_why_rows_repeat(rows: Iterable[_Row]) -> None:
+    reasons = []
+    for row in rows:
+        if scored := _newest_scored(row.runs):
+            origin = Origin.of_workspace(row.params)
+            if _state(row.runs, origin) == "missing":
+                reasons.append(origin.changes_since(scored.origin, scored.rev))
+    if reasons:
+        why = " or ".join(f"other {what}" for what in sorted(set().union(*reasons)))
+        print(
+            f"note: finished rows run again, since they had {why}: {len(reasons)}", file=sys.stderr
+        )
 
 
 def _each_value(change: str) -> list[str]:
@@ -185,7 +226,8 @@ def _each_value(change: str) -> list[str]:
 
 def _options(values: dict[str, Any], present: dict[str, Any]) -> list[str]:
     """Return DVC's options; an earlier params.yaml may leave a key to its default."""
-    absent = {key for key in values if key.startswith((*OF_LOSH, _AUGMENTATION))} - present.keys()
+    nested, optional = with_values({}, present), (*OF_LOSH, _AUGMENTATION)
+    absent = {key for key in values if key.startswith(optional) and value_at(nested, key) is ABSENT}
     keys = {key: f"+{key}" if key in absent else key for key in values}
     return shlex.split(as_options({keys[key]: value for key, value in values.items()}))
 

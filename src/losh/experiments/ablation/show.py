@@ -50,7 +50,8 @@ def show() -> None:
         UserError: no experiment is here, and the CSV has no run.
     """
     path = Path("metrics/ablation.csv")
-    here, earlier = results.runs_of(read_experiments(all_commits=True)), results.read_table(path)
+    here = results.runs_of(read_experiments(all_commits=True))
+    earlier = results.read_table(path, here)
     if here.empty and earlier.empty:
         raise UserError(
             f"no experiment of the ablation is here, and {path} has no run",

@@ -1,0 +1,87 @@
+"""Complete the lines of metrics/ablation.csv that earlier releases wrote.
+
+Up to 0.14.0, a line said what ran only by its commit and the words of `changes` and `weights`.
+In 0.15.0, `amounts` was such words too.
+"""
+
+import json
+import re
+from contextlib import suppress
+from typing import Any
+
+import pandas as pd
+
+from losh.core.configuration import check_params, parse_yaml
+from losh.core.dotted import with_values
+from losh.errors import UserError
+from losh.experiments.ablation.rows import _AMOUNTS, BASE, ROWS, SWITCHES
+
+_STARTED = ["base", "start", "changes"]
+_SHARED = {"parameters": _STARTED, "amounts": [*_STARTED, "row", "weights"]}
+"""A column -> those by which 0.14.0 took runs for equal in it."""
+
+
+def guessed_params(line: pd.Series, start: dict[str, Any]) -> dict[str, Any]:
+    """Guess a line's parameters from its commit's. `changes` does not list removed keys."""
+    params, parts = start | {BASE: line["base"]} | _values(line["changes"]), {*_parts(line["row"])}
+    with suppress(UserError):  # the parameters of an earlier release, or with a removed key
+        without = with_values({}, params | {SWITCHES["consistency"]: 0})
+        if not check_params(without).train.consistency_has_weights:
+            parts.discard("consistency")
+    for part, (key, usual) in _AMOUNTS.items():
+        params[key] = (start.get(key) or usual) if part in parts else 0
+    return params | _values(line["weights"])
+
+
+def amounts_as_json(line: pd.Series) -> dict[str, str]:
+    """Return `amounts` and `usual_amounts` of a line that lacks the second."""
+    amounts = json.loads(text) if (text := line["amounts"]).startswith("{") else _values(text)
+    usual = {key: value for key, value in amounts.items() if key not in _values(line["weights"])}
+    return {"amounts": json.dumps(amounts), "usual_amounts": json.dumps(usual)}
+
+
+def corrected(
+    table: pd.DataFrame, is_guess: pd.Series, here: pd.DataFrame, results: list[str]
+) -> pd.DataFrame:
+    """Replace guesses by what is known of runs that were started alike.
+
+    Args:
+        table, is_guess: the lines, and those whose identity was guessed just now.
+        here: the experiments of this clone.
+        results: the columns in which a line equals the experiment that it was written from. That
+            experiment also shows a wrong guess which an earlier `show` has stored.
+    """
+    table, known = table.copy(), [*here.to_dict("records"), *table[~is_guess].to_dict("records")]
+    experiments = {_key(run, results): run for run in here.to_dict("records")[::-1]}
+    lines = table[table["parameters"] != ""].to_dict("index")  # the others' commit is missing
+    own = {index: experiments.get(_key(line, results)) for index, line in lines.items()}
+    for column, shared in _SHARED.items():
+        true = {_key(run, shared): run for run in known[::-1] if run["parameters"]}
+        wrong = {
+            _key(line, [*shared, column]): run
+            for index, line in lines.items()
+            if (run := own[index]) and run[column] != line[column]
+        }
+        for index, line in lines.items():
+            alike = true.get(_key(line, shared)) if is_guess[index] else None
+            if run := wrong.get(_key(line, [*shared, column])) or alike:
+                columns = [column, "usual_amounts"] if column == "amounts" else [column]
+                table.loc[index, columns] = [run[name] for name in columns]
+    for index, run in own.items():
+        if run and is_guess[index]:  # it may have had edits that its commit lacks
+            table.loc[index, ["code", "edited"]] = run["code"], run["edited"]
+    return table
+
+
+def _key(line: dict[Any, Any], columns: list[str]) -> tuple[Any, ...]:
+    return tuple(None if pd.isna(line[name]) else line[name] for name in columns)
+
+
+def _parts(row: str) -> frozenset[str]:
+    return ROWS[row][0] if row in ROWS else frozenset()
+
+
+def _values(words: str) -> dict[str, Any]:
+    """Read KEY=VALUE KEY=VALUE, where a value may have spaces."""
+    _, *parts = re.split(r"(?:^| )(\w+\.[\w.-]+|trial)=", words)
+    return {key: parse_yaml(text) for key, text in zip(parts[::2], parts[1::2], strict=True)}
