@@ -33,7 +33,7 @@ class NetworkSegmenter(Segmenter):
         super().__init__(
             WholeVideoTracker(predictor, protocol, chunk),
             describe_training(config) if config else "",
-            predictor.model.short_stream,
+            predictor.model.reads_short(predictor.rule),
         )
         self.predictor, self.config, self.protocol, self.chunk = predictor, config, protocol, chunk
 
@@ -66,7 +66,7 @@ class NetworkSegmenter(Segmenter):
 
     def with_both_streams(self) -> Segmenter | None:
         """Return a copy that also predicts the short stream; None if there is no unused one."""
-        if self.predictor.rule != "long" or not self.reads_short:
+        if self.predictor.rule != "long" or not self.predictor.model.short_stream:
             return None
         joint = replace(self.predictor, rule=JOINT)
         return NetworkSegmenter(joint, self.config, self.protocol, self.chunk)

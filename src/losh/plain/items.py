@@ -1,6 +1,8 @@
 """What prepared clips and a user's arrays share in a plain loop: the item, and its batch."""
 
 import zlib
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Literal, get_args
 
@@ -9,8 +11,10 @@ import torch
 
 from losh.core.media.resizing import InputSize
 from losh.core.params import Params
+from losh.core.runtime.tagger import find_tagger
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
+from losh.data.clips.samples import fold_text
 from losh.errors import UserError
 from losh.inference.options import Options
 from losh.inference.text_cache import TextCache
@@ -39,6 +43,8 @@ class Item(LoadedClip):
     """Selects the base pipeline's mask rule."""
     checksum: int | None = None
     """Of the frames, where cached `features` stand for them."""
+    shorten: Callable[[list[str]], list[str]] | None = None
+    """Makes the short texts, where scoring did not need them: `short` then repeats `long`."""
 
 
 class ClipSource:
@@ -73,6 +79,8 @@ class ClipSource:
     def collate(self, clips: list[LoadedClip]) -> TrainingBatch:
         """Pad clips to one size on the CPU: the `collate_fn` of a DataLoader.
 
+        Where scoring needs no short texts and this machine has no tagger, `short` is None.
+
         Raises:
             UserError: the clips have different numbers of annotated frames, or see `checked`.
         """
@@ -84,7 +92,31 @@ class ClipSource:
                 "the clips of this batch have different numbers of annotated frames",
                 "Take batch_size=1, or one DataLoader for each dataset",
             )
-        return TrainingBatch.of(make_batch(clips, _CPU, self._format), self._texts)
+        if any(map(_lacks_short, clips)) and _has_tagger():  # a loss may read them
+            clips = [with_short_texts(clip) for clip in clips]
+        batch = TrainingBatch.of(make_batch(clips, _CPU, self._format), self._texts)
+        return batch._replace(short=None) if any(map(_lacks_short, clips)) else batch
+
+
+def with_short_texts(clip: LoadedClip) -> LoadedClip:
+    """Return a clip with the short texts that its `ClipMaker` left out, unless it has others."""
+    if not (isinstance(clip, Item) and clip.shorten and _lacks_short(clip)):
+        return clip
+    short = clip.shorten(clip.short)
+    named = list(zip(map(fold_text, short), clip.referred, strict=True))
+    alike = [sorted({i for text, i in named if text == own} - {index}) for own, index in named]
+    return replace(clip, short=short, alike=alike, shorten=None)
+
+
+def _lacks_short(clip: LoadedClip) -> bool:
+    is_left_out = isinstance(clip, Item) and clip.shorten is not None
+    return is_left_out and clip.short == [sample.long for sample in clip.samples]
+
+
+def _has_tagger() -> bool:
+    with suppress(UserError):
+        return find_tagger() is not None
+    return False
 
 
 def checked(clip: object) -> LoadedClip:

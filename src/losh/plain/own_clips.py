@@ -1,7 +1,7 @@
 """Make clips of a user's own arrays, by the resizing, augmentation and flow of the stages."""
 
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Literal
 
@@ -23,7 +23,7 @@ from losh.plain.arrays import as_flow, as_frames, as_masks
 from losh.plain.items import ClipSource, Item, Split
 from losh.plain.networks import record_training_data, require_trainable, unwrapped
 from losh.short_text.parse import fitting_overrides, read_overrides
-from losh.short_text.shorten import shorten
+from losh.short_text.shorten import Mode, shorten
 
 _NAME = "own_arrays"
 """Of the dataset, in samples and in the model file."""
@@ -57,7 +57,10 @@ class ClipMaker(ClipSource):
         draws_short = self._augment and params.train.augmentation.short_text > 0
         self._params, self._has_short = params, network.short_stream or draws_short
         table = params.short_text.overrides
-        self._overrides = read_overrides(Path(table)) if table else {}
+        overrides = read_overrides(Path(table)) if table else {}
+        self._shorten = partial(_shorten, params.short_text.mode, overrides)
+        is_read = split == "train" or network.reads_short(params.evaluate.rule)
+        self._defers_short = network.short_stream and not is_read
         self._shortened: dict[str, str] = {}
 
     def __call__(
@@ -105,7 +108,10 @@ class ClipMaker(ClipSource):
         if self._augment:
             return Item(**vars(clip))
         truths = truths[[int(one.expression_id) for one in samples]]
-        return Item(**vars(clip), size=size, truths=None if masks is None else truths)
+        later = self._shorten if self._defers_short and short is None else None
+        return Item(
+            **vars(clip), size=size, truths=None if masks is None else truths, shorten=later
+        )
 
     def _short_texts(self, long: list[str], short: str | Sequence[str] | None) -> list[str]:
         if short is not None:
@@ -113,12 +119,9 @@ class ClipMaker(ClipSource):
                 what = f"there are {len(long)} sentence(s) and {len(given)} short text(s)"
                 raise UserError(what, "Give one for each sentence")
             return given
-        if self._has_short and (new := [one for one in long if one not in self._shortened]):
-            own = {
-                k: self._overrides[v] for k, v in fitting_overrides(self._overrides, new).items()
-            }
-            made = shorten(new, self._params.short_text.mode, own)
-            self._shortened |= {text: one.text for text, one in zip(new, made, strict=True)}
+        new = [one for one in long if one not in self._shortened]
+        if new and self._has_short and not self._defers_short:
+            self._shortened |= dict(zip(new, self._shorten(new), strict=True))
         return [self._shortened.get(one, one) for one in long]
 
     def _samples(
@@ -163,6 +166,11 @@ class ClipMaker(ClipSource):
         both = np.concatenate(_flow_method(params).estimate_both(resized, pairs))
         fields = zip(wanted, to_stored_grid(both, params.stored_stride), strict=True)
         return {pair: quantise(x, _NAME, pair) * np.float32(QUANTUM) for pair, x in fields}
+
+
+def _shorten(mode: Mode, overrides: dict[str, str], sentences: list[str]) -> list[str]:
+    own = {text: overrides[key] for text, key in fitting_overrides(overrides, sentences).items()}
+    return [one.text for one in shorten(sentences, mode, own)]
 
 
 @lru_cache(maxsize=1)

@@ -28,7 +28,7 @@ from losh.inference.factory import Options, network_segmenter
 from losh.inference.network import NetworkSegmenter
 from losh.inference.predictor import Predictor
 from losh.networks.losh.structures import FrameSizes, size_of
-from losh.plain.items import Item, checked
+from losh.plain.items import Item, checked, with_short_texts
 from losh.plain.networks import config_of_network, unwrapped
 from losh.plain.prepared import TrainingClips
 from losh.train.clip_training import validate
@@ -121,7 +121,8 @@ def _scorable(clip: LoadedClip) -> Item:
 
 def _masks(predictor: Predictor, item: Item) -> np.ndarray:
     assert item.size is not None
-    batch, predictions = predictor.predict([item], best_only=True)
+    clip = with_short_texts(item) if predictor.model.reads_short(predictor.rule) else item
+    batch, predictions = predictor.predict([clip], best_only=True)
     padded = size_of(batch.clips.frames.shape[-2:])
     sizes = FrameSizes(padded, size_of(item.frames.shape[1:3]), item.size)
     frames = range(item.masks.shape[1])

@@ -20,7 +20,8 @@ class TrainingBatch(NamedTuple):
     clips: Clips
     long: Text
     """The sentences, as tokens or as a frozen text encoder's features."""
-    short: Text
+    short: Text | None
+    """None only of clips for scoring, see `ClipSource.collate`."""
     targets: list[Targets]
     """One per expression."""
     flow: ClipFlow | None
@@ -37,7 +38,7 @@ class TrainingBatch(NamedTuple):
         return TrainingBatch(
             self.clips.to(device),
             self.long.to(device),
-            self.short.to(device),
+            None if self.short is None else self.short.to(device),
             [replace(one.to(device), visible=one.visible) for one in self.targets],
             replace(self.flow.to(device), valid=self.flow.valid) if self.flow else None,
         )

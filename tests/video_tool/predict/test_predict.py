@@ -16,6 +16,7 @@ import numpy as np
 import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import make_refer_youtube_vos, one_line_error
+from fixtures.small_models import save_untrained
 from fixtures.tiny_training import store_dataset, tiny_params
 from pycocotools import mask as coco_mask
 from video_tool.predict.made_clips import picture, write_clip
@@ -160,3 +161,11 @@ def test_ctrl_c_leaves_nothing(here, tmp_path):
     _, errors = process.communicate()
     assert process.returncode == 130 and errors == ""
     assert list(out.iterdir()) == []
+
+
+def test_a_model_without_cross_attention_says_that_short_changes_nothing(tmp_path):
+    model, said = save_untrained(tmp_path / "m.safetensors", model__cross_attention=False), []
+    files = OutputPaths(scores=tmp_path / "scores.json")
+    predict(Path("clip"), RED, files, model, shorts=["the square"], say=said.append)
+    assert "no cross-attention" in said[-1] and "--short changes nothing" in said[-1]
+    assert not [line for line in said if line.startswith("short expression")]

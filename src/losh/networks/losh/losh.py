@@ -82,12 +82,13 @@ class LoSh(TwoStreams):
         Args:
             long: B sentences (E with `clips.rows`), as tokens or as the text encoder's features.
             short: as many short ones. Without the short stream they are ignored, and may be None.
+                Without cross-attention too, outside of training: the long stream then runs alone.
             video: `base.encode_video` of these clips, if it is known already.
             joint: False: the short stream runs only as far as the long one depends on it.
             last_only: only the last decoder layer's predictions.
             neighbour_levels: ignored; the output has all levels of all frames.
         """
-        self._require_inputs(clips, short)
+        self._require_inputs(clips, short, joint)
 
         # One visual encoder and one text encoder serve both streams.
         video, selected = self._video(clips, video)
@@ -108,7 +109,7 @@ class LoSh(TwoStreams):
             long_layers, short_layers, video, clips.annotated, selected, encoder, texts, self.base
         )
 
-    def _require_inputs(self, clips: Clips, short: Text | None) -> None:
+    def _require_inputs(self, clips: Clips, short: Text | None, joint: bool) -> None:
         smallest = min(clips.frames.shape[-2:])
         if smallest < self.base.min_side:
             raise UserError(
@@ -116,7 +117,8 @@ class LoSh(TwoStreams):
                 f"least {self.base.min_side}",
                 "Raise train.short_side, and train.long_side for wide clips",
             )
-        if self.short_stream and short is None:
+        trains_short = self.short_stream and self.training and joint
+        if short is None and (self.one_batch or trains_short):
             raise ValueError("the short stream is on: LoSh needs short expressions")
 
     def _with_cross_attention(

@@ -35,6 +35,10 @@ class TwoStreams(nn.Module):
         after = crossing and params.cross_attention_place == "after"
         self.cross_after = ShortAttention(sizes, levels, aligned) if after else None
 
+    def reads_short(self, rule: str) -> bool:
+        """Whether the short text affects the masks under a rule of `evaluate.rule`."""
+        return self.one_batch or (self.short_stream and rule != "long")
+
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return all parameters by group; each group has its learning rate."""
         return {"main": list(self.parameters())}

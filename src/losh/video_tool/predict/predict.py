@@ -229,7 +229,12 @@ class Session:
             for expression in expressions:
                 self.say(f"short expression: {expression.short}")
         elif any(given):
-            self.say("this model has no short stream: --short changes nothing")
+            network = model.segmenter.network
+            if network and network.predictor.model.short_stream:
+                why = "has no cross-attention, and the rule long reads only the long stream"
+            else:
+                why = "has no short stream"
+            self.say(f"this model {why}: --short changes nothing")
         return expressions
 
 
