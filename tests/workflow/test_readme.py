@@ -156,7 +156,8 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
             (root / "params.yaml").write_bytes(params)
         if command == "make run":
             assert (root / "metrics/report/index.html").is_file()
-            (loop,) = commands((ROOT / "docs/reference/python.md").read_text(encoding="utf-8"))
+            loop, export = commands((ROOT / "docs/reference/python.md").read_text(encoding="utf-8"))
+            type_in(root, export, forked=True)
             assert "starts from" in type_in(root, loop, forked=True)
         if command.startswith("dvc metrics diff"):
             assert output.split()[:4] == ["Path", "Metric", "HEAD", "workspace"]

@@ -13,10 +13,12 @@ channels-last, [B, T, H, W, C].
 """
 
 import functools
+import itertools
 import math
 from collections import OrderedDict
 from typing import cast
 
+import numpy as np
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
@@ -63,9 +65,13 @@ def displacements(window: Size3) -> int:
 
 def relative_position_index(window: Size3) -> Tensor:
     """Return the row of the bias table for each pair of cells of a full window: int64 [N, N]."""
-    cells = torch.cartesian_prod(*[torch.arange(length) for length in window]).reshape(-1, 3)
+    return torch.from_numpy(_relative_positions(window))
+
+
+def _relative_positions(window: Size3) -> np.ndarray:
+    cells = np.array(list(itertools.product(*map(range, window))), np.int64)
     # [N, N, 3], each from 0 to 2 * length - 2.
-    offsets = cells[:, None] - cells[None, :] + torch.tensor(window) - 1
+    offsets = cells[:, None] - cells[None, :] + np.array(window) - 1
     _, rows, columns = (2 * length - 1 for length in window)
     return (offsets[..., 0] * rows + offsets[..., 1]) * columns + offsets[..., 2]
 
@@ -80,16 +86,21 @@ def bias_index(
     int64 [n, n] for the real keys and [n, N - n] for the padded ones. `kind` has the places along
     T, H and W, `window` is that of the table.
     """
-    real, wrapped = (
-        torch.cartesian_prod(*[torch.tensor([place[i] for place in axis]) for axis in kind])
-        for i in (0, 1)
-    )  # [N, 3]
-    real, apart = real.all(1), (wrapped[:, None] != wrapped).any(-1)
+    # In NumPy, so that an export gets constants, and no shapes that depend on a tensor's values.
+    places = np.array(list(itertools.product(*kind)), bool)  # [N, 3, 2]
+    real, wrapped = places[..., 0].all(1), places[..., 1]
+    apart = (wrapped[:, None] != wrapped).any(-1)
     # The corner of the full window's index: where height or width is clamped, cells get the
     # coordinates of other cells. The published weights were trained so.
-    index = relative_position_index(window)[: len(real), : len(real)]
-    index = index.masked_fill(apart, displacements(window))[real]
-    return copy_to(index[:, real], device), copy_to(index[:, ~real], device)
+    index = _relative_positions(window)[: len(places), : len(places)]
+    index = np.where(apart, displacements(window), index)[real]
+    of_real, of_padded = (torch.from_numpy(index.compress(keys, 1)) for keys in (real, ~real))
+    return copy_to(of_real, device), copy_to(of_padded, device)
+
+
+def _is_traced(x: Tensor) -> bool:
+    """Whether a tensor made beside `x` may be a tracer's stand-in, which no cache must keep."""
+    return torch.compiler.is_compiling() or torch.jit.is_tracing() or type(x) is not Tensor
 
 
 class WindowAttention(nn.Module):
@@ -151,7 +162,8 @@ class WindowAttention(nn.Module):
         x = qkv.reshape(*split, 3, self.num_heads, -1).permute(7, 0, 1, 3, 5, 8, 2, 4, 6, 9)
         grid = x.shape[1:]  # [B, t, h, w, heads, T / t, H / h, W / w, C / heads]
         q, k, v = x.reshape(3, B * t * h * w, self.num_heads, -1, grid[-1])  # [M, h, n, C / h]
-        index, padding = bias_index(tuple(p for p, _ in kind), self.window, qkv.device)
+        find_index = bias_index.__wrapped__ if _is_traced(qkv) else bias_index
+        index, padding = find_index(tuple(p for p, _ in kind), self.window, qkv.device)
         bias = self._bias(index, padding)
         if padding.numel():
             k, v = (

@@ -1,0 +1,81 @@
+"""The blocks of docs/reference/python.md on export and attention maps, run as printed."""
+
+import json
+import re
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+import torch
+from fixtures.tiny_training import BASES, ROOT, tiny_raw
+from torch._subclasses import FakeTensorMode
+
+import losh
+from losh.networks.backbones.video_swin import WindowAttention, bias_index
+
+PAGE = (ROOT / "docs/reference/python.md").read_text("utf-8")
+_, EXPORT, ATTENTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+
+
+def project(base, **changes):
+    """Make the files of `make run` in the working folder, with random weights."""
+    changes |= {"model__base": base, "model__cross_attention_start": "aligned"}
+    values = tiny_raw({"tiny": {"kind": "a2d_sentences"}}, **changes)
+    Path("params.yaml").write_text(json.dumps(values))
+    losh.save_network(losh.build_network(losh.load_params()), "data/model/model.safetensors")
+    bias_index.cache_clear()  # as in a new process
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("base", BASES)
+def test_a_network_just_loaded_exports_and_predicts_afterwards(base):
+    project(base)
+    exec(EXPORT, page := {})
+    frames, pad, annotated, ids, mask, *short = page["inputs"]
+    shorter = mask.clone()
+    shorter[:, -2:] = 0
+    other = torch.randn_like(frames), pad, annotated, ids.flip(1), shorter, *short
+    exported, eager = page["program"].module(), page["BestMask"](page["network"])
+    torch.testing.assert_close(exported(*other), eager(*other))
+    assert exported(*other).shape[:2] == (1, 4) and exported(*other).std() > 0
+    model = losh.load("data/model/model.safetensors")
+    assert model.segment(page["frames"], "a star", short="a star").shape == (4, 96, 128)
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("way", ["fake", "jit"])
+def test_no_tracer_leaves_anything_in_the_cache(way):
+    layer, x = WindowAttention(4, 2, (2, 2, 2), (1, 1, 1)), torch.randn(1, 3, 3, 3, 4)
+    bias_index.cache_clear()
+    if way == "fake":
+        with FakeTensorMode(allow_non_fake_inputs=True):
+            layer(x)
+    else:
+        with suppress(Exception):  # the manual does not promise it
+            torch.jit.trace(layer, x, check_trace=False)
+    assert not bias_index.cache_info().currsize
+    assert type(layer(x)) is torch.Tensor and bias_index.cache_info().currsize
+
+
+@pytest.mark.parametrize(
+    ("base", "levels"), [("mttr", None), ("sgmg", None), ("referformer", [1, 2])]
+)
+def test_the_attention_maps_give_the_layers_output(base, levels):
+    project(base, model__cross_attention_levels=levels)
+    exec(EXPORT.partition("class ")[0] + ATTENTION, page := {})
+    attention, weights, seen = page["attention"], page["weights"], page["seen"]
+    value = torch.nn.functional.linear(
+        seen["inputs"][2], attention.in_proj_weight.chunk(3)[2], attention.in_proj_bias.chunk(3)[2]
+    )
+    attended = weights @ value.unflatten(2, (attention.heads, -1)).transpose(1, 2)
+    found = attention.out_proj(attended.transpose(1, 2).flatten(2))
+    torch.testing.assert_close(found, seen["out"], atol=1e-5, rtol=1e-4)
+    shapes = [seen["shapes"][level] for level in levels or range(len(seen["shapes"]))]
+    words = max(x.ids.shape[1] for x in (page["long"], page["short"])) if base == "mttr" else 0
+    assert weights.shape == (4, 2, *[sum(h * w for h, w in shapes) + words] * 2)
+    assert page["maps"].shape[3:] == shapes[0]
