@@ -147,12 +147,45 @@ def only_sides(text: str, *roles: Role) -> str:
     return text
 
 
+_JOINED = re.compile(r"[a-z]*(?:left|right)[a-z]*", re.IGNORECASE)
+_NAMES_NO_SIDE = re.compile(
+    r"(?:[a-z]*(?:bright|fright(?:en|ful)|spright|copyright)[a-z]*|clefts?"
+    r"|(?:a|all?|up|out|down|forth|birth|f|sta?|(?:play|ship|wheel|cart|mill)?w)right(?:s|ly|ness)?"
+    r"|right(?:s|ly|ful|fully|eous[a-z]*|ed|ing|ness|o)|leftovers?"
+    r"|(?:left|right)(?:y|ies|ists?|ism)|rightside(?=[ -]up\b))(?![a-z])",
+    re.IGNORECASE,
+)
+"""Words that only hold the letters. People join any other word to a side: "topleft", "leftguy"."""
+_TURN = re.compile(
+    r"(?<![a-z])(?P<against>(?:anti|counter|contra)\W?)?clock\W?wise(?![a-z])",
+    re.IGNORECASE,
+)
+
+
 def mirror_words(text: str) -> str:
-    """Swap left and right where they name a side: the released code turns "bright" into "bleft"."""
-    for side in reversed(sides_of(text)):
-        if side.role is not Role.NO_SIDE:
-            word, other = text[side.start : side.end], "left" if side.sign > 0 else "right"
-            if word[0].isupper():
-                other = other.upper() if word.isupper() else other.capitalize()
-            text = text[: side.start] + other + text[side.end :]
-    return text
+    """Swap left and right where they name a side, and clockwise with its opposite.
+
+    The released code swaps the letters everywhere, and so turns "bright" into "bleft".
+    """
+    roles = {side.start: side.role for side in sides_of(text)}
+
+    def mirrored(word: re.Match[str]) -> str:
+        if roles.get(word.start()) is Role.NO_SIDE or _NAMES_NO_SIDE.match(text, word.start()):
+            return word[0]
+        return re.sub("left|right", _other_side, word[0], flags=re.IGNORECASE)
+
+    return _TURN.sub(_other_turn, _JOINED.sub(mirrored, text))
+
+
+def _other_side(said: re.Match[str]) -> str:
+    return _cased_like(said[0], "right" if said[0].lower() == "left" else "left")
+
+
+def _other_turn(said: re.Match[str]) -> str:
+    return _cased_like(said[0], "clockwise" if said["against"] else "counterclockwise")
+
+
+def _cased_like(word: str, other: str) -> str:
+    if word[0].isupper():
+        return other.upper() if word.isupper() else other.capitalize()
+    return other

@@ -183,3 +183,24 @@ def test_a_box_is_mirrored_and_clipped_to_the_crop(transform: Transform, expecte
     mask = np.zeros((50, 100), bool)
     mask[10, 20] = mask[30, 40] = True
     assert transform.box(mask) == pytest.approx(expected)
+
+
+@pytest.mark.parametrize(
+    ("text", "mirrored"),
+    [
+        ("the dog on the lefthand side", "the dog on the righthand side"),
+        ("topleft cup, BottomRight bowl", "topright cup, BottomLeft bowl"),
+        ("leftguy in rowright, top_left", "rightguy in rowleft, top_right"),
+        ("the leftest leftover, rightside up", "the rightest leftover, rightside up"),
+        ("a frightened playwright right beside it", "a frightened playwright right beside it"),
+        ("Clockwise, then counterclockwise", "Counterclockwise, then clockwise"),
+    ],
+)
+def test_joined_sides_and_turns_are_mirrored(text, mirrored):
+    assert mirror_words(text) == mirrored
+    assert mirror_words(mirrored) == text
+
+
+@pytest.mark.parametrize("turn", ["anticlockwise", "anti-clockwise", "counter clock wise"])
+def test_each_opposite_of_clockwise_becomes_it(turn):
+    assert mirror_words(f"a car going {turn}") == "a car going clockwise"
