@@ -8,6 +8,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from PIL import Image
 
 import losh
 from losh.core.runtime.tagger import NoTagger
@@ -36,6 +37,30 @@ def test_arrays_tensors_and_paths_give_the_same_masks(model, frames, place):
     assert np.array_equal(model.segment(list(frames), "the red car"), masks)
     both = model.segment(frames, ["the red car", "a disc"], short=["the car", "a disc"])
     assert both.shape == (2, 6, 64, 80)
+
+
+def test_one_opened_picture_is_a_clip_of_one_frame(model, frames):
+    picture, masks = Image.fromarray(frames[0]), model.segment(frames[:1], "the red car")
+    for opened in (picture, picture.convert("RGBA"), [picture]):
+        assert np.array_equal(model.segment(opened, "the red car"), masks)
+    assert masks.shape == (1, 64, 80) and masks.any()
+
+
+def test_frames_of_other_kinds_are_refused(model, frames):
+    deep, half = Image.new("I;16", (80, 64)), torch.zeros(2, 64, 80, 3, dtype=torch.bfloat16)
+    for other in (
+        iter(frames),
+        None,
+        3,
+        {"a": frames},
+        b"\x89PNG",
+        ["a.png"],
+        [[1, [2]]],
+        deep,
+        half,
+    ):
+        with pytest.raises(UserError, match="the frames are"):
+            next(model.stream(other, "the red car"))
 
 
 def test_what_cannot_be_used_is_one_line(model, frames, tmp_path, monkeypatch):

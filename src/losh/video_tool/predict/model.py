@@ -9,6 +9,7 @@ from typing import Any, cast, overload
 
 import numpy as np
 import torch
+from PIL import Image
 
 from losh.core.media.masks import Rle, union
 from losh.core.runtime.machine import pick_device
@@ -30,7 +31,9 @@ from losh.video_tool.predict.settings import (
 )
 from losh.video_tool.zero_shot.model import CandidateModel
 
-Frames = np.ndarray | torch.Tensor | Sequence[np.ndarray] | str | Path
+_Pictures = Sequence[np.ndarray] | Sequence[Image.Image] | Image.Image
+Frames = np.ndarray | torch.Tensor | _Pictures | str | Path
+_KINDS_OF_FRAMES = "Give uint8 [T, H, W, 3], a list of frames, an opened picture, or a path"
 
 
 class Model:
@@ -92,7 +95,7 @@ class Model:
     @overload
     def segment(
         self,
-        frames: np.ndarray | Sequence[np.ndarray] | str | Path,
+        frames: np.ndarray | _Pictures | str | Path,
         sentence: str | Sequence[str],
         *,
         short: str | Sequence[str] | None = None,
@@ -109,8 +112,8 @@ class Model:
         All masks are in memory at the end; `stream` yields frame by frame.
 
         Args:
-            frames: uint8 [T, H, W, 3] RGB (NumPy or torch), a list of T frames, or the path of a
-                video or of a folder of images.
+            frames: uint8 [T, H, W, 3] RGB (NumPy or torch), a list of T frames, one opened
+                picture, or the path of a video or of a folder of images.
             sentence: one, or several. "Everything except the man" gives the inverse of "the man",
                 and "the background" all that the other sentences do not mean.
             short: the short expression of each; None: the workflow's rule makes it.
@@ -296,13 +299,30 @@ def clip_of(frames: Frames | Clip) -> Clip:
     """
     if isinstance(frames, str | Path):
         return open_clip(Path(frames))
-    if isinstance(frames, torch.Tensor):
-        frames = frames.detach().cpu().numpy()
+    if isinstance(frames, Image.Image):
+        frames = [frames]
     if isinstance(frames, Sequence):
-        if len({np.shape(frame) for frame in frames}) != 1:
+        arrays = [_as_array(frame) for frame in frames]
+        if len({frame.shape for frame in arrays}) != 1:
             raise UserError("the frames are not all of one size", "Resize them")
-        frames = np.stack(frames)
-    return ArrayClip(frames) if isinstance(frames, np.ndarray) else frames
+        return ArrayClip(np.stack(arrays))
+    if isinstance(frames, np.ndarray | torch.Tensor):
+        return ArrayClip(_as_array(frames))
+    if not (hasattr(frames, "frames") and hasattr(frames, "count")):  # a program's own clip
+        raise UserError(f"the frames are a {type(frames).__name__}", _KINDS_OF_FRAMES)
+    return frames
+
+
+def _as_array(pixels: Any) -> np.ndarray:
+    # `convert` would clip the values of deeper pictures; `ArrayClip` refuses those.
+    if isinstance(pixels, Image.Image) and not pixels.mode.startswith(("I", "F")):
+        pixels = pixels.convert("RGB")
+    try:
+        return pixels.numpy(force=True) if torch.is_tensor(pixels) else np.asarray(pixels)
+    except (TypeError, ValueError) as error:
+        raise UserError(
+            f"the frames are no array ({first_line(error)})", _KINDS_OF_FRAMES
+        ) from None
 
 
 def load(
