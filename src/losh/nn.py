@@ -6,6 +6,7 @@ and `consistency_loss` on the visual features. Defaults are those of our publish
 
 "Ours" marks what the paper's abstract, figure and released code leave open; we have not read its
 text. This file needs only torch, so you can copy it (Apache-2.0). The workflow trains with it.
+These three come first, and you can stop reading after them.
 """
 
 from __future__ import annotations
@@ -58,16 +59,14 @@ class LongShortAttention(nn.Module):
         self.short = self._make_layer(dim, heads, dropout, aligned=False)
 
     def _make_layer(self, dim: int, heads: int, dropout: float, aligned: bool) -> ResidualAttention:
-        attention = _StartAttention(dim, heads, dropout)
-        layer = ResidualAttention(attention, aligned)
-        attention._followers = attention.out_proj, layer.norm
-        return layer
+        return ResidualAttention(_StartAttention(dim, heads, dropout), aligned)
 
     def reset_parameters(self) -> None:
         """Set all weights to the layer's `start`, also trained ones.
 
         Call it after your network's own initialisation of its matrices or norms, and after
-        `from_pretrained` of a checkpoint without this layer. transformers 5.23 does not need that.
+        `from_pretrained` of a checkpoint without this layer. transformers 5.23 does not need that,
+        unless your own `_init_weights` fails to call the inherited one.
         """
         self.long.reset_parameters()
         self.short.reset_parameters()
@@ -196,6 +195,9 @@ def consistency_loss(
     return _reduce(of_pairs.masked_fill(~both.sum((1, 2, 3)).isfinite(), math.nan), reduction)
 
 
+# The attention's layers, and their initial weights.
+
+
 class Layout(NamedTuple):
     """A stream's positional encoding [B, S, D] and padding [B, S]."""
 
@@ -206,26 +208,21 @@ class Layout(NamedTuple):
 class ResidualAttention(nn.Module):
     """One stream's update X + A(X, S), see `LongShortAttention`."""
 
-    _aligned = False  # a pickle of 0.13.0 does not say
-
     def __init__(self, attention: Attention, aligned: bool) -> None:
         super().__init__()
-        self.attention, self.norm = attention, _StartLayerNorm(attention.out_proj.in_features)
-        for part in self.modules():  # FSDP resets each alone, in any order
-            vars(part)["_aligned"] = aligned
+        self.attention, self.norm = attention, nn.LayerNorm(attention.out_proj.in_features)
+        self._aligned = aligned
         self._set_start()
+        _tell_parts_the_start(self)
 
     def reset_parameters(self) -> None:
         """Set all weights to their start, with the random draws of a new layer."""
         Attention.reset_parameters(self.attention)
         self._set_start()
 
-    _reset_unless_loaded = reset_parameters  # a pickle of 0.14.0 names it
-
     def _set_start(self) -> None:
-        attention, outer = self.attention, self.attention.out_proj
-        _start_projection(attention.in_proj_weight, attention.in_proj_bias, self._aligned)
-        _start_projection(outer.weight, outer.bias, self._aligned)
+        _start_inputs(self.attention, self._aligned)
+        _start_output(self.attention.out_proj, self._aligned)
         _start_norm(self.norm, self._aligned)
 
     def forward(self, x: Tensor, short: Tensor, for_x: Layout, for_short: Layout) -> Tensor:
@@ -233,8 +230,7 @@ class ResidualAttention(nn.Module):
         value = short.view_as(short)  # keeps the order of the gradients' sum, and so its rounding
         key = value if for_short.pos is None else value + for_short.pos
         query = x if for_x.pos is None else x + for_x.pos
-        attended = self.attention(query, key, value, for_short.pad)
-        return x + self.norm(attended[0] if isinstance(attended, tuple) else attended)
+        return x + self.norm(_tokens_of(self.attention(query, key, value, for_short.pad)))
 
 
 class Attention(nn.Module):
@@ -250,13 +246,13 @@ class Attention(nn.Module):
         self.in_proj_bias = nn.Parameter(torch.empty(3 * width))
         self.out_proj = nn.Linear(width, width)
         nn.init.zeros_(self.out_proj.bias)
-        _start_projection(self.in_proj_weight, self.in_proj_bias, aligned=False)
+        _start_inputs(self, aligned=False)
 
     def reset_parameters(self) -> None:
         """Draw the weights of a new layer."""
         nn.Linear.reset_parameters(self.out_proj)
         nn.init.zeros_(self.out_proj.bias)
-        _start_projection(self.in_proj_weight, self.in_proj_bias, aligned=False)
+        _start_inputs(self, aligned=False)
 
     def forward(
         self, query: Tensor, key: Tensor, value: Tensor, pad: Tensor | None = None
@@ -283,65 +279,38 @@ class Attention(nn.Module):
         return F.dropout(scores.softmax(3), p) @ v
 
 
-class _StartAttention(Attention, nn.MultiheadAttention):  # type: ignore[misc]
-    """Of torch's class too, since transformers initialises `in_proj_weight` in no other."""
+def _start_inputs(attention: Attention, aligned: bool) -> None:
+    """Initialise the projections of query, key and value: at random, or aligned as [2 I, 2 I, I].
 
-    _aligned = False
-    _followers: tuple[Any, ...] = ()
-
-    def __init__(self, width: int, heads: int, dropout: float) -> None:
-        nn.MultiheadAttention.__init__(self, width, heads, dropout)
-        self.heads, self.batch_first = heads, True
-        self.out_proj.__class__ = _StartLinear  # a new one would draw random numbers
-
-    def reset_parameters(self) -> None:
-        _start_projection(self.in_proj_weight, self.in_proj_bias, self._aligned)
-
-    def _reset_parameters(self) -> None:
-        """Set the start for transformers' `_init_weights`, which would next set the gain to 1."""
-        for part in (self, *self._followers):
-            if not getattr(next(part.parameters()), "_is_hf_initialized", False):  # not loaded
-                part.reset_parameters()
-        for part in self._followers:
-            part._is_hf_initialized = True
-
-    def forward(self, *inputs: Any, **options: Any) -> Any:
-        """With keywords of torch's layer, as a hook may add them, give its tuple."""
-        is_ours = options.keys() <= {"query", "key", "value", "pad"}
-        return (Attention if is_ours else nn.MultiheadAttention).forward(self, *inputs, **options)
-
-
-class _StartLinear(nn.Linear):
-    _aligned = False
-
-    def reset_parameters(self) -> None:
-        _start_projection(self.weight, self.bias, self._aligned)
-
-
-class _StartLayerNorm(nn.LayerNorm):
-    _aligned = False
-
-    def reset_parameters(self) -> None:
-        _start_norm(self, self._aligned)
-
-
-def _start_projection(weight: Tensor, bias: Tensor, aligned: bool) -> None:
-    """Initialise a projection [D, D], or those of query, key and value, [3 D, D]."""
-    nn.init.xavier_uniform_(weight)
-    nn.init.zeros_(bias)
+    A gain of zero passes no gradient to the projections, and random projections give the gain
+    nothing to let through. Doubled queries and keys blur pretrained tokens less.
+    """
+    weight = nn.init.xavier_uniform_(attention.in_proj_weight)
+    nn.init.zeros_(attention.in_proj_bias)
     if aligned:
-        # A gain of zero passes no gradient to the projections, and random projections give the
-        # gain nothing to let through. Doubled queries and keys blur pretrained tokens less.
-        rows, dim = weight.shape
-        ones, start = torch.ones_like(weight), torch.zeros_like(weight)
-        for row in range(0, rows, dim):  # torch.eye cannot fill FSDP's shards
-            start = start + (1 if row == rows - dim else 2) * ones.triu(-row).tril(-row)
-        weight.detach().copy_(start)
+        query, key, value = (_diagonal(weight, i * weight.shape[1]) for i in range(3))
+        weight.detach().copy_(2 * query + 2 * key + value)
+
+
+def _start_output(projection: nn.Linear, aligned: bool) -> None:
+    """Initialise the projection of the result: at random, or aligned as I."""
+    weight = nn.init.xavier_uniform_(projection.weight)
+    nn.init.zeros_(projection.bias)
+    if aligned:
+        weight.detach().copy_(_diagonal(weight, 0))
 
 
 def _start_norm(norm: nn.LayerNorm, aligned: bool) -> None:
     nn.init.constant_(norm.weight, 0.5 if aligned else 0.0)
     nn.init.zeros_(norm.bias)
+
+
+def _diagonal(like: Tensor, row: int) -> Tensor:
+    """Return zeros with an identity matrix from `row` on; torch.eye cannot fill FSDP's shards."""
+    return torch.ones_like(like).triu(-row).tril(-row)
+
+
+# Optical flow.
 
 
 def not_occluded(flow: Tensor, backward: Tensor, flow_stride: float = 1) -> Tensor:
@@ -400,6 +369,9 @@ def area_weights(cells: int, cell: float, pixels: int, device: torch.device) -> 
     return shared / shared.sum(1, keepdim=True).clamp(min=1e-6)
 
 
+# Types, reductions and the checks of arguments.
+
+
 def _at_least_float32(x: Tensor) -> Tensor:
     return x if x.dtype == torch.float64 else x.float()
 
@@ -428,3 +400,68 @@ def _require(
     if not fits or not (x.dtype == torch.bool if is_mask else x.is_floating_point()):
         kind, sizes = "bool (True = padding)" if is_mask else "float", ", ".join(map(str, shape))
         raise ValueError(f"{name} must be {kind} [{sizes}], not {x.dtype} {list(x.shape)}")
+
+
+# Only for FSDP, transformers, hooks of torch's attention, and pickles of earlier releases.
+# The method needs nothing from here on.
+
+
+def _tell_parts_the_start(layer: ResidualAttention) -> None:
+    """Let each part reset itself: FSDP and transformers initialise each alone, in any order."""
+    layer.norm.__class__ = _StartLayerNorm
+    for part in layer.modules():
+        vars(part)["_aligned"] = layer._aligned
+    if isinstance(layer.attention, _StartAttention):
+        layer.attention._followers = layer.attention.out_proj, layer.norm
+
+
+class _StartAttention(Attention, nn.MultiheadAttention):  # type: ignore[misc]
+    """Of torch's class too, since transformers initialises `in_proj_weight` in no other."""
+
+    _aligned = False
+    _followers: tuple[Any, ...] = ()
+
+    def __init__(self, width: int, heads: int, dropout: float) -> None:
+        nn.MultiheadAttention.__init__(self, width, heads, dropout)
+        self.heads, self.batch_first = heads, True
+        self.out_proj.__class__ = _StartLinear  # a new one would draw random numbers
+
+    def reset_parameters(self) -> None:
+        _start_inputs(self, self._aligned)
+
+    def _reset_parameters(self) -> None:
+        """Set the start for transformers' `_init_weights`, which would next set the gain to 1."""
+        for part in (self, *self._followers):
+            if not getattr(next(part.parameters()), "_is_hf_initialized", False):  # not loaded
+                part.reset_parameters()
+        for part in self._followers:
+            part._is_hf_initialized = True
+
+    def forward(self, *inputs: Any, **options: Any) -> Any:
+        """With keywords of torch's layer, as a hook may add them, give its tuple."""
+        is_ours = options.keys() <= {"query", "key", "value", "pad"}
+        return (Attention if is_ours else nn.MultiheadAttention).forward(self, *inputs, **options)
+
+
+class _StartLinear(nn.Linear):
+    _aligned = False
+
+    def reset_parameters(self) -> None:
+        _start_output(self, self._aligned)
+
+
+class _StartLayerNorm(nn.LayerNorm):
+    _aligned = False
+
+    def reset_parameters(self) -> None:
+        _start_norm(self, self._aligned)
+
+
+def _tokens_of(attended: Tensor | tuple[Tensor, Any]) -> Tensor:
+    """Drop the weights that `_StartAttention` gives to a hook."""
+    return attended[0] if isinstance(attended, tuple) else attended
+
+
+# A pickle of 0.13.0 lacks the first, and one of 0.14.0 names the second.
+_layer: Any = ResidualAttention
+_layer._aligned, _layer._reset_unless_loaded = False, ResidualAttention.reset_parameters

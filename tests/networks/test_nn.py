@@ -50,6 +50,13 @@ def test_a_new_block_changes_the_long_stream_alone_or_nothing():
         assert torch.equal(after[0], long) == stays and torch.equal(after[1], short)
 
 
+def test_the_aligned_start_has_the_matrices_of_the_method():
+    layer, one = LongShortAttention(8, 2).long, torch.eye(8)
+    assert torch.equal(layer.attention.in_proj_weight, torch.cat([2 * one, 2 * one, one]))
+    assert torch.equal(layer.attention.out_proj.weight, one) and (layer.norm.weight == 0.5).all()
+    assert not any(x.any() for name, x in layer.named_parameters() if name.endswith("bias"))
+
+
 @pytest.mark.parametrize("start", ["aligned", "zero"])
 def test_a_reset_gives_the_weights_of_a_new_block(start):
     new, block = (LongShortAttention(8, 2, start=start) for _ in range(2))
