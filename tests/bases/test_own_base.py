@@ -192,6 +192,7 @@ def test_check_asks_the_built_network_for_its_sizes():
     [
         ("unsaved", UserError, "other masks after it is saved"),
         ("strides", UserError, r"\[4, 8\], but its maps have \[2, 4\]"),
+        ("small strides", UserError, r"\[4, 8\], but its maps have \[8, 16\]"),
         ("lazy", UserError, "surplus base.net.pixels.table"),
         ("rule", ZeroDivisionError, "division"),
     ],
@@ -208,8 +209,9 @@ def test_a_slip_fails_before_the_first_step(
             layer.register_buffer("table", torch.ones(2))
 
         after_init(lambda net: net.pixels.register_forward_pre_hook(fill))
-    elif slip == "strides":
-        after_init(lambda net: setattr(net.cnn[0][0], "stride", (2, 2)))
+    elif slip.endswith("strides"):
+        stride = (2, 2) if slip == "strides" else (8, 8)
+        after_init(lambda net: setattr(net.cnn[0][0], "stride", stride))
     else:
         monkeypatch.setattr(adapter.Pipeline, "mask_rule", lambda *_: 1 / 0)
     with pytest.raises(kind, match=words):
@@ -402,6 +404,21 @@ def test_a_forgotten_multiple_is_named_before_the_first_step(
     with pytest.raises(SystemExit):
         run(tiny_data, tmp_path)
     assert re.search("warning: .* 65 x 191 .*input_format", capsys.readouterr().out)
+
+
+def test_running_out_of_memory_is_no_advice_on_sizes(
+    adapter, tiny_data, tmp_path, monkeypatch, capsys
+):
+    def maps(backbone, frames, usual=adapter.OwnBackbone.maps):
+        if frames.shape[3] > 128:
+            raise torch.OutOfMemoryError("CUDA out of memory")
+        return usual(backbone, frames)
+
+    monkeypatch.setattr(Trainer, "_step", lambda *_: sys.exit())
+    monkeypatch.setattr(adapter.OwnBackbone, "maps", maps)
+    with pytest.raises(SystemExit):
+        run(tiny_data, tmp_path)
+    assert "memory ran out" in (said := capsys.readouterr().out) and "multiple" not in said
 
 
 def test_the_odd_size_is_one_that_resizing_can_give(

@@ -4,9 +4,7 @@ The stage `train` and the public interface, `losh.plain`, both use these.
 """
 
 from collections import Counter
-from collections.abc import Callable
 from dataclasses import asdict, dataclass
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -54,12 +52,32 @@ def input_size(params: TrainParams) -> InputSize:
     return InputSize(params.short_side, params.long_side, params.resize_filter)
 
 
-def clips_class(params: TrainParams) -> Callable[..., AugmentedClips]:
+# Classes, since programs subclass what `clips_class` returns; named, since loaders pickle them.
+class _SkipClips(AugmentedClips):
+    _ambiguous_short = "skip"
+
+
+class _SkipPairs(_SkipClips, PairedClips):
+    pass
+
+
+class _UnionClips(AugmentedClips):
+    _ambiguous_short = "union"
+
+
+class _UnionPairs(_UnionClips, PairedClips):
+    pass
+
+
+def clips_class(params: TrainParams) -> type[AugmentedClips]:
     """Return the dataset that loads and augments the clips."""
-    kind = PairedClips if params.augmentation.pairs.probability else AugmentedClips
-    if not params.augmentation.short_text:  # programs subclass what this returns
-        return kind
-    return partial(kind, ambiguous_short=params.losses.ambiguous_short)
+    ambiguous = params.losses.ambiguous_short if params.augmentation.short_text else "released"
+    single, paired = {
+        "released": (AugmentedClips, PairedClips),
+        "skip": (_SkipClips, _SkipPairs),
+        "union": (_UnionClips, _UnionPairs),
+    }[ambiguous]
+    return paired if params.augmentation.pairs.probability else single
 
 
 def initial_network(params: Params, keeps_fitting: bool = False) -> tuple[LoSh, list[str]]:

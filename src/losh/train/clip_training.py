@@ -44,7 +44,8 @@ class ClipTraining(ClipTask, TrainingTask):
 
     def __init__(self, params: Params, root: Path) -> None:
         self.params, self.root, options = params, root, params.train
-        self.size, self.make_clips = input_size(options), clips_class(options)
+        self.size = input_size(options)
+        self.make_clips: Callable[..., AugmentedClips] = clips_class(options)
         samples = read_samples(params, root)
         self.samples, self.trained, self.held_out = samples.every, samples.trained, samples.held_out
         self.held_out_videos = _by_split({(s.dataset, s.video) for s in self.held_out}, root)

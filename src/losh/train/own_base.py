@@ -181,37 +181,46 @@ def _try_odd_size(model: LoSh, params: Params, clip: LoadedClip, usual: VideoFea
             video = _predict(model, odd, padding=padding)[1]
         except Exception as error:
             video = usual
-            warnings.add(
-                f"warning: {params.model.base} cannot mask every video: it fails on {height} x "
-                f"{width} px ({first_line(error)}). If sides must be multiples of N, {_MULTIPLE}. "
-                "If it takes one size only, resize the frames in the backbone's `maps`"
-            )
+            if is_out_of_memory(error):  # the training, at its own size, may still fit
+                warnings.add(f"note: memory ran out in a trial of {height} x {width} px")
+            else:
+                warnings.add(
+                    f"warning: {params.model.base} cannot mask every video: it fails on {height} x "
+                    f"{width} px ({first_line(error)}). If sides must be multiples of N, "
+                    f"{_MULTIPLE}. If it takes one size only, resize the frames in the backbone's "
+                    "`maps`"
+                )
         if isinstance(base.backbone, OwnBackbone):
+            _require_strides(video, usual, params)
             warnings.add(_stride_warning(video, usual, params))
     return warnings - {""}
 
 
-def _stride_warning(odd: VideoFeats, usual: VideoFeats, params: Params) -> str:
-    """Compare the maps' heights and widths with their strides; return a warning, or "".
+def _require_strides(odd: VideoFeats, usual: VideoFeats, params: Params) -> None:
+    """Refuse a map without a stride, and one that the consistency loss would warp wrongly.
 
-    Raises:
-        UserError: a map has no stride, or the consistency loss would warp the `usual` maps, those
-            of the data's own size, to wrong places.
+    Only the `usual` maps decide, those of the data's own size.
     """
     if len(usual.levels) != len(usual.strides):
         raise _wrong_strides(usual)
-    warped = params.train.consistency.levels if params.train.losses.consistency else []
+    for level, stride in enumerate(usual.strides):
+        if not stride or level not in _warped_levels(params):
+            continue
+        for cells, side in zip(usual.levels[level].shape[-2:], usual.size, strict=True):
+            error = abs(cells - side / stride)
+            may_pad = side <= cells * stride <= _padded(max(usual.size))
+            is_far = error > max(1, cells / 4) and not may_pad
+            if is_far or (error >= 1 and _is_resized(odd, usual, level)):
+                raise _wrong_strides(usual)
+
+
+def _stride_warning(odd: VideoFeats, usual: VideoFeats, params: Params) -> str:
+    """Compare the `odd` maps' heights and widths with their strides; return a warning, or ""."""
     warning = ""
     for level, stride in enumerate(usual.strides):
         if not stride:
             continue
-        own, size = (size_of(video.levels[level].shape[-2:]) for video in (usual, odd))
-        is_resized = own == size and [*map(_padded, odd.size)] != [*map(_padded, usual.size)]
-        for cells, side in zip(own, usual.size, strict=True) if level in warped else ():
-            error = abs(cells - side / stride)
-            may_pad = side <= cells * stride <= _padded(max(usual.size))
-            if (is_resized and error >= 1) or (error > max(1, cells / 4) and not may_pad):
-                raise _wrong_strides(usual)
+        size, is_resized = size_of(odd.levels[level].shape[-2:]), _is_resized(odd, usual, level)
         surplus = [cells - side / stride for cells, side in zip(size, odd.size, strict=True)]
         is_far = any(abs(x) > max(1, n / 4) for x, n in zip(surplus, size, strict=True))
         if min(surplus) < 0 and not (is_resized or is_far):
@@ -220,9 +229,19 @@ def _stride_warning(odd: VideoFeats, usual: VideoFeats, params: Params) -> str:
                 f"{size[1] * stride} px of a frame of {odd.size[0]} x {odd.size[1]}, so masks are "
                 f"stretched. Check the stride. If it drops what is left of N px, {_MULTIPLE}"
             )
-        elif level in warped and (is_resized or is_far or max(surplus) > 1):
+        elif level in _warped_levels(params) and (is_resized or is_far or max(surplus) > 1):
             warning = warning or f"warning: {_wrong_strides(odd)}"
     return warning
+
+
+def _warped_levels(params: Params) -> list[int]:
+    return params.train.consistency.levels if params.train.losses.consistency else []
+
+
+def _is_resized(odd: VideoFeats, usual: VideoFeats, level: int) -> bool:
+    """Whether a map keeps its size although the frames differ by more than padding."""
+    is_same = odd.levels[level].shape[-2:] == usual.levels[level].shape[-2:]
+    return is_same and [*map(_padded, odd.size)] != [*map(_padded, usual.size)]
 
 
 def _padded(side: int) -> int:

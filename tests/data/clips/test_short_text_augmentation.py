@@ -1,5 +1,6 @@
 """Sentences that are replaced by their short texts: in training alone, and with the right mask."""
 
+import pickle
 from dataclasses import replace
 
 import numpy as np
@@ -9,8 +10,10 @@ from fixtures.tiny_training import tiny_params
 
 import losh
 from losh.core.params.unread import unread_keys
+from losh.data.clips.augmentation import RandomStream
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipRequest, readable
+from losh.data.clips.pairs import PairedClips
 from losh.data.clips.samples import group_samples
 from losh.evaluate.evaluation import evaluate
 from losh.train.building import clips_class, input_size, read_samples
@@ -109,3 +112,25 @@ def test_the_keys_of_short_texts_are_read_without_a_short_stream():
     for probability in (0.0, 0.5):
         unread = unread_keys(tiny_params(**ALONE, **{KEY: probability}).by_section())
         assert [key in unread for key in (POLICY, "short_text.mode")] == [not probability] * 2
+
+
+def test_the_random_streams_keep_their_numbers():
+    """Other numbers would give a seed other clips."""
+    numbers = {"PICTURE": 1, "COLOUR": 2, "PAIRING": 3, "PARTNER": 4, "SHORT_TEXT": 5}
+    assert {name: int(x) for name, x in RandomStream.__members__.items()} == numbers
+
+
+@pytest.mark.parametrize("policy", ["released", "skip", "union"])
+@pytest.mark.parametrize("paired", [0.0, 0.5])
+def test_the_class_of_the_clips_can_be_subclassed_and_pickled(policy, paired):
+    train = tiny_params(**ALONE, **{KEY: 0.5, POLICY: policy}).train
+    pairs = train.augmentation.pairs.model_copy(update={"probability": paired})
+    changes = train.augmentation.model_copy(update={"pairs": pairs})
+    kind = clips_class(train.model_copy(update={"augmentation": changes}))
+    assert pickle.loads(pickle.dumps(kind)) is kind
+
+    class Own(kind):
+        pass
+
+    clips = Own(None, [], input_size(train), 0, changes)
+    assert clips._ambiguous_short == policy and isinstance(clips, PairedClips) == bool(paired)

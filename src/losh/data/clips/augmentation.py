@@ -5,6 +5,7 @@ Everything follows from the seed of a clip's request, so that a resumed training
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from enum import IntEnum, unique
 from pathlib import Path
 from typing import TypeVar
 
@@ -20,10 +21,19 @@ from losh.data.clips.transform import Crop, Transform
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.store import FeatureStore
 
-PICTURE, COLOUR = 1, 2
-"""Separate random streams, for copies of a picture and for colours: no other draw changes them."""
-_SHORT_TEXT = 5
-"""The random stream of the sentences that are replaced; `pairs` has 3 and 4."""
+
+@unique
+class RandomStream(IntEnum):
+    """What follows a clip's seed for draws of their own, which no other draw changes."""
+
+    PICTURE = 1  # copies of a picture
+    COLOUR = 2
+    PAIRING = 3
+    PARTNER = 4  # the augmentation of a pair's second clip
+    SHORT_TEXT = 5  # the sentences that are replaced
+
+
+PICTURE, COLOUR = RandomStream.PICTURE, RandomStream.COLOUR  # releases had these names
 ATTEMPTS = 100
 """The draws of a clip before giving up, if its object is not visible."""
 NO_LIMIT = 1_000_000
@@ -48,8 +58,11 @@ class AugmentedClips(ClipDataset):
     Args:
         flip: probability of a horizontal flip.
         params: all other augmentation.
-        ambiguous_short: `train.losses.ambiguous_short`, for `params.short_text`.
+        ambiguous_short: `train.losses.ambiguous_short`, for `params.short_text`; None: that of the
+            class.
     """
+
+    _ambiguous_short = "released"
 
     def __init__(
         self,
@@ -61,10 +74,11 @@ class AugmentedClips(ClipDataset):
         with_flow: bool = False,
         features: Mapping[str, FeatureStore] | None = None,
         *,
-        ambiguous_short: str = "released",
+        ambiguous_short: str | None = None,
     ) -> None:
         super().__init__(root, groups, input_size, with_flow, features)
-        self.flip, self.params, self._ambiguous_short = flip, params, ambiguous_short
+        self.flip, self.params = flip, params
+        self._ambiguous_short = ambiguous_short or self._ambiguous_short
         self._of_dataset: dict[str, list[int]] = {}
         for index, group in enumerate(groups):
             self._of_dataset.setdefault(group[0].dataset, []).append(index)
@@ -80,7 +94,9 @@ class AugmentedClips(ClipDataset):
         if isinstance(clip, UserError) or not self.params.short_text:
             return clip
         # Last, since a flip changes the words, and a second clip what a short text fits.
-        draws = np.random.default_rng((*request.seed, _SHORT_TEXT)).random(len(clip.long))
+        draws = np.random.default_rng((*request.seed, RandomStream.SHORT_TEXT)).random(
+            len(clip.long)
+        )
         for expression in np.flatnonzero(draws < self.params.short_text).tolist():
             clip = _with_short_text(clip, expression, self._ambiguous_short)
         return clip
@@ -115,7 +131,7 @@ class AugmentedClips(ClipDataset):
         group = [replace(sample, window=window, annotated=annotated) for sample in group]
         frames, targets = self._read_window(group[0])
         if group[0].picture:
-            copies = np.random.default_rng((*seed, PICTURE))
+            copies = np.random.default_rng((*seed, RandomStream.PICTURE))
             frames, targets = pseudo_clip(frames[0], targets[0], len(window), copies)
         box = None
         if params.crop.probability and params.crop.keeps == "whole":
@@ -123,7 +139,7 @@ class AugmentedClips(ClipDataset):
         usual = self._usual_size(frames[0])
         transform = draw_transform(frames[0].shape[:2], usual, params, rng, mirrored, box)
         if params.colour.is_on:
-            transform = replace(transform, colour=params.colour, seed=(*seed, COLOUR))
+            transform = replace(transform, colour=params.colour, seed=(*seed, RandomStream.COLOUR))
         with_boxes = params.boxes == "transformed" and not group[0].dense
         may_be_absent = transform.crop is not None or params.clips == "sparse" or with_boxes
         return self._load(group, frames, targets, transform, may_be_absent, with_boxes)

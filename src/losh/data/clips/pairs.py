@@ -12,15 +12,13 @@ import numpy as np
 import torch
 import torch.nn.functional as F
 
-from losh.data.clips.augmentation import AugmentedClips
+from losh.data.clips.augmentation import AugmentedClips, RandomStream
 from losh.data.clips.dataset import FLOW_STRIDE, ClipRequest, LoadedClip
 from losh.data.clips.pairing import OTHER, SAME, Clip, action_of, kind_of, look_different, source_of
 from losh.data.clips.samples import Sample
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.recipe import ALIGNED_STRIDE, STRIDE
 
-_PAIRING, _PARTNER = 3, 4
-"""Random streams of the pair and of the second clip's augmentation, after those of one clip."""
 _KEPT = 0.95
 """Least share of the mask's pixels in a narrowed clip, of what the best place keeps."""
 _WAYS = ("forward", "backward")
@@ -38,13 +36,13 @@ class PairedClips(AugmentedClips):
         first = super()._augmented(request)
         if isinstance(first, UserError):
             return first
-        rng = np.random.default_rng((*request.seed, _PAIRING))
+        rng = np.random.default_rng((*request.seed, RandomStream.PAIRING))
         if rng.random() >= self.params.pairs.probability:
             return first
         index = self._draw_partner(first.samples[0], rng)
         if index is None:
             return first
-        second = super()._augmented(ClipRequest(index, (*request.seed, _PARTNER)))
+        second = super()._augmented(ClipRequest(index, (*request.seed, RandomStream.PARTNER)))
         if isinstance(second, UserError):
             return second
         # A crop that misses its object is replaced by another clip, which may not fit.
