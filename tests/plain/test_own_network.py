@@ -76,6 +76,28 @@ def test_sam3_tells_equal_long_texts_apart_only_through_the_block(example, capsy
 
 
 @pytest.mark.integration
+@pytest.mark.parametrize("short", [["the square", "The square"], ["the red one", "the blue one"]])
+def test_the_examples_filter_leaves_out_a_short_text_of_two_objects(short, example, monkeypatch):
+    names, gradients = example["main"].__globals__, []
+
+    def watched(long, of_short, counted, usual=names["joint_cost"]):
+        of_short.register_hook(gradients.append)
+        return usual(long, of_short, counted)
+
+    monkeypatch.setitem(names, "joint_cost", watched)
+    example["main"](example["SENTENCES"], short, attend=False, steps=1)
+    assert gradients[0].any(1).tolist() == ["red" in short[0]] * 2
+
+
+def test_the_page_shows_the_examples_filter():
+    page, code = (
+        (ROOT / x).read_text() for x in ("docs/own_network.md", "examples/own_network.py")
+    )
+    shown = re.findall(r"^    (def .*\n)    (    return .*)", page, re.MULTILINE)
+    assert len(shown) == 2 and all(head in code and body in code for head, body in shown)
+
+
+@pytest.mark.integration
 def test_the_examples_block_is_saved_moved_and_copied_with_its_network(example):
     network, x = torch.nn.Sequential(torch.nn.Linear(8, 8)), torch.randn(4, 5, 8).double()
     plain = copy.deepcopy(network).double()
