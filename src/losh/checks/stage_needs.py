@@ -1,6 +1,7 @@
 """What train and evaluate would refuse of the data and the scoring, for check to refuse first."""
 
 import math
+from itertools import product
 
 from losh.checks.models import scored_files
 from losh.core.params import DatasetParams, MovingShapesParams, Params
@@ -14,6 +15,7 @@ def require_settings(params: Params) -> None:
     require_scoring(params)
     require_long_sides(params)
     require_training_data(params)
+    _require_one_side_of_jhmdb(params)
 
 
 def require_scored_model(params: Params) -> None:
@@ -73,6 +75,24 @@ def require_training_data(params: Params) -> None:
             raise UserError(
                 f"params.yaml: model.base objects trains on boxes and classes, and {name} has none",
                 "See `losh recipe losh_objects`",
+            )
+
+
+def _require_one_side_of_jhmdb(params: Params) -> None:
+    """Refuse halves that are swapped in one dataset only: it would score the training's clips."""
+    splits = {
+        name: getattr(one, "split", "")
+        for name, one in params.datasets.items()
+        if one.kind in ("jhmdb_sentences", "jhmdb_pairs")
+    }
+    trained = [name for name in params.train.datasets if name in splits and params.train.epochs]
+    for source, (name, split) in product(trained, splits.items()):
+        if (split == "swapped") != (splits[source] == "swapped"):
+            raise UserError(
+                f"params.yaml: {name} has the split {split}, and {source} has {splits[source]}, so "
+                "clips of the training would be scored",
+                "Set both to swapped, or neither",
+                {f"datasets.{one}.split": "swapped" for one in splits},
             )
 
 

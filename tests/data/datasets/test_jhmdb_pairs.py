@@ -7,9 +7,12 @@ from dataclasses import replace
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import make_jhmdb, one_line_error
-from fixtures.tiny_training import SHARED
+from fixtures.tiny_training import ROOT, SHARED
 
-from losh.core.params import PairsParams, PublishedParams
+from losh.checks.stage_needs import require_settings
+from losh.core.dotted import with_values
+from losh.core.params import PairsParams, PublishedParams, check_params
+from losh.core.recipes import recipe_values
 from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs, kind_of
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
 from losh.data.datasets.reader import reader_class
@@ -107,6 +110,18 @@ def test_swapped_pairs_join_clips_of_the_whole_dev_half(mixed):
     assert frozenset({"fit", "validation"}) in joined
     in_dev_half = sum(part_of(source_of(clip)) != "test" for clip in reader.texts)
     assert reader.presence() == [("test", True)] * in_dev_half
+
+
+def test_halves_that_are_swapped_in_one_dataset_only_are_refused():
+    def check(*names):
+        changes = {f"datasets.jhmdb_{name}.split": "swapped" for name in names}
+        values = recipe_values("losh_jhmdb_dinov2", ROOT / "recipes")
+        require_settings(check_params(with_values(values, changes)))
+
+    check("pairs", "sentences")
+    for name in ("pairs", "sentences"):
+        with one_line_error("clips of the training would be scored"):
+            check(name)
 
 
 @real
