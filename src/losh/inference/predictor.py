@@ -93,8 +93,7 @@ class Predictor:
         """Run one forward pass in evaluation mode; `video` as in `LoSh.forward`."""
         self.model.eval()
         with self.autocast(clips.frames.device):
-            reads_short = self.model.reads_short(self.rule)
-            texts = self.texts.inputs(long), self.texts.inputs(short) if reads_short else None
+            texts = self.texts.inputs(long), self.texts.inputs(short)
             joint = self.rule != "long"
             return self.model(clips, *texts, video, joint=joint, last_only=True)
 
