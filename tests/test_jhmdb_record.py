@@ -7,6 +7,7 @@ import pandas as pd
 import pytest
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import ROOT
+from scipy import stats
 
 from losh.core.dotted import flat, with_values
 from losh.core.params.unread import unread_keys
@@ -29,24 +30,64 @@ def test_the_runs_are_those_of_the_plan():
         assert next(rates) == next(rates)
 
 
-def test_each_runs_scores_are_those_of_its_samples():
-    for run in pd.read_csv(FOLDER / "runs.csv").itertuples():
+def test_the_runs_on_the_dev_half_are_those_of_its_plan():
+    runs = pd.read_csv(FOLDER / "swapped/runs.csv")
+    seeds = runs.groupby("row")["seed"].agg(list).to_dict()
+    assert seeds == {row: [11, 12, 13, 14, 15] for row in ("base", "augmentation", "short", "all")}
+    assert (runs["changes"].str.count("split=swapped") == 2).all()
+
+
+def test_the_halves_score_each_clip_once_and_share_no_source_video():
+    test, dev = (
+        read_table(half / "samples/all_11_jhmdb_sentences.csv.xz")
+        for half in (FOLDER, FOLDER / "swapped")
+    )
+    assert (test["video"].nunique(), dev["video"].nunique()) == (467, 461)
+    assert {*test["sources"]}.isdisjoint(dev["sources"])
+
+
+@pytest.mark.parametrize(("half", "sentences"), [("", 2716), ("swapped", 2988)])
+def test_each_runs_scores_are_those_of_its_samples(half, sentences):
+    for run in pd.read_csv(FOLDER / half / "runs.csv").itertuples():
         pairs, clips = (
-            read_table(FOLDER / f"samples/{run.row}_{run.seed}_jhmdb_{name}.csv.xz")
+            read_table(FOLDER / half / f"samples/{run.row}_{run.seed}_jhmdb_{name}.csv.xz")
             for name in ("pairs", "sentences")
         )
         right = pairs.groupby("expression_set")["right_object"]
-        assert right.size().tolist() == [2716, 2716]
+        assert right.size().tolist() == [sentences] * 2
         found = [*right.mean(), (clips["intersection"] / clips["union"]).mean()]
         recorded = [run.right_other_action, run.right_same_action, run.mean_iou]
         assert found == pytest.approx(recorded, abs=1e-4)
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("function", ["gain", "_cues", "_controls"])
+@pytest.mark.parametrize("function", ["gain", "_cues", "_controls", "_halves"])
 def test_the_command_gives_the_recorded_table(function):
     recorded = pd.read_csv(FOLDER / f"{function.lstrip('_')}.csv")
     pd.testing.assert_frame_equal(SCRIPT[function](FOLDER), recorded, atol=2e-4)
+
+
+def test_the_gain_by_cue_on_both_halves_is_the_recorded_one():
+    recorded = pd.read_csv(FOLDER / "cues_of_both.csv")
+    pd.testing.assert_frame_equal(SCRIPT["_cues"](FOLDER, FOLDER / "swapped"), recorded, atol=1e-6)
+
+
+def test_the_pooled_table_follows_the_plan():
+    table = pd.read_csv(FOLDER / "halves.csv").set_index(["half", "score", "against", "row"])
+    table = table.sort_index()
+    runs = {half: pd.read_csv(FOLDER / half / "runs.csv") for half in ("", "swapped")}
+    for score in ("right_same_action", "right_other_action"):
+        test, dev = (one.pivot(index="seed", columns="row", values=score) for one in runs.values())
+        pooled, found = (1358 * test + 1494 * dev) / 2852, table.loc["both", score, "base"]
+        for row in ("augmentation", "short", "all"):
+            assert found.loc[row, "mean"] == pytest.approx(pooled[row].mean(), abs=1e-4)
+            p = stats.ttest_rel(pooled[row], pooled["base"]).pvalue
+            assert found.loc[row, "p_seeds"] == pytest.approx(p, rel=0.1)
+        assert found["holm_seeds"].min() == pytest.approx(min(1, 3 * found["p_seeds"].min()), 1e-3)
+    first = pd.read_csv(FOLDER / "gain.csv", index_col="score").dropna()
+    for score, line in first[["difference", "low", "high"]].iterrows():
+        found = table.loc[("test", score, "base", "all"), line.index]
+        assert found.tolist() == pytest.approx(line.tolist(), abs=2e-4)
 
 
 @pytest.mark.integration
@@ -83,6 +124,8 @@ THIRD = {
     "train.muon_learning_rate": 1.33e-3,
 }
 TEST = {"datasets.jhmdb_pairs.test_pairs": 2716, "train.seed": 11}
+SWAPPED = {f"datasets.jhmdb_{name}.split": "swapped" for name in ("pairs", "sentences")}
+DEV = TEST | SWAPPED | {"datasets.jhmdb_pairs.test_pairs": 2988}
 DIS = {"flow.model": "dis"}
 RELEASED = {"train.losses.ambiguous_short": "released"}
 PAIRS = {
@@ -102,6 +145,9 @@ PAIRS = {
         ("", TEST | RELEASED, [], ("runs", "all_unfiltered")),
         ("", TEST | BASE | {"train.augmentation.short_text": 0.5}, [], ("runs", "augmentation")),
         ("_dev", BASE | DIS | THIRD, [], ("tuning", "base")),
+        ("", DEV | BASE, [], ("swapped/runs", "base")),
+        ("", DEV | RELEASED, [], None),
+        ("", DEV | {"datasets.jhmdb_sentences.split": "halves"}, [], None),
         ("", TEST | DIS, [], None),
         ("", TEST | {"flow.checkpoint": "embedded"}, [], None),
         ("", TEST | BASE | {"train.batch_size": 2}, [], None),
@@ -125,12 +171,14 @@ def test_a_run_is_kept_in_the_row_of_all_its_parameters_or_not_at_all(
     monkeypatch.setitem(keep.__globals__, "read_experiments", lambda **_: [run])
     monkeypatch.setitem(keep.__globals__, "sample_table", lambda *_: samples)
     keep(tmp_path)
-    written = [(path.stem, *pd.read_csv(path)["row"]) for path in tmp_path.glob("*.csv")]
+    files = {str(path.relative_to(tmp_path))[:-4]: path for path in tmp_path.rglob("*.csv")}
+    written = [(name, *pd.read_csv(path)["row"]) for name, path in files.items()]
     assert written == ([kept] if kept else [])
     assert ("mine is not kept" in capsys.readouterr().out) == (kept is None)
-    if kept and kept[0] == "runs":
-        assert (tmp_path / f"samples/{kept[1]}_11_jhmdb_pairs.csv.xz").is_file()
-        cues = pd.read_csv(tmp_path / "samples/cues.csv.xz")
+    if kept and kept[0].endswith("runs"):
+        half = files[kept[0]].parent
+        assert (half / f"samples/{kept[1]}_11_jhmdb_pairs.csv.xz").is_file()
+        cues = pd.read_csv(half / "samples/cues.csv.xz")
         assert cues["video"].tolist() == cues["cue"].tolist() == sorted(PAIRS)
     elif kept:
         recorded = pd.read_csv(FOLDER / "tuning.csv")["changes"]

@@ -2,14 +2,18 @@
 
 Usage: python scripts/scores/record_jhmdb.py [--keep]
 
-gain.csv compares LoSh with its base, cues.csv splits that gain by what tells two people apart, and
-controls.csv compares the other rows with both. With --keep, the planned experiments that this clone
-has run are first added to metrics/real_video/jhmdb_gain. A run belongs to a row by all parameters
-that it reads, and replaces the run of that row and seed.
+halves.csv compares four rows on each half of JHMDB and on both, and cues_of_both.csv splits their
+gain by what tells two people apart. Three tables are of the test half alone: gain.csv compares LoSh
+with its base, controls.csv the other rows with both, and cues.csv splits those gains.
+With --keep, the planned experiments that this clone has run are first added to
+metrics/real_video/jhmdb_gain. A run belongs to a row by all parameters that it reads, and replaces
+the run of that row, seed and half.
 """
 
 import argparse
 import json
+from collections.abc import Iterator
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -18,10 +22,11 @@ import pandas as pd
 from scipy import stats
 
 from losh.core.dotted import flat
+from losh.core.media.overlap import iou
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.recipes import recipe_values
 from losh.core.runtime.files import atomic_write
-from losh.data.clips.pairing import OPPOSITES, SAME, Clip
+from losh.data.clips.pairing import OPPOSITES, OTHER, SAME, Clip
 from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import (
     SAMPLE,
@@ -48,6 +53,8 @@ _SCORES = {
 """A column of the records -> its dataset, and its key in metrics/eval."""
 _KEPT = [*SAMPLE, "intersection", "union", "right_object", "sources"]
 _CUES = "samples/cues.csv.xz"
+_DIGITS = 8
+"""Of the tables of both halves: enough that the manual rounds only once."""
 
 _SHORT = {
     "model.cross_attention": False,
@@ -74,6 +81,12 @@ _TUNED = {
     for rates in ({}, _THIRD, _THRICE)
 }
 """The same of plan.md's tuning, by the `changes` of tuning.csv."""
+_SWAPPED = "swapped"
+"""The split that scores the dev half, and the folder of its runs."""
+_OF_BOTH = {row: _TESTED[row] for row in ("base", "augmentation", "short", "all")}
+"""The rows of swapped_plan.md."""
+_AMONG = [("short", "augmentation"), ("all", "augmentation"), ("all", "short")]
+"""Its comparisons of the rows with each other."""
 
 
 def keep(folder: Path) -> None:
@@ -83,17 +96,21 @@ def keep(folder: Path) -> None:
         for name in ("losh_jhmdb_dinov2", "losh_jhmdb_dinov2_dev")
     )
     test = recipe | {f"datasets.{_PAIRS}.test_pairs": 2716}
+    swapped = recipe | {f"datasets.{name}.split": _SWAPPED for name in (_CLIPS, _PAIRS)}
+    swapped[f"datasets.{_PAIRS}.test_pairs"] = 2988
     for run in read_experiments(all_commits=True)[::-1]:  # so that the newest stays
         if run.name == run.baseline or not {_CLIPS, _PAIRS} <= run.scores.keys():
             continue
         seed = run.params["train.seed"]
         scores = {name: run.scores[dataset].get(key) for name, (dataset, key) in _SCORES.items()}
-        if seed in range(11, 16) and (row := _planned(run, test, _TESTED)):
-            _keep_samples(folder, run, row, seed)
+        of_test = _planned(run, test, _TESTED)
+        if seed in range(11, 16) and (row := of_test or _planned(run, swapped, _OF_BOTH)):
+            place = folder if of_test else folder / _SWAPPED
+            _keep_samples(place, run, row, seed)
             changed = (key for key, value in run.params.items() if recipe.get(key) != value)
             changes = " ".join(f"{k}={run.params[k]}" for k in changed if k not in SET_BY_ROWS)
             line = {"row": row, "seed": seed, "changes": changes} | scores
-            _add_line(folder / "runs.csv", line, ["row", "seed"])
+            _add_line(place / "runs.csv", line, ["row", "seed"])
         elif seed in range(2) and (changes := _planned(run, tuning, _TUNED)):
             line = {"row": "base", "seed": seed, "changes": changes} | scores
             _add_line(folder / "tuning.csv", line, ["changes", "seed"])
@@ -215,10 +232,10 @@ def _drawn_means(right: pd.DataFrame) -> pd.DataFrame:
     return pd.DataFrame(sums[:, :-1] / sums[:, -1:], columns=right.columns)
 
 
-def _cues(folder: Path) -> pd.DataFrame:
-    """Split each row's gain over the base by what tells the two people apart."""
-    right = _right_by_pair(folder, _runs(folder))
-    cue_of = pd.read_csv(folder / _CUES, index_col="video")["cue"]
+def _cues(*folders: Path) -> pd.DataFrame:
+    """Split each row's gain over the base by what tells the two people apart, in these halves."""
+    right = pd.concat([_right_by_pair(one, _runs(one)) for one in folders], join="inner")
+    cue_of = pd.concat(pd.read_csv(one / _CUES, index_col="video")["cue"] for one in folders)
     lines = []
     for cue in ("sex", "colour", "age"):
         part = right[right.index.get_level_values("video").map(cue_of) == cue]
@@ -230,13 +247,25 @@ def _cues(folder: Path) -> pd.DataFrame:
                 | {"score": means[row], "difference": means[row] - means["base"]}
                 | {"low": low, "high": high}
             )
-    return pd.DataFrame(lines).round(4)
+    return pd.DataFrame(lines).round(4 if len(folders) == 1 else _DIGITS)
 
 
 def _holm(p_values: pd.Series, family: int) -> pd.Series:
     """Adjust p values by Holm's method (1979); those that the family still lacks count as 1."""
     ascending = p_values.sort_values()
     return (ascending * (family - np.arange(len(ascending)))).cummax().clip(upper=1)
+
+
+def _tests(ours: np.ndarray, theirs: np.ndarray, drawn: pd.Series) -> dict[str, float]:
+    """Test two rows by their scores by seed, and by their difference in each draw of videos."""
+    gains = drawn.to_numpy().round(12)  # a tie must not depend on the order in which threads add
+    low, high = percentile_interval(gains)
+    beyond = min((gains <= 0).sum(), (gains >= 0).sum())
+    return (
+        {"difference": (ours - theirs).mean(), "low": low, "high": high}
+        | {"p_seeds": stats.ttest_rel(ours, theirs).pvalue}
+        | {"p_videos": min(1, 2 * (beyond + 1) / (len(gains) + 1))}
+    )
 
 
 def _controls(folder: Path) -> pd.DataFrame:
@@ -246,15 +275,9 @@ def _controls(folder: Path) -> pd.DataFrame:
     for row in filter(runs.__contains__, _CONTROLS):
         for against in ("base", "all"):
             ours, theirs = (runs[one][_DECIDING].to_numpy() for one in (row, against))
-            # Rounded, since a tie must not depend on the order in which threads add.
-            gains = (drawn[row] - drawn[against]).to_numpy().round(12)
-            low, high = percentile_interval(gains)
-            beyond = min((gains <= 0).sum(), (gains >= 0).sum())
             lines.append(
                 {"row": row, "against": against, "score": ours.mean(), "cpu": times.get(row)}
-                | {"difference": (ours - theirs).mean(), "low": low, "high": high}
-                | {"p_seeds": stats.ttest_rel(ours, theirs).pvalue}
-                | {"p_videos": min(1, 2 * (beyond + 1) / (len(gains) + 1))}
+                | _tests(ours, theirs, drawn[row] - drawn[against])
             )
     table = pd.DataFrame(lines)
     for test in ("seeds", "videos") if lines else ():
@@ -276,6 +299,86 @@ def _cpu_ratios(folder: Path) -> dict[str, float]:
     return ratios
 
 
+def _terms(folder: Path) -> pd.DataFrame:
+    """Return the terms of each score of a half: a `part` and a `whole` per sample, row and seed.
+
+    Raises:
+        UserError: a row lacks a seed.
+    """
+    runs, parts = _runs(folder), []
+    if missing := _OF_BOTH.keys() - runs.keys():
+        raise UserError(f"{folder} lacks runs of {min(missing)}", "Run those of docs/results.md")
+    for row, seed in product(_OF_BOTH, runs["all"]["seed"]):
+        pairs, clips = (read_table(_file(folder, row, seed, name)) for name in (_PAIRS, _CLIPS))
+        same, other = (pairs[pairs["expression_set"] == kind] for kind in (SAME, OTHER))
+        for score, (table, part, whole) in {
+            "right_same_action": (same, same["right_object"], 1),
+            "right_other_action": (other, other["right_object"], 1),
+            "right_all_pairs": (pairs, pairs["right_object"], 1),
+            "pairs_mean_iou": (pairs, iou(pairs["intersection"], pairs["union"]), 1),
+            "mean_iou": (clips, iou(clips["intersection"], clips["union"]), 1),
+            "overall_iou": (clips, clips["intersection"], clips["union"]),
+        }.items():
+            names = {"score": score, "row": row, "seed": seed}
+            parts.append(table[["video", "sources"]].assign(**names, part=part, whole=whole))
+    return pd.concat(parts, ignore_index=True)
+
+
+def _compared(terms: pd.DataFrame, among: list[tuple[str, str]]) -> Iterator[dict[str, Any]]:
+    """Yield one score of each row with its difference from the base, then the differences `among`.
+
+    Raises:
+        UserError: the rows were scored on different samples.
+    """
+    by_seed = terms.groupby(["seed", "row"])[["part", "whole"]].sum().unstack()
+    scores = by_seed["part"] / by_seed["whole"]
+    sums = terms.groupby(["video", "sources", "row"])[["part", "whole"]].sum().unstack()
+    if sums.isna().any(axis=None):
+        raise UserError("the runs of one half have different samples", "Use all of JHMDB's clips")
+    sources = [one.split() for one in sums.index.get_level_values("sources")]
+    drawn = pd.DataFrame(drawn_sums(sums.to_numpy(float), sources), columns=sums.columns)
+    means = drawn["part"] / drawn["whole"]
+    for row, against in [*((row, "base") for row in _OF_BOTH), *among]:
+        line = {"row": row, "against": against, "mean": scores[row].mean()}
+        if row != against:
+            ours, theirs = scores[row].to_numpy(), scores[against].to_numpy()
+            line |= _tests(ours, theirs, means[row] - means[against])
+        yield line
+
+
+def _halves(folder: Path) -> pd.DataFrame:
+    """Compare the rows of swapped_plan.md on each half, and on the pooled runs of both.
+
+    Only the comparisons that this plan tests get Holm's p values.
+
+    Raises:
+        UserError: a run is missing.
+    """
+    places = {"test": folder, "dev": folder / _SWAPPED}
+    terms = {half: _terms(place) for half, place in places.items()}
+    if {*terms["test"]["seed"]} != {*terms["dev"]["seed"]}:
+        raise UserError("the halves have different seeds", "Run those of docs/results.md")
+    terms["both"] = pd.concat(terms.values())
+    runs = pd.concat({half: pd.read_csv(place / "runs.csv") for half, place in places.items()})
+    lines = []
+    for half, of_half in terms.items():
+        for score, part in of_half.groupby("score", sort=False):
+            compared = _compared(part, _AMONG if half == "both" else [])
+            lines += [{"half": half, "score": score} | line for line in compared]
+        ranked = (runs if half == "both" else runs.loc[half]).groupby("row")["map_all_queries"]
+        lines += [
+            {"half": half, "score": "map_all_queries", "row": row, "against": "base", "mean": mean}
+            for row, mean in ranked.mean()[[*_OF_BOTH]].items()
+        ]
+    table = pd.DataFrame(lines)
+    is_deciding = table["score"].isin(["right_same_action", "right_other_action"])
+    planned = table[is_deciding & (table["half"] != "test") & (table["row"] != "base")]
+    families = planned.groupby(["half", "score", planned["against"] == "base"], group_keys=False)
+    for test in ("seeds", "videos"):
+        table[f"holm_{test}"] = families[f"p_{test}"].apply(_holm, 3)
+    return table.round(_DIGITS)
+
+
 def main() -> None:
     """Keep the runs if asked to, and write and print the tables."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -283,6 +386,7 @@ def main() -> None:
     if parser.parse_args().keep:
         keep(FOLDER)
     tables = {"gain": gain(FOLDER), "cues": _cues(FOLDER), "controls": _controls(FOLDER)}
+    tables |= {"halves": _halves(FOLDER), "cues_of_both": _cues(FOLDER, FOLDER / _SWAPPED)}
     for name, table in tables.items():
         if len(table):
             with atomic_write(FOLDER / f"{name}.csv") as part:
