@@ -22,7 +22,10 @@ ROOT = Path(__file__).parents[1]
 README = ROOT / "README.md"
 REFERENCE = ROOT / "docs" / "reference"
 PAGES = sorted([*tracked("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
-FOLDER_NOTES = [ROOT / folder / "README.md" for folder in ("data", "metrics", "scripts")]
+FOLDER_NOTES = [
+    ROOT / folder / "README.md"
+    for folder in ("data", "metrics", "metrics/real_video/jhmdb_gain", "scripts")
+]
 # The changelog may name what has gone since.
 PRESENT = [page for page in PAGES if page.name != "CHANGELOG.md"]
 
@@ -140,11 +143,9 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
     other = json.loads(recorded("default.json"))["other_clips"]
     assert other["seeds"] == [201, 202, 203]
-    between = "{low:.2f} to {high:.2f}".format_map
-    for label, runs in {"long sentences:**": other["long"], "all sentences:": other}.items():
-        base, losh = mean(runs["base"]), mean(runs["losh"])
-        gain = f"{losh - base:.2f} ({between(runs['over_runs'])})"
-        assert f"{label} mean IoU | {base:.3f} | {losh:.3f} | {gain} |" in text
+    long, longer = other["long"], json.loads(recorded("default.json"))["augmentation"]["long"]["4"]
+    assert f"from {mean(long['base']):.3f} to {mean(long['losh']):.3f}" in text
+    assert f"time, for {mean(longer['mean_iou']):.3f}" in text
     results = " ".join((ROOT / "docs/results.md").read_text("utf-8").split())
     counts = "{sentences} sent.* for {only_losh_right}, .* {only_base_right}, .* for {both_right}"
     assert re.search(counts.format_map(other["shared_action"]), results)
@@ -155,30 +156,7 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     assert f"the base scores {effect['tuned']['base'][0]:.3f}" in text
     for command, seconds in json.loads(recorded("times.json"))["cpu_seconds"].items():
         assert re.search(rf"{command} # [^(]*\({seconds / 60:.0f} CPU minutes", text)
-    gains = csv.DictReader(recorded("real_video/jhmdb_gain/gain.csv").splitlines())
-    by_score = {row.pop("score"): row for row in gains}
-    for key, label in {
-        "right_same_action": "the same action:** accuracy",
-        "right_other_action": "different actions: accuracy",
-        "mean_iou": "single real clips: mean IoU",
-    }.items():
-        x = {name: float(value) for name, value in by_score[key].items()}
-        gain = f"{x['difference']:z.2f} ({between(x)})"
-        assert f"{label} | {x['base']:.3f} | {x['losh']:.3f} | {gain} |" in text
-    controls = csv.DictReader(recorded("real_video/jhmdb_gain/controls.csv").splitlines())
-    tested = {(one["row"], one["against"]): one for one in controls}
-    for row, words, beats_base in (
-        ("short", "it scored", True),
-        ("all_unfiltered", "LoSh scored", True),
-        ("augmentation", "its", False),
-    ):
-        assert f"{words} {float(tested[row, 'base']['score']):.3f}" in text
-        for against, is_significant in {"base": beats_base, "all": False}.items():
-            p = max(float(tested[row, against][f"holm_{test}"]) for test in ("seeds", "videos"))
-            assert (p < 0.05) == is_significant
-    other = column("real_video/jhmdb_gain/runs.csv", "right_other_action", row="short")
-    assert f"it fell to {mean(other):.3f}" in text
-    cues = csv.DictReader(recorded("real_video/jhmdb_gain/cues.csv").splitlines())
+    cues = csv.DictReader(recorded("real_video/jhmdb_gain/cues_of_both.csv").splitlines())
     pairs = {row["cue"]: int(row["pairs"]) for row in cues}
     share = f"{100 * pairs['sex'] / sum(pairs.values()):.0f} % of th"
     assert share in text and share in results
@@ -197,6 +175,20 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     assert f"from {before:.2f} to {after:.2f}" in text
     several, one, *_ = csv.DictReader(recorded("real_video/held_back.csv").splitlines())
     assert all(f"**{float(row['score']):.2f}** on {row['data']}" in text for row in (several, one))
+
+
+def test_the_readmes_claims_on_real_video_are_those_of_both_halves():
+    text = " ".join(README.read_text("utf-8").split())
+    of_halves = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["of_halves"]
+    measures = "right_same_action", "right_other_action"
+    same, other = (of_halves("both", score, "all") for score in measures)
+    assert "LoSh gains {difference:.3f} ({low:.3f} to {high:.3f})".format_map(same) in text
+    loss = f"loses {-other['difference']:.3f} ({-other['high']:.3f} to {-other['low']:.3f})"
+    assert f"{loss}, not significantly" in text and same["p"] < 0.05 < other["p"]
+    assert of_halves("both", "mean_iou", "all")["low"] < 0 and "it shows no gain" in text
+    among = ("short", "augmentation"), ("all", "augmentation"), ("all", "short")
+    ranks = [of_halves("both", score, *rows)["p"] < 0.05 for score in measures for rows in among]
+    assert "do not rank" in text and not any(ranks)
 
 
 def test_the_comments_of_params_fit_a_screen():

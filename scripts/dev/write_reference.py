@@ -34,16 +34,21 @@ JHMDB = {
     "right_other_action": "other action",
 }
 """Columns of the recorded runs on JHMDB -> their headings."""
-_CONTROLS = {
+_JHMDB_ROWS = {
     "base": "the base",
-    "all": "LoSh",
     "augmentation": "the augmentation",
-    "augmentation_unfiltered": "the augmentation without the filter",
     "short": "the short stream alone",
+    "all": "LoSh",
+}
+"""The rows that ran on both halves of JHMDB -> their names."""
+_CONTROLS = {
+    "augmentation_unfiltered": "the augmentation without the filter",
     "all_unfiltered": "LoSh without the filter",
     "base_third": "the base at a third of its rates",
 }
-"""Rows of the test on JHMDB -> their names."""
+"""The same of those that were scored on the test half alone."""
+_DECIDING = "right_same_action", "right_other_action"
+_GAIN = "real_video/jhmdb_gain"
 
 
 def table(head: str, rows: Iterable[Iterable[Any]], digits: int = 3) -> str:
@@ -206,9 +211,6 @@ def jhmdb() -> str:
     """Show the ablation of the recipe `losh_jhmdb`."""
     names = {
         "all": "**LoSh**",
-        "without-cross-attention": "without cross-attention",
-        "without-intersection": "without the intersection loss",
-        "without-consistency": "without the consistency loss",
         "short": "the base with the short stream",
         "base": "the base alone",
     }
@@ -237,53 +239,98 @@ def jhmdb_sgmg() -> str:
     return table(" | ".join(["model", *JHMDB.values()]), rows)
 
 
-def jhmdb_gain() -> str:
-    """Compare LoSh with its tuned base in the recipe `losh_jhmdb_dinov2`."""
-    names = JHMDB | {
-        "right_same_action": "**pairs: right person, same action**",
-        "right_other_action": "pairs: right person, other action",
-        "overall_iou": "clips: overall IoU",
-        "map_all_queries": "clips: mAP",
+def of_halves(half: str, score: str, row: str, against: str = "base") -> dict[str, float]:
+    """Return a line of halves.csv. Where a plan tests it, `p` is the larger of its two p values."""
+    where = {"half": half, "score": score, "row": row, "against": against}
+    (line,) = (x for x in recorded(f"{_GAIN}/halves.csv") if where.items() <= x.items())
+    x = {key: float(value) for key, value in line.items() if value and key not in where}
+    if (half, score, row) == ("test", _DECIDING[0], "all"):  # the first plan's only comparison
+        x |= {"holm_seeds": x["p_seeds"], "holm_videos": x["p_videos"]}
+    elif (half, score) == ("test", _DECIDING[0]) and row != "base":
+        x = _of_control(row, against) | x
+    return x | ({"p": max(x["holm_seeds"], x["holm_videos"])} if "holm_seeds" in x else {})
+
+
+def _of_control(row: str, against: str) -> dict[str, float]:
+    keys = "difference", "low", "high", "holm_seeds", "holm_videos"
+    x = {key: column(f"{_GAIN}/controls.csv", key, row=row, against=against)[0] for key in keys}
+    return x | {"p": max(x["holm_seeds"], x["holm_videos"])}
+
+
+def _tested(x: dict[str, float]) -> str:
+    """Write a difference with its interval and any planned test, in bold if significant."""
+    if "p" not in x:
+        return _with_interval(x) if "low" in x else ""
+    text = f"{_with_interval(x)}, p {x['p']:.3f}"
+    return f"**{text}**" if x["p"] < 0.05 else text
+
+
+def advice() -> str:
+    """Show the README's four rows, pooled over both halves of JHMDB."""
+    seconds = recorded(f"{_GAIN}/swapped/times.json")["cpu_seconds"]["train"]
+    time = {
+        row: mean(x for run, x in seconds.items() if run.rpartition("_")[0] == row)
+        for row in _JHMDB_ROWS
     }
     rows = []
-    for row in recorded("real_video/jhmdb_gain/gain.csv"):
-        x = {key: float(value) for key, value in row.items() if key != "score" and value}
-        interval = "{low:.4f} to {high:.4f}".format_map(x) if "low" in x else ""
-        gain = f"{x['difference']:.4f}"
-        rows.append([names[row["score"]], x["base"], x["losh"], gain, interval, x["p"]])
-    head = "means of five seeds | the tuned base | LoSh | difference | 95 % interval | p over seeds"
-    return table(head, rows)
+    for row, name in _JHMDB_ROWS.items():
+        lines = (of_halves("both", score, row) for score in _DECIDING)
+        cells = (
+            ("**{:.3f}**" if x.get("p", 1) < 0.05 else "{:.3f}").format(x["mean"]) for x in lines
+        )
+        cpu = "1" if row == "base" else f"{time[row] / time['base']:.2f}"
+        rows.append([name, *cells, cpu, "two" if row == "all" else "one"])
+    head = "accuracy: same action | other action | relative training time | streams at inference"
+    return table(f"trained as | {head}", rows)
 
 
-def jhmdb_controls() -> str:
-    """Show every run of both plans, and the tests of the controls."""
-    runs = recorded("real_video/jhmdb_gain/runs.csv")
-    right = {(run["row"], run["seed"]): float(run["right_same_action"]) for run in runs}
-    seeds, by_seed = sorted({seed for _, seed in right}), []
-    for row, name in _CONTROLS.items():
-        each = [right[row, seed] for seed in seeds]
-        by_seed.append([name, *each, mean(each)])
-    scores = table(f"right person, same action | seed {' | seed '.join(seeds)} | mean", by_seed)
-    tests = []
-    for one in recorded("real_video/jhmdb_gain/controls.csv"):
-        x = {key: float(one[key]) for key in one.keys() - {"row", "against"} if one[key]}
-        names = _CONTROLS[one["row"]], _CONTROLS[one["against"]]
-        cpu = f"{x['cpu']:.2f}" if "cpu" in x and one["against"] == "base" else ""
-        tests.append([*names, _with_interval(x), x["holm_seeds"], x["holm_videos"], cpu])
-    head = "row | minus | difference (95 % interval) | corrected p: seeds | videos | its CPU time"
-    return f"{scores}\n\n{table(head, tests)}"
+def jhmdb_halves() -> str:
+    """Compare the four rows with the base, on both halves of JHMDB and on each."""
+    rows = []
+    for half in ("both", "test", "dev"):
+        for row, name in _JHMDB_ROWS.items():
+            same, other = (of_halves(half, score, row) for score in _DECIDING)
+            beside = (of_halves(half, x, row)["mean"] for x in ("right_all_pairs", "mean_iou"))
+            cells = same["mean"], _tested(same), other["mean"], _tested(other), *beside
+            rows.append([f"{half}: {name.removeprefix('the ')}", *cells])
+    head = "same action | minus the base | other action | minus the base | all pairs"
+    return table(f"scored half: row | {head} | single clips", rows)
+
+
+def jhmdb_among() -> str:
+    """Compare the rows that train on short texts with each other, on both halves."""
+    rows = (
+        [f"{_JHMDB_ROWS[row]} minus {_JHMDB_ROWS[other]}"]
+        + [_tested(of_halves("both", score, row, other)) for score in _DECIDING]
+        for row, other in (("short", "augmentation"), ("all", "augmentation"), ("all", "short"))
+    )
+    return table("both halves | same action | other action", rows)
 
 
 def jhmdb_other_scores() -> str:
-    """Show the base's and the controls' means of the scores that decide nothing."""
-    file = "real_video/jhmdb_gain/runs.csv"
-    scores = {key: name for key, name in JHMDB.items() if key != "right_same_action"}
-    scores["right_other_action"] = "right person, other action"
+    """Show the differences in the scores that decide nothing, on both halves."""
+    scores = {
+        "right_all_pairs": "all pairs: right person",
+        "mean_iou": "single clips: mean IoU",
+        "map_all_queries": "single clips: mAP",
+    }
     rows = []
-    for row in (row for row in _CONTROLS if row != "all"):
-        means = (mean(column(file, key, row=row)) for key in scores)
-        rows.append([_CONTROLS[row], *(round(x, 4) for x in means)])  # as in gain.csv
-    return table(" | ".join(["means of five seeds", *scores.values()]), rows)
+    for score, name in scores.items():
+        base, *others = (of_halves("both", score, row) for row in _JHMDB_ROWS)
+        rows.append([name, *(_tested(x) or f"{x['mean'] - base['mean']:+.3f}" for x in others)])
+    return table(" | ".join(["both halves, minus the base", *[*_JHMDB_ROWS.values()][1:]]), rows)
+
+
+def jhmdb_controls() -> str:
+    """Show the rows that were scored on the test half alone."""
+    rows = []
+    for row, name in _CONTROLS.items():
+        same, *beside = (
+            mean(column(f"{_GAIN}/runs.csv", x, row=row)) for x in (*_DECIDING, "mean_iou")
+        )
+        rows.append([name, same, *(_tested(_of_control(row, x)) for x in ("base", "all")), *beside])
+    head = "same action | minus the base | minus LoSh | other action | single clips"
+    return table(f"test half | {head}", rows)
 
 
 def _with_interval(x: dict[str, float]) -> str:
@@ -291,9 +338,9 @@ def _with_interval(x: dict[str, float]) -> str:
 
 
 def jhmdb_cues() -> str:
-    """Split each finished row's gain by what tells the two people apart."""
+    """Split each row's gain on both halves by what tells the two people apart."""
     names = {"sex": "sex", "colour": "the top's colour alone", "age": "adult or baby"}
-    rows = recorded("real_video/jhmdb_gain/cues.csv")
+    rows = recorded(f"{_GAIN}/cues_of_both.csv")
     by_cue = {one["cue"]: one for one in rows}
     cells: dict[str, list[Any]] = {
         "pairs": [f"{int(one['pairs']):,}" for one in by_cue.values()],
@@ -301,8 +348,8 @@ def jhmdb_cues() -> str:
     }
     for one in rows:
         x = {key: float(one[key]) for key in ("difference", "low", "high")}
-        cells.setdefault(f"gain of {_CONTROLS[one['row']]}", []).append(_with_interval(x))
-    head = " | ".join(["the sentences differ in", *(names[cue] for cue in by_cue)])
+        cells.setdefault(f"gain of {_JHMDB_ROWS[one['row']]}", []).append(_with_interval(x))
+    head = " | ".join(["both halves; the sentences differ in", *(names[cue] for cue in by_cue)])
     return table(head, ([name, *each] for name, each in cells.items()))
 
 
@@ -325,21 +372,15 @@ def headline() -> str:
     """Compare LoSh with its tuned base on the clips that guided no choice."""
     runs = recorded("default.json")["other_clips"]
     parts = {"**long**": runs["long"], "already short": runs["already_short"], "all": runs}
-    names = {"base": "the tuned base", "losh": "LoSh"}
-    rows = [[kind, names[k], *one[k], mean(one[k])] for kind, one in parts.items() for k in names]
-    rows[1:1] = (
-        ["**long**", name, *one["mean_iou"], mean(one["mean_iou"])] for name, _, one in _by_epochs()
-    )
-    seeds = " | ".join(f"seed {seed}" for seed in runs["seeds"])
     between = "{low:.2f} to {high:.2f}".format_map
-    gains = (
-        [kind, str(one["sentences"]), f"{mean(one['losh']) - mean(one['base']):.2f}"]
+    rows = (
+        [kind, str(one["sentences"]), mean(one["base"]), mean(one["losh"])]
+        + [f"{mean(one['losh']) - mean(one['base']):.2f}"]
         + [between(one[key]) for key in ("over_runs", "over_clips")]
         for kind, one in parts.items()
     )
-    head = "number | LoSh's gain | paired 95 % interval: t-test over runs | bootstrap over clips"
-    scores = table(f"sentences | mean IoU of | {seeds} | mean", rows)
-    return f"{scores}\n\n{table(f'sentences | {head}', gains)}"
+    head = "LoSh | gain | paired 95 % interval: t-test over runs | bootstrap over clips"
+    return table(f"sentences | number | mean IoU: the tuned base | {head}", rows)
 
 
 def _by_epochs() -> Iterator[tuple[str, str, dict[str, Any]]]:
@@ -355,10 +396,17 @@ def _by_epochs() -> Iterator[tuple[str, str, dict[str, Any]]]:
 def augmentation() -> str:
     """Compare one-stream trainings with the tuned base and LoSh, on those clips' long sentences."""
     rows = (
-        [name, cpu, *(_with_interval(one["minus"][row]) for row in ("base", "losh"))]
+        [
+            name,
+            mean(one["mean_iou"]),
+            cpu,
+            *(_with_interval(one["minus"][row]) for row in ("base", "losh")),
+        ]
         for name, cpu, one in _by_epochs()
     )
-    return table("training | CPU time over LoSh's | minus the tuned base | minus LoSh", rows)
+    return table(
+        "training | mean IoU | CPU time over LoSh's | minus the tuned base | minus LoSh", rows
+    )
 
 
 def rates() -> str:
@@ -367,11 +415,11 @@ def rates() -> str:
     runs = {"5e-4, as LoSh": ""} | {x: both(float(x)) for x in ("1.5e-4", "5e-5", "1.5e-5")}
     scores = {x: column("ablation.csv", "mean_iou", row="base", changes=runs[x]) for x in runs}
     augmented = recorded("default.json")["augmentation"]["rates"]
-    rows = [["the base", rate, *each, mean(each)] for rate, each in scores.items()]
-    for rate in runs:
-        each = augmented[str(float(rate.partition(",")[0]))]
-        rows.append(["the augmentation", rate, *each, mean(each)])
-    return table("mean IoU of | rate | seed 0 | seed 1 | seed 2 | mean", rows)
+    rows = [
+        ["the base", *map(mean, scores.values())],
+        ["the augmentation", *(mean(augmented[str(float(x.partition(",")[0]))]) for x in runs)],
+    ]
+    return table(" | ".join(["mean IoU at the rate", *runs]), rows)
 
 
 def default() -> str:
@@ -453,14 +501,13 @@ def flow_methods() -> str:
         shapes, real = runs["moving_shapes"][name], runs["jhmdb_sentences"][name]
         errors = [shapes[key] for key in ("endpoint_error", "endpoint_error_on_objects")]
         ratios = [real[key] for key in ("error_ratio", "error_ratio_on_objects")]
-        times = [round(1000 * one["cpu_seconds"]) for one in (shapes, real)]
-        rows.append([title, *errors, shapes["error_ratio"], times[0], *ratios, times[1]])
+        rows.append([title, *errors, shapes["error_ratio"], *ratios])
     zero = [shapes[f"zero_flow_endpoint_error{part}"] for part in ("", "_on_objects")]
     head = (
-        "method | MovingShapes: end-point error, px | on objects | warp error | CPU ms | "
-        "JHMDB: warp error | on people | CPU ms"
+        "method | MovingShapes: end-point error, px | on objects | warp error | "
+        "JHMDB: warp error | on people"
     )
-    return table(head, [*rows, ["zero flow", *zero, 1.0, "", 1.0, 1.0, ""]], digits=2)
+    return table(head, [*rows, ["zero flow", *zero, 1.0, 1.0, 1.0]], digits=2)
 
 
 def consistency() -> str:
@@ -528,12 +575,13 @@ def larynx() -> str:
 
 
 def pages() -> dict[Path, str]:
-    """Return the text of each page of docs/, with its tables written anew."""
+    """Return the text of each page that may have tables, with these written anew."""
 
     def fill(block: re.Match[str]) -> str:
         return f"{block[1]}\n{globals()[block[2]]()}\n\n{block[3]}"
 
-    paths = sorted((ROOT / "docs").rglob("*.md"))
+    fronts = ROOT / "README.md", ROOT / "metrics" / _GAIN / "README.md"
+    paths = [*fronts, *sorted((ROOT / "docs").rglob("*.md"))]
     return {path: BLOCK.sub(fill, path.read_text(encoding="utf-8")) for path in paths}
 
 

@@ -1,4 +1,4 @@
-"""Write metrics/default.json from the default's experiments, which docs/results.md lists.
+"""Write metrics/default.json from the default's experiments, which metrics/README.md lists.
 
 Usage, with the default's data in data/: python scripts/scores/record_default.py
 
@@ -69,7 +69,9 @@ def samples_of_other_clips(runs: pd.DataFrame) -> list[pd.DataFrame]:
     runs = runs.sort_values("seed")
     losh, base = (runs[runs["row"] == row] for row in ("all", "base"))
     if len(losh) < 2 or losh["seed"].tolist() != base["seed"].tolist():
-        raise UserError("the runs on other clips are not in pairs", "Run those of docs/results.md")
+        raise UserError(
+            "the runs on other clips are not in pairs", "Run those of metrics/README.md"
+        )
     return [pd.concat(map(_samples, side.itertuples()), ignore_index=True) for side in (losh, base)]
 
 
@@ -168,7 +170,7 @@ def _augmentation(
     is_other = runs["changes"].str.contains(_OTHER_CLIPS)
     by_rate, other = runs[~is_other].groupby("rate"), runs[is_other]
     if by_rate["seed"].agg(tuple).nunique() != 1:
-        raise UserError("the augmentation's rates lack seeds", "Run those of docs/results.md")
+        raise UserError("the augmentation's rates lack seeds", "Run those of metrics/README.md")
     if {*other["rate"]} != {best := by_rate["mean_iou"].mean().idxmax()}:
         raise UserError(f"the augmentation is best at the rate {best}", "Run other clips with it")
     return {
@@ -189,7 +191,7 @@ def _beside(runs: pd.DataFrame, others: dict[str, Any]) -> dict[str, Any]:
     samples = pd.concat(map(_samples, runs.itertuples()), ignore_index=True)
     long, theirs = samples[_is_long(samples)], others["long"]
     if runs["seed"].tolist() != others["seeds"] or len(always_right(long)) != theirs["sentences"]:
-        raise UserError("these runs have other clips than LoSh", "See docs/results.md")
+        raise UserError("these runs have other clips than LoSh", "See metrics/README.md")
     ours = long.groupby("seed")["iou"].mean().round(4)
     minus = {
         row: {"difference": (ours - theirs[row]).mean()} | _t_interval(ours, theirs[row])
@@ -222,7 +224,7 @@ def main() -> None:
     if len(longer):
         parts["base_by_epochs"] = _by_epochs(longer, params, others)
     if not parts:
-        raise UserError(f"this clone has no runs for {path}", "Run those of docs/results.md")
+        raise UserError(f"this clone has no runs for {path}", "Run those of metrics/README.md")
     write_json(path, rounded(record | parts))
     for part in record | parts:
         print(f"{part}: {'written' if part in parts else 'kept, since its runs are not here'}")

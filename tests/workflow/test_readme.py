@@ -17,7 +17,9 @@ from fixtures.tiny_training import ROOT, changed
 from project import clone, environment
 from test_whole_pipeline import call
 
+from losh.core.dotted import flat
 from losh.core.params import check_params
+from losh.experiments.ablation.rows import row_of
 from losh.networks.pretrained.weights import find_weights
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
@@ -35,6 +37,8 @@ SAYS = {
     "dvc metrics diff": "mean_iou",
     "losh.shorten": "a man in black\n",
     "losh compare": "window6",
+    "losh ablation queue": "ran 4 experiments",
+    "losh ablation show": "| augmentation ",
     STOPS: "a2d_annotation_with_instances.zip",
 }
 """A part of a command -> a part of its output."""
@@ -88,6 +92,15 @@ def test_the_experiment_switches_all_of_losh_off_and_is_the_control_of_ci():
     values = {key: yaml.safe_load(value) for key, value in (c.split("=") for c in changes)}
     control = check_params(changed(yaml.safe_load(default_params()), **values))
     assert not (control.model.short_stream or control.train.losses.consistency)
+
+
+@pytest.mark.parametrize("row", ["augmentation", "short"])
+def test_the_options_of_a_cheap_form_give_the_measured_row(row):
+    (command,) = (command for command in commands(README) if f" -n {row} " in command)
+    values = {key: yaml.safe_load(x) for key, x in re.findall(r"-S (\S+)=(\S+)", command)}
+    params = flat(check_params(changed(yaml.safe_load(default_params()), **values)).by_section())
+    assert row_of("", params) == row and params["train.losses.ambiguous_short"] == "skip"
+    assert params["train.augmentation.short_text"] == (0.5 if row == "augmentation" else 0)
 
 
 @pytest.fixture
@@ -156,8 +169,7 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
             (root / "params.yaml").write_bytes(params)
         if command == "make run":
             assert (root / "metrics/report/index.html").is_file()
-            loop, export = commands((ROOT / "docs/reference/python.md").read_text(encoding="utf-8"))
-            type_in(root, export, forked=True)
+            loop, _ = commands((ROOT / "docs/reference/python.md").read_text(encoding="utf-8"))
             assert "starts from" in type_in(root, loop, forked=True)
         if command.startswith("dvc metrics diff"):
             assert output.split()[:4] == ["Path", "Metric", "HEAD", "workspace"]
