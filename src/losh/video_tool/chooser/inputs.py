@@ -29,7 +29,7 @@ from losh.video_tool.words.wording import (
     without_contrast,
 )
 
-VERSION = 7
+VERSION = 8
 """Of all that turns sentences and objects into inputs; a chooser's file records it.
 
 1: files that record none. 2: left and right by their role, what a negation denies, and no rest on
@@ -37,6 +37,7 @@ a vehicle. 3: other names of classes, only what is said of the subject, and a la
 4: a "record player" is no person. 5: a singular in -s can describe the next noun: "a glass bowl".
 6: a short text lacks another object's clothes and position, and a question for the object is whole.
 7: a short text keeps "with two glowing eyes" whole, and ends before "ahead of".
+8: the mirrored question swaps joined sides too: "lefthand", "topleft".
 """
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
