@@ -94,6 +94,26 @@ def test_mirroring_a_clip_mirrors_all_of_it(tiny_data: Path):
     assert clip.long == ["the left red square moving right"]
 
 
+@pytest.mark.parametrize(
+    ("text", "is_flipped"),
+    [
+        *((f"the cow at {x}", False) for x in ("three O’Clock", "9oclock", "8", "the west edge")),
+        *(
+            (f"{x} cow", False)
+            for x in ("4 pm", "6 clock", "9:30", "lefty", "Rightist", "northeast")
+        ),
+        *((f"the cow {x}", True) for x in ("by 2 clocks", "at a feast", "on the left")),
+    ],
+)
+def test_a_clip_is_not_flipped_if_any_sentence_would_keep_its_side(tiny_data, text, is_flipped):
+    dataset = flipping(tiny_data, 1.0)
+    sample = dataset.groups[0][0]
+    dataset.groups[0] = [replace(sample, long=long) for long in ("the left square", text)]
+    clip, drawn = dataset[0], dataset[ClipRequest(0, (0, 0, 0))]
+    assert torch.equal(drawn.masks, clip.masks.flip(-1) if is_flipped else clip.masks)
+    assert drawn.long[0] == ("the right square" if is_flipped else "the left square")
+
+
 def test_an_unreadable_sample_comes_as_one_line_not_as_a_workers_traceback(tiny_data: Path):
     dataset = dataset_of(tiny_data)
     sample = dataset.groups[0][0]

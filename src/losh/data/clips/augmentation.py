@@ -3,6 +3,7 @@
 Everything follows from the seed of a clip's request, so that a resumed training draws the same.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from enum import IntEnum, unique
@@ -41,6 +42,15 @@ NO_LIMIT = 1_000_000
 Box = tuple[tuple[float, float], tuple[float, float]]
 """What a crop should contain: its first and last row, then columns, as fractions of the frame."""
 _Item = TypeVar("_Item")
+_FIXED_SIDE = re.compile(
+    r"(?<![a-z])o\W{0,2}clock|\d\W?clock\b|\d ?[ap]m\b|\d:\d\d|\bat \d"
+    r"|\b(?:left|right)(?:y|ies?|ists?)\b|\b(?:north|south)?(?:east|west)(?:most|wards?)?\b",
+    re.IGNORECASE,
+)
+"""What may name a side, and `mirror_words` keeps: "at 3 o'clock", "9 pm", "lefty", "west edge".
+
+A false match costs only a flip.
+"""
 
 # Copies of a picture.
 BRIGHTNESS = 40  # largest change of a copy's grey levels
@@ -56,7 +66,7 @@ class AugmentedClips(ClipDataset):
     """The clips of a training: each group of samples, augmented.
 
     Args:
-        flip: probability of a horizontal flip.
+        flip: probability of a horizontal flip, if the clip's sentences can be mirrored.
         params: all other augmentation.
         ambiguous_short: `train.losses.ambiguous_short`, for `params.short_text`; None: that of the
             class.
@@ -126,7 +136,7 @@ class AugmentedClips(ClipDataset):
         Options that are off draw nothing, so that they do not change the other draws.
         """
         params = self.params
-        mirrored = bool(rng.random() < self.flip)
+        mirrored = rng.random() < self.flip and not any(_FIXED_SIDE.search(x.long) for x in group)
         window, annotated = self._draw_window(group[0], rng)
         group = [replace(sample, window=window, annotated=annotated) for sample in group]
         frames, targets = self._read_window(group[0])
