@@ -59,6 +59,8 @@ class TrainingTask(Task, Dataset):
     """One line about the items."""
     held_out_videos: HeldOut | None = None
     """For metrics/train.json."""
+    shortened_share: float | None = None
+    """Likewise: the share of samples that short texts change, if the training reads short texts."""
 
     @abstractmethod
     def __init__(self, params: Params, root: Path) -> None:

@@ -22,6 +22,7 @@ from losh.networks.losh.structures import size_of
 from losh.plain.arrays import as_flow, as_frames, as_masks
 from losh.plain.items import ClipSource, Item, Split
 from losh.plain.networks import record_training_data, require_trainable, unwrapped
+from losh.short_text.matching import also_fits
 from losh.short_text.parse import fitting_overrides, read_overrides
 from losh.short_text.shorten import Mode, shorten
 
@@ -132,9 +133,12 @@ class ClipMaker(ClipSource):
         names = [first.setdefault(one.tobytes(), str(e)) for e, one in enumerate(truths)]
         keeps_absent = self.split != "train" or self._params.pipeline.is_dense
         window, samples = tuple(range(self._params.frames.window)), []
+        skips = self._params.train.losses.ambiguous_short == "skip"
         for e, name in enumerate(names):
             fits = {
-                n for n, x in zip(names, short, strict=True) if fold_text(x) == fold_text(short[e])
+                n
+                for n, x in zip(names, short, strict=True)
+                if (also_fits(short[e], x) if skips else fold_text(x) == fold_text(short[e]))
             }
             if keeps_absent or truths[e].any():
                 about = str(e), _NAME, _NAME, str(e), "", name, long[e], short[e], window, positions

@@ -19,6 +19,7 @@ from losh.networks.losh.losh import LoSh
 from losh.train.frozen_layers import frozen_warnings
 from losh.train.inputs import load_train_samples, load_validation, without_held_out
 from losh.train.own_base import own_encoder_notes, require_levels, require_separate_encoders
+from losh.train.short_texts import with_filter
 from losh.train.start_weights import load_start, start_file
 
 
@@ -44,6 +45,8 @@ def read_samples(params: Params, root: Path) -> TrainingSamples:
     if params.train.augmentation.clips == "sparse" and not is_dense:
         drawn, left_out = load_train_samples(names, root, sparse=True)
     trained = without_held_out(drawn, {(s.dataset, s.video) for s in held_out})
+    if params.train.losses.ambiguous_short == "skip":
+        trained = with_filter(trained, root)
     return TrainingSamples(every, trained, held_out, left_out)
 
 

@@ -16,7 +16,13 @@ from losh.core.runtime.distributed import Processes, stall_limit
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import ClipDataset, readable
-from losh.data.clips.samples import Sample, group_samples, read_expressions
+from losh.data.clips.samples import (
+    ABSENT_OBJECT,
+    Sample,
+    absent_frames,
+    group_samples,
+    read_expressions,
+)
 from losh.data.validation import valid_videos
 from losh.errors import NotFinite
 from losh.inference.cached import open_features
@@ -31,6 +37,7 @@ from losh.train.inputs import (
     text_cache,
 )
 from losh.train.own_base import try_saved_model
+from losh.train.short_texts import FEW, few_short_texts, shortened_share
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
@@ -51,6 +58,7 @@ class ClipTraining(ClipTask, TrainingTask):
         self.held_out_videos = _by_split({(s.dataset, s.video) for s in self.held_out}, root)
         self.summary = f"{len(self.trained)} samples, {len(self.held_out)} held out for validation"
         notes = [f"{n} expressions left out: {why}" for why, n in sorted(samples.left_out.items())]
+        notes += _absence_notes(self.samples, options.datasets, root)
         notes += _validation_notes(self.held_out_videos, params, root)
         self.model, of_weights = initial_network(params)
         self.notes = [*(f"train: {note}" for note in notes), *of_weights]
@@ -76,6 +84,11 @@ class ClipTraining(ClipTask, TrainingTask):
                 f"train.batch_size is {options.batch_size}, but there are only {len(groups)} "
                 f"training windows: a step takes all {len(groups)}"
             )
+        if params.model.short_stream or options.augmentation.short_text:
+            skips = options.losses.ambiguous_short == "skip"
+            self.shortened_share = shortened_share(self.trained, skips, root)
+            if self.shortened_share < FEW:
+                self.notes.append(f"note: {few_short_texts(self.shortened_share)}")
         if processes.is_main and self.notes:
             print("\n".join(self.notes))
         cached = open_features(model, self.size, root, options.datasets)
@@ -169,6 +182,17 @@ def _by_split(videos: set[tuple[str, str]], root: Path) -> HeldOut:
         split = stores[name].videos[video]["split"]
         named.setdefault(name, {}).setdefault(split, []).append(video)
     return named
+
+
+def _absence_notes(samples: list[Sample], datasets: list[str], root: Path) -> Iterator[str]:
+    """Count the frames that a user has annotated, and that train nothing."""
+    for name in datasets:
+        store = FrameStore(root / "frames" / name)
+        if store.index["kind"] == "folder":
+            table = read_expressions(root / "short_text" / f"{name}.csv")
+            own = [sample for sample in samples if sample.dataset == name]
+            if count := absent_frames(store, table[table["split"] == "train"], own):
+                yield f"{count} annotated frame(s) of {name} left out: {ABSENT_OBJECT}"
 
 
 def _validation_notes(held_out: HeldOut, params: Params, root: Path) -> Iterator[str]:

@@ -27,6 +27,7 @@ from losh.train.clip_training import ClipTraining
 from losh.train.curves import draw_curves, write_curves, write_step_curves
 from losh.train.inputs import take_model
 from losh.train.run_folder import RunFolder
+from losh.train.short_texts import SHORTENED
 from losh.train.start_weights import start_remarks
 from losh.train.trainer import Trainer, TrainingState, warmup_steps
 
@@ -164,7 +165,8 @@ def _restarting(run: Callable[[], dict[str, Any]], processes: Processes) -> dict
 
 
 def _batches(sources: list[str], options: TrainParams, processes: Processes) -> GlobalBatches:
-    weights = options.sampling_weights
+    weights, least = options.sampling_weights, options.min_steps_per_epoch or 0
+    is_small = len(sources) < least * options.batch_size
     return GlobalBatches(
         sources,
         options.batch_size,
@@ -173,7 +175,7 @@ def _batches(sources: list[str], options: TrainParams, processes: Processes) -> 
         processes.rank,
         processes.world,
         options.last_batch == "keep",
-        options.steps_per_epoch,
+        options.steps_per_epoch or (least if is_small else None),
     )
 
 
@@ -237,5 +239,6 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
             for name in trainer.params.datasets
         },
         **({"held_out": held_out} if held_out else {}),
+        **({} if task.shortened_share is None else {SHORTENED: round(task._shortened, 4)}),
         **start_remarks(params),
     }

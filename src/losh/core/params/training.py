@@ -211,6 +211,8 @@ class TrainParams(Section):
     training."""
     steps_per_epoch: int | None = Field(default=None, ge=1, le=10_000_000)
     """Steps of an epoch, however much data there is (ours); null: one pass over the data."""
+    min_steps_per_epoch: int | None = Field(default=None, ge=1, le=10_000_000)
+    """Fewest steps of an epoch, which repeats a small dataset (ours); null: one pass."""
     batch_size: BatchSize
     """Windows per step over all devices. Published: 12 (LoSh on A2D), 6 (MTTR)"""
     micro_batch: BatchSize | None = None

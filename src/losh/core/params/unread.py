@@ -163,6 +163,8 @@ def _of_training(params: Params) -> Iterator[_Rule]:
     train = params.train
     if train.fallback is None:
         yield _keys("train", "fallback_clips scale"), "train.fallback is null"
+    if train.steps_per_epoch and not params.trial:
+        yield ("train.min_steps_per_epoch",), "train.steps_per_epoch is set"
     if train.schedule == "cosine":
         yield _keys("train", "milestones gamma"), "train.schedule is cosine"
     if train.schedule == "milestones" and all(x >= train.epochs for x in train.milestones):

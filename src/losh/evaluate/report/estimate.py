@@ -113,7 +113,8 @@ def _work_of_stages(
             groups = np.ceil(videos["expressions"] / train.expressions_per_window)
             clips += (windows * groups)[trains].sum() * (1 - train.validation_fraction)
     # A little too many: windows in which the object is not seen are no samples.
-    per_epoch = train.steps_per_epoch or int(np.ceil(clips / train.batch_size))
+    one_pass = int(np.ceil(clips / train.batch_size))
+    per_epoch = train.steps_per_epoch or max(one_pass, train.min_steps_per_epoch or 0)
     yield "train", _Work("steps", steps, train.epochs * per_epoch)
 
 

@@ -18,6 +18,7 @@ from losh.networks.losh.checkpoint import load_model
 from losh.networks.losh.losh import LoSh
 from losh.train.criterion import Criterion
 from losh.train.inputs import load_train_samples, validation_videos
+from losh.train.short_texts import with_filter
 
 WEIGHTS = {"main": "transformer", "backbone": "backbone"}
 """Group of parameters -> its name in the table."""
@@ -40,6 +41,8 @@ def shares(
     model, config = load_model(model_file)
     model.base.backbone.freeze_stages(options.backbone_frozen_stages)
     samples, _ = load_train_samples(options.datasets, root)
+    if options.losses.ambiguous_short == "skip":
+        samples = with_filter(samples, root)
     held_out = validation_videos(samples, options.validation_fraction, options.seed)
     samples = [s for s in samples if (s.dataset, s.video) in held_out] or samples
     groups = group_samples(samples, options.expressions_per_window)
