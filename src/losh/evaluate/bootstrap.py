@@ -26,7 +26,7 @@ SAMPLE = ["video", "expression_set", "expression_id", "frame"]
 """Columns of expressions.csv that identify a sample."""
 MEANS = ["j", "f", "j_and_f", "right_object", "stability", *MASK_METRICS]
 """Columns whose mean is the score of the same name."""
-MEASURED = ["iou", "intersection", "union", "box_iou", *MEANS]
+MEASURED = ["iou", "intersection", "union", "box_iou", "visible_frames", "visible_iou", *MEANS]
 
 Interval = tuple[float, float]
 
@@ -165,6 +165,8 @@ def _ratio(table: pd.DataFrame, name: str) -> tuple[pd.Series, pd.Series] | None
         return table[name], ones
     if name == "box_accuracy":
         return (table["box_iou"] >= 0.5).astype(float).where(table["box_iou"].notna()), ones
+    if name == "mean_iou" and "visible_iou" in table and table["visible_iou"].notna().any():
+        return table["visible_iou"] * table["visible_frames"], table["visible_frames"]
     # From the areas: the table's six digits do not tell what is just above a threshold.
     ious = pd.Series(iou(table["intersection"], table["union"]), table.index)
     ious = ious.where(table["union"].notna())

@@ -7,7 +7,9 @@ from statistics import fmean
 from typing import Any
 
 import numpy as np
+from pycocotools import mask as coco_mask
 
+from losh.core.media.masks import Rle, area
 from losh.core.media.overlap import areas_of, iou
 from losh.evaluate.setup import ExpressionRow
 
@@ -30,6 +32,16 @@ def is_right_object(mask: np.ndarray, truths: dict[str, np.ndarray], instance: s
     return bool(mask.any()) and own > max(rivals)
 
 
+def is_right_code(mask: Rle, truths: dict[str, Rle], instance: str) -> bool | None:
+    """Return `is_right_object` of run-length codes, which suits a frame with many objects."""
+    truth = truths[instance]
+    others = [one for one in truths.values() if area(one) and one["counts"] != truth["counts"]]
+    if not others:
+        return None
+    own, *rivals = coco_mask.iou([mask], [truth, *others], [0] * (1 + len(others)))[0]
+    return bool(own > max(rivals))
+
+
 def with_stability(rows: Sequence[ExpressionRow]) -> list[ExpressionRow]:
     """Give each row the stability of its expression, if that has several scored frames.
 
@@ -50,19 +62,30 @@ def with_stability(rows: Sequence[ExpressionRow]) -> list[ExpressionRow]:
 def diagnostic_scores(rows: Sequence[ExpressionRow]) -> dict[str, Any]:
     """Return `right_object` and `stability`, each the mean over the samples that have it.
 
-    Under `sets`, each named expression set has the same, its `mean_iou` and its `samples`.
+    Under `sets`, each named expression set has the same, its `samples`, its `mean_iou` over the
+    frames that show the object and, of whole videos, its `j_and_f`.
     """
     sets = {}
     for name in sorted({row.expression_set for row in rows} - {""}):
         part = [row for row in rows if row.expression_set == name]
-        mean_iou = fmean(row.iou or 0.0 for row in part)
-        sets[name] = {"samples": len(part), "mean_iou": mean_iou} | _means(part)
+        sets[name] = {"samples": len(part)} | _mean_iou(part) | _means(part, "j_and_f")
     return _means(rows) | ({"sets": sets} if sets else {})
 
 
-def _means(rows: Sequence[ExpressionRow]) -> dict[str, Any]:
+def _mean_iou(rows: Sequence[ExpressionRow]) -> dict[str, float]:
+    if videos := [row for row in rows if row.visible_frames]:
+        ious, frames = (
+            [x.visible_iou or 0.0 for x in videos],
+            [x.visible_frames or 0 for x in videos],
+        )
+        return {"mean_iou": fmean(ious, frames)}
+    ious = [row.iou for row in rows if row.iou is not None]
+    return {"mean_iou": fmean(ious)} if ious else {}
+
+
+def _means(rows: Sequence[ExpressionRow], *further: str) -> dict[str, Any]:
     columns = {
         name: [value for row in rows if (value := getattr(row, name)) is not None]
-        for name in ("right_object", "stability")
+        for name in (*further, "right_object", "stability")
     }
     return {name: fmean(values) for name, values in columns.items() if values}

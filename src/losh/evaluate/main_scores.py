@@ -9,7 +9,7 @@ BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box
 """In the order of preference."""
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
-PUBLISHED = "beside_published"
+PUBLISHED, ABSENT_FRAMES = "beside_published", "left_out_frames"
 MARKS = {
     SUBSET: "are a subset's: {}",
     GIVEN: "are those of the masks in {}; no model was run",
@@ -18,6 +18,7 @@ MARKS = {
     GAPS: "have gaps: {}",
     ASSUMED: "assume, where they are per sentence, {}",
     NO_OBJECT: "include sentences whose object has no pixel: {}",
+    ABSENT_FRAMES: "leave out {}",
     PUBLISHED: "stand beside a published one: {}",
 }
 """Keys of texts in metrics/eval/D.json and metrics/main/D.json -> what "The scores ..." are."""
@@ -38,7 +39,7 @@ def parts_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
     """Return the scores of all samples under "", and those of each split or set."""
     # DAVIS's parts hold their mean over the expression sets.
     parts = {name: row.get("mean", row) for name, row in scores.items() if isinstance(row, dict)}
-    parts.pop("untrained", None)
+    parts = {name: row for name, row in parts.items() if name not in ("untrained", "sets")}
     return {"": scores} | parts | scores.get("sets", {})
 
 

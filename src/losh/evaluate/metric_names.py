@@ -15,6 +15,7 @@ _SCORES = """
 _COLUMNS = """
     video expression_set expression_id instance frame frames text short_text score iou intersection
     union kind split box_iou objects first_iou best_iou lowered_to missing_masks sources
+    visible_frames visible_iou shortened_samples
     base row seed changes weights dataset start state rev training_data
     parameters amounts usual_amounts code edited settings
     mIoU oIoU P@50 P@90 mAP J&F right right:same right:other

@@ -7,8 +7,9 @@ from typing import Any
 
 import pandas as pd
 
-from losh.data.clips.samples import build_samples
+from losh.data.clips.samples import ABSENT_OBJECT, absent_frames, build_samples
 from losh.evaluate.annotated_frames import evaluate_samples
+from losh.evaluate.main_scores import ABSENT_FRAMES
 from losh.evaluate.mask_metrics import mean_metrics
 from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.setup import ModelSetup, Result
@@ -52,6 +53,16 @@ class AnnotatedFrames(Protocol):
 
     windows: bool = True
     """A frame comes with the window around it; False for pictures."""
+
+    def evaluate(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
+        """See Protocol. A user's annotated frames that give no sample are counted."""
+        result = super().evaluate(setup, expressions, name)
+        if self.own_data:
+            samples, _ = build_samples(setup.store, expressions, train=False)
+            held_out = expressions[expressions["split"] != "train"]
+            if count := absent_frames(setup.store, held_out, samples):
+                result.metrics[ABSENT_FRAMES] = f"{count} annotated frame(s): {ABSENT_OBJECT}"
+        return result
 
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol. Windows of another length than the network's are refused."""

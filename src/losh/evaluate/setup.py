@@ -78,8 +78,9 @@ class ExpressionRow:
     """Of a sample of MovingShapes (`oracles.kind_of_sample`), or one of `oracles.OUTCOMES`."""
     split: str = ""
     """Of pictures and whole videos, whose scores are by split."""
-    right_object: bool | None = field(default=None, kw_only=True)
-    """Whether the mask fits the referred instance best; None where the frame shows no other."""
+    right_object: bool | float | None = field(default=None, kw_only=True)
+    """Whether the mask fits the referred instance best; None where the frame shows no other. Of a
+    user's whole video, the mean over the frames that show the instance and another."""
     stability: float | None = field(default=None, kw_only=True)
     """Of the expression's IoU over its scored frames; None where it has only one."""
     box_iou: float | None = field(default=None, kw_only=True)
@@ -95,6 +96,9 @@ class ExpressionRow:
     """Frames whose given mask was missing or unreadable, and counted as empty."""
     sources: str | None = field(default=None, kw_only=True)
     """The recordings that the video was cut from, percent-encoded, with spaces between."""
+    visible_frames: int | None = field(default=None, kw_only=True)
+    visible_iou: float | None = field(default=None, kw_only=True)
+    """Of a user's whole video: the frames that show the instance, and the mean IoU in them."""
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""

@@ -124,7 +124,10 @@ class VideoShard:
 
     def __init__(self, setup: ModelSetup, expressions: pd.DataFrame) -> None:
         self._setup, self._skipped = setup, list[str]()
-        groups = list(expressions.groupby(["expression_set", "video"]))
+        # A folder's sets only group the scores. A model may weigh a video's sentences together.
+        is_folder = setup.store.index["kind"] == "folder"
+        sets = pd.Series("", expressions.index) if is_folder else expressions["expression_set"]
+        groups = list(expressions.groupby([sets, "video"]))
         self._groups = groups[setup.processes.rank :: setup.processes.world]
 
     def scored(self, score: Callable[[str, list[Any]], Part]) -> Iterator[tuple[list[Any], Part]]:

@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from statistics import fmean
 from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 import pandas as pd
 
-from losh.core.media.overlap import Overlap
+from losh.core.media.masks import encode_mask
+from losh.core.media.overlap import Overlap, iou
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo
 from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
+from losh.evaluate.diagnostics import is_right_code
 from losh.evaluate.finished import Part
 from losh.evaluate.given_masks import MOST_PROPOSALS
 from losh.evaluate.instances import InstanceCounts
@@ -79,6 +82,9 @@ class _Track:
     first: ShownMask | None = None
     worst: ShownMask | None = None
     """With `outlines`: the masks where the track starts, and where J&F is lowest."""
+    ious: list[float] = field(default_factory=list)
+    choices: list[bool] = field(default_factory=list)
+    """With `overlap`: the IoU where the object is visible, and `is_right_object` where known."""
 
 
 @dataclass
@@ -231,7 +237,10 @@ class _OneVideo:
             self.instances.add(row.text, found, truth.stored, members)
             if self.scorer.overlap is not None and true.any():
                 name = f"{self.video}/{row.expression_id}/{t}"
-                self.overlap.add(name, predicted & ~void, true & ~void)
+                self.overlap.add(name, scored := predicted & ~void, true & ~void)
+                track.ious.append(float(iou(*self.overlap.areas[name])))
+                right = is_right_code(encode_mask(scored), truth.stored.codes, row.instance)
+                track.choices += [] if right is None else [right]
             if t == annotated[len(annotated) // 2]:
                 streams = self.setup.encoded_streams(found.stream_masks(size_of(void.shape)))
                 track.shown = ShownMask(t, encode(predicted[None])[0], streams)
@@ -267,6 +276,9 @@ def _row_of(video: str, track: _Track) -> ExpressionRow:
         j_and_f=means.get("j_and_f"),
         kind=kind,
         split=row.split,
+        right_object=fmean(track.choices) if track.choices else None,
+        visible_frames=len(track.ious) or None,
+        visible_iou=fmean(track.ious) if track.ious else None,
         first_iou=outlines.first_iou if outlines else None,
         best_iou=outlines.best_iou if outlines else None,
         found=any(seen for _, seen in track.moments),

@@ -16,6 +16,7 @@ from losh.core.media.decoding import NOTHING
 from losh.core.media.overlap import Overlap
 from losh.core.runtime.files import atomic_write
 from losh.evaluate.davis import JF, mean_scores
+from losh.evaluate.diagnostics import diagnostic_scores
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.main_scores import ASSUMED, NO_OBJECT
 from losh.evaluate.mask_files import Submission, merge_submissions
@@ -160,6 +161,7 @@ def evaluate_own_videos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
         result.metrics = mean_scores(jf for _, jf in scored) | _by_kind(result.rows)
     if pooled.areas:
         result.metrics |= pooled.scores()
+    result.metrics |= diagnostic_scores(result.rows)
     result.metrics |= InstanceCounts.scores(setup.processes.gather(instances))
     return result
 

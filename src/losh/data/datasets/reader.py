@@ -100,7 +100,7 @@ class Expression:
     short_text: str = ""
     """The published short text; empty where there is none."""
     expression_set: str = ""
-    """Refer-DAVIS17's annotator and view; else empty."""
+    """Refer-DAVIS17's annotator and view, or a set that is scored by itself; else empty."""
     alike: str = ""
     """Other instances that the short text fits too, separated by spaces, where annotations tell."""
     alike_subject: str = ""

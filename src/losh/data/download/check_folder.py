@@ -17,7 +17,7 @@ from losh.core.media.pictures import is_raw, picture_notes
 from losh.core.runtime.limits import MAX_CHARACTERS
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
-from losh.core.tables import read_text, read_typed_table, tidy
+from losh.core.tables import Table, read_text, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, VIDEOS, object_name
 from losh.data.datasets.reader import Expression
 from losh.data.download.doubles import doubles, thumbnail
@@ -29,6 +29,8 @@ REQUIRED = ("video", "expression", "split")
 MADE_BY = "made_by"
 """The column that names the model of masks which no person drew or checked."""
 OPTIONAL = ("object", "short", MADE_BY)
+_SET = "set"
+"""The column that groups the scores. Tables may have had it before, so it is never a fault."""
 SPLITS = ("train", "valid", "test")
 SPLIT_NAMES = {split: split for split in SPLITS} | {
     "training": "train",
@@ -68,6 +70,7 @@ class Row:
     """One, several, ALL or NOTHING; empty: the video's only object."""
     short: str = ""
     made_by: str = ""
+    expression_set: str = ""
 
 
 @dataclass
@@ -189,20 +192,37 @@ def _read_rows(root: Path, checked: Checked) -> list[Row]:
     table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL)
     checked.faults += [Fault(TABLE, *fault) for fault in table.faults]
     checked.notes += [Fault(TABLE, *note) for note in table.notes]
-    known = (*REQUIRED, *OPTIONAL)
-    if others := [repr(name) for name in table.columns if name not in known]:
-        what = f"has columns that are ignored: {', '.join(others)} (used: {', '.join(known)})"
+    known, sets = (*REQUIRED, *OPTIONAL), _sets_of(table)
+    used = (*known, _SET) if table.columns.count(_SET) < 2 else known
+    if others := [repr(name) for name in table.columns if name not in used]:
+        what = f"has columns that are ignored: {', '.join(others)} (used: {', '.join(used)})"
         checked.notes.append(Fault(TABLE, 0, what))
     rows = []
     for line, cells in table.records():
         cells["split"] = SPLIT_NAMES.get(cells["split"].lower(), cells["split"])
-        row = Row(line, **{name: cells.get(name, "") for name in known})
+        typed = {name: cells.get(name, "") for name in known}
+        row = Row(line, **typed, expression_set=sets.get(line, ""))
         faults = [Fault(TABLE, line, what) for what in _faults_of(row)]
         checked.faults += faults
         rows += [] if faults else [row]
     if not rows and not checked.faults:
         checked.faults.append(Fault(TABLE, 0, "has no row after its header"))
     return rows
+
+
+def _sets_of(table: Table) -> dict[int, str]:
+    """Return each line's set, in its first spelling; none if the column only repeats the split."""
+    if table.columns.count(_SET) != 1:
+        return {}
+    spellings: dict[str, str] = {}
+    sets, is_split = {}, True
+    for line, cells in table.records():
+        name = cells[_SET].replace(".", "_")  # a dot separates the parts of a score's key
+        sets[line] = spellings.setdefault(name.lower(), name)
+        is_split &= not name or SPLIT_NAMES.get(name.lower()) == SPLIT_NAMES.get(
+            cells["split"].lower()
+        )
+    return {} if is_split else sets
 
 
 def _rows_of_class(root: Path, media: Collection[str], checked: Checked) -> list[Row]:
@@ -310,7 +330,9 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
             continue
         split, number = checked.splits[video], str(counted[video])
         checked.expressions.append(
-            Expression(split, video, number, instance, row.expression, row.short)
+            Expression(
+                split, video, number, instance, row.expression, row.short, row.expression_set
+            )
         )
         counted[video] += 1
         if len(members) != 1:

@@ -180,7 +180,7 @@ def splits_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
     return {
         key: part
         for key, part in scores.items()
-        if key not in (*NO_SCORES, "per_sentence")
+        if key not in (*NO_SCORES, "per_sentence", "sets")
         and isinstance(part, dict)
         and SCORES.keys() & part
     }
