@@ -51,6 +51,7 @@ FREE = (
     *("model.backbone.aligned", "model.backbone.feature_dropout", "train.cache_"),
     *("model.backbone.layers", "train.fallback", "train.steps_per_epoch", "evaluate.untrained"),
     "train.muon_learning_rate",  # null in the default: AdamW, as published
+    "train.min_steps_per_epoch",  # null: one pass over the data, as published
     "train.keep_every",  # only keeps more files
     "evaluate.write_masks",  # only writes another file
     "evaluate.published_map",  # only printed

@@ -239,6 +239,6 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
             for name in trainer.params.datasets
         },
         **({"held_out": held_out} if held_out else {}),
-        **({} if task.shortened_share is None else {SHORTENED: round(task._shortened, 4)}),
+        **({} if task.shortened_share is None else {SHORTENED: round(task.shortened_share, 4)}),
         **start_remarks(params),
     }
