@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import torch
-from fixtures.tiny_training import BASES, ROOT, tiny_raw
+from fixtures.tiny_training import BASES, ROOT, tiny_params, tiny_raw
 from torch._subclasses import FakeTensorMode
 
 import losh
@@ -79,3 +79,26 @@ def test_the_attention_maps_give_the_layers_output(base, levels):
     words = max(x.ids.shape[1] for x in (page["long"], page["short"])) if base == "mttr" else 0
     assert weights.shape == (4, 2, *[sum(h * w for h, w in shapes) + words] * 2)
     assert page["maps"].shape[3:] == shapes[0]
+
+
+@pytest.mark.integration
+@pytest.mark.filterwarnings("ignore")  # of torch's tracer, at each function that it cannot follow
+@pytest.mark.parametrize("base", BASES)
+def test_a_compiled_network_gives_the_masks_and_gradients_of_the_plain_one(base):
+    params = tiny_params(model__base=base, model__cross_attention_start="aligned")
+    network = losh.build_network(params).eval()
+    assert any(isinstance(module, WindowAttention) for module in network.modules())
+    make = losh.ClipMaker(params, network, split="validation")
+    frames = torch.randint(256, (4, 48, 64, 3), dtype=torch.uint8)
+    inputs = make.collate([make(frames, "a star is going up", frames[..., 0] > 9, short="a star")])
+    torch.compiler.reset()
+    bias_index.cache_clear()
+    found = []
+    for module in (torch.compile(network, backend="eager"), network):
+        network.zero_grad()
+        (masks := module(*inputs[:3]).long[-1].masks).square().mean().backward()
+        found.append((masks, {k: x.grad for k, x in network.named_parameters()}))
+    torch.testing.assert_close(*found)
+    assert any(
+        "relative_position" in k and x is not None and x.any() for k, x in found[0][1].items()
+    )

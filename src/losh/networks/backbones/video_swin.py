@@ -94,7 +94,7 @@ def bias_index(
     # coordinates of other cells. The published weights were trained so.
     index = _relative_positions(window)[: len(places), : len(places)]
     index = np.where(apart, displacements(window), index)[real]
-    of_real, of_padded = (torch.from_numpy(index.compress(keys, 1)) for keys in (real, ~real))
+    of_real, of_padded = (torch.from_numpy(index[:, keys].copy()) for keys in (real, ~real))
     return copy_to(of_real, device), copy_to(of_padded, device)
 
 
