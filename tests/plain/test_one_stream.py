@@ -68,6 +68,7 @@ def test_scoring_and_a_bare_call_need_no_short_text(params, network, no_tagger):
 def test_what_reads_short_texts_still_gets_them(params, network):
     make = losh.ClipMaker(params, network, split="validation")
     clip, given = make(FRAMES, LONG, MASKS), make(FRAMES, LONG, MASKS, short=SHORT)
+    assert clip.short == SHORT
     ours, theirs = make.collate([clip]), make.collate([given])  # for a validation loss
     assert torch.equal(ours.short.ids, theirs.short.ids)
     assert with_short_texts(clip).alike == given.alike == [[1], [0]]
@@ -83,3 +84,14 @@ def test_training_and_cross_attention_still_demand_them(params):
         clips, long, *_ = make.collate([make(FRAMES, LONG, MASKS, short=SHORT)])
         with pytest.raises(ValueError, match="short"):
             network(clips, long)
+
+
+def test_a_tagger_that_comes_later_gives_the_short_texts(params, network, monkeypatch):
+    with monkeypatch.context() as patched:
+        patched.setenv(tagger.VARIABLE, "nowhere")
+        make = losh.ClipMaker(params, network, split="validation")
+        early = make(FRAMES, LONG, MASKS)
+    late = make(FRAMES, LONG, MASKS)
+    assert (early.short, late.short) == (LONG, SHORT)
+    assert torch.equal(make.collate([early]).short.ids, make.collate([late]).short.ids)
+    assert with_short_texts(early).alike == late.alike == [[1], [0]]

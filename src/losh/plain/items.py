@@ -92,7 +92,7 @@ class ClipSource:
                 "the clips of this batch have different numbers of annotated frames",
                 "Take batch_size=1, or one DataLoader for each dataset",
             )
-        if any(map(_lacks_short, clips)) and _has_tagger():  # a loss may read them
+        if any(map(_lacks_short, clips)) and has_tagger():  # a loss may read them
             clips = [with_short_texts(clip) for clip in clips]
         batch = TrainingBatch.of(make_batch(clips, _CPU, self._format), self._texts)
         return batch._replace(short=None) if any(map(_lacks_short, clips)) else batch
@@ -113,7 +113,8 @@ def _lacks_short(clip: LoadedClip) -> bool:
     return is_left_out and clip.short == [sample.long for sample in clip.samples]
 
 
-def _has_tagger() -> bool:
+def has_tagger() -> bool:
+    """Return whether this machine has spaCy's model, without a download."""
     with suppress(UserError):
         return find_tagger() is not None
     return False

@@ -20,7 +20,7 @@ from losh.data.flow.names import method_named
 from losh.errors import UserError
 from losh.networks.losh.structures import size_of
 from losh.plain.arrays import as_flow, as_frames, as_masks
-from losh.plain.items import ClipSource, Item, Split
+from losh.plain.items import ClipSource, Item, Split, has_tagger
 from losh.plain.networks import record_training_data, require_trainable, unwrapped
 from losh.short_text.matching import also_fits
 from losh.short_text.parse import fitting_overrides, read_overrides
@@ -121,6 +121,8 @@ class ClipMaker(ClipSource):
                 raise UserError(what, "Give one for each sentence")
             return given
         new = [one for one in long if one not in self._shortened]
+        if self._defers_short and has_tagger():  # a training may have fetched it since
+            self._defers_short = False
         if new and self._has_short and not self._defers_short:
             self._shortened |= dict(zip(new, self._shorten(new), strict=True))
         return [self._shortened.get(one, one) for one in long]
