@@ -8,7 +8,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
-from PIL import Image
+from PIL import ExifTags, Image
 
 import losh
 from losh.core.runtime.tagger import NoTagger
@@ -44,6 +44,19 @@ def test_one_opened_picture_is_a_clip_of_one_frame(model, frames):
     for opened in (picture, picture.convert("RGBA"), [picture]):
         assert np.array_equal(model.segment(opened, "the red car"), masks)
     assert masks.shape == (1, 64, 80) and masks.any()
+
+
+@pytest.mark.parametrize("suffix", ["jpg", "png", "tif"])
+@pytest.mark.parametrize("orientation", range(1, 9))
+def test_an_opened_photo_gives_the_masks_of_its_path(model, frames, orientation, suffix, tmp_path):
+    (exif := Image.Exif())[ExifTags.Base.Orientation] = orientation
+    # Pillow and FFmpeg round a JPEG differently, but not flat grey blocks.
+    blocks = np.kron(frames[0, ::8, ::8, 0] // 32 * 32, np.ones((8, 8), np.uint8))
+    path = tmp_path / f"photo.{suffix}"
+    Image.fromarray(blocks).convert("RGB").save(path, exif=exif, quality=100)
+    by_path = model.segment(path, "the red car")
+    with Image.open(path) as photo:
+        assert np.array_equal(model.segment(photo, "the red car"), by_path) and by_path.any()
 
 
 def test_frames_of_other_kinds_are_refused(model, frames):

@@ -9,7 +9,7 @@ from typing import Any, cast, overload
 
 import numpy as np
 import torch
-from PIL import Image
+from PIL import Image, ImageOps
 
 from losh.core.media.masks import Rle, union
 from losh.core.runtime.machine import pick_device
@@ -300,7 +300,7 @@ def clip_of(frames: Frames | Clip) -> Clip:
     if isinstance(frames, str | Path):
         return open_clip(Path(frames))
     if isinstance(frames, Image.Image):
-        frames = [frames]
+        frames = [ImageOps.exif_transpose(frames)]  # upright, as by its path
     if isinstance(frames, Sequence):
         arrays = [_as_array(frame) for frame in frames]
         if len({frame.shape for frame in arrays}) != 1:
