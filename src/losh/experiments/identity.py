@@ -149,6 +149,9 @@ def _workspace_trees() -> list[str]:
                     "Finish the merge that `git status` shows, or make all files there readable",
                 )
             trees.append(tree.strip())
+    # No commit need hold these, and `git gc` would prune them. Equal ones are never looked up.
+    for tree in trees if len({*trees}) > 1 else ():
+        git(Path(), "update-ref", f"refs/losh/trees/{tree}", tree)
     return trees
 
 

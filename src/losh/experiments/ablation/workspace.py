@@ -64,6 +64,7 @@ def restoring(values: dict[str, Any], message: str) -> Iterator[None]:
     """Restore the workspace after DVC has set these values, for a commit with this message."""
     branch, commit = _said("symbolic-ref", "-q", "HEAD"), _said("rev-parse", "HEAD")
     row = {"values": values, "branch": branch, "commit": commit, "message": message}
+    row["tips"] = _said("for-each-ref", "--format=%(objectname)", "refs/heads")
     write_json(_ROW, row | {"index": _said("write-tree"), "made": _made_commits()})
     with atomic_write(_COPY) as part:
         part.write_bytes(_PARAMS.read_bytes())
@@ -117,6 +118,9 @@ def _restore(staged: tuple[str, ...]) -> None:
     with atomic_write(_PARAMS) as part:
         part.write_bytes(_COPY.read_bytes())
     row = read_json(_ROW, f"rm {_COPY}")
+    is_new = _said("rev-parse", "HEAD") not in row.get("tips", row["commit"])
+    if is_new and _said("symbolic-ref", "-q", "HEAD") and _subject("HEAD") == row["message"]:
+        git(Path(), "reset", "-q", "--soft", "HEAD~")  # DVC committed where the user had switched
     loose, head = _loose_commits(row), _said("rev-parse", "HEAD")
     is_of_row = head in (row["commit"], *loose) or _subject(head) == row["message"]
     if is_of_row and not _said("symbolic-ref", "-q", "HEAD"):
