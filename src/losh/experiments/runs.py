@@ -17,6 +17,7 @@ from tabulate import tabulate
 
 from losh.core.dotted import flat
 from losh.core.params.unread import NAMED, some_of, unread_keys, unread_notes
+from losh.core.runtime.children import run_with_children
 from losh.core.runtime.git import git
 from losh.errors import UserError
 from losh.evaluate.bootstrap import paired_intervals, read_table
@@ -32,6 +33,7 @@ from losh.evaluate.report.scores import (
     splits_of,
 )
 from losh.experiments.identity import Origin
+from losh.train.short_texts import SHORTENED
 
 EVAL = "metrics/eval/"
 TRAINING = "metrics/train.json"
@@ -108,6 +110,8 @@ class Experiment:
     """Of an experiment; empty for commits and the workspace."""
     pid: int | None = None
     """Of the process that a worker of DVC's queue started for it."""
+    shortened: float | None = None
+    """The share of its training samples that short texts changed, if it read any."""
 
 
 def compare(everything: bool = False) -> None:
@@ -345,10 +349,12 @@ def dvc(*arguments: str, shown: bool = False) -> str:
     if RWLOCK.is_file() and not RWLOCK.stat().st_size:
         RWLOCK.unlink(missing_ok=True)
     command = [sys.executable, "-m", "dvc", *arguments]
-    # A run in the workspace inherits the ablation's lock.
-    done = subprocess.run(command, capture_output=not shown, text=True, close_fds=not shown)
-    if shown and done.returncode:
-        raise UserError(f"`dvc {' '.join(arguments[:2])}` failed", "See above")
+    if shown:
+        # A run in the workspace inherits the ablation's lock.
+        if run_with_children(command):
+            raise UserError(f"`dvc {' '.join(arguments[:2])}` failed", "See above")
+        return ""
+    done = subprocess.run(command, capture_output=True, text=True)
     if done.returncode:
         lines = (done.stdout + done.stderr).strip().splitlines() or ["It printed nothing"]
         line = next((line for line in lines if line.startswith("ERROR: ")), lines[-1])
@@ -422,6 +428,7 @@ def _experiment(
         is_given=any(GIVEN in metrics[f"{EVAL}{dataset}.json"] for dataset in of_runs),
         remarks=[*remarks, *filter(None, [partial_start(training), code_changes(training)])],
         is_resumed=bool(code_changes(training)),
+        shortened=training.get(SHORTENED),
     )
 
 

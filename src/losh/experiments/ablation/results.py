@@ -5,6 +5,7 @@ Experiments belong to one clone, the CSV is committed. Runs of another machine t
 
 import json
 import re
+from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -27,6 +28,7 @@ from losh.experiments.ablation import earlier_lines
 from losh.experiments.ablation.rows import _AMOUNTS, BASE, RULE, SEED, row_of, rows_among
 from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.runs import Experiment, cached_output
+from losh.train.short_texts import SHORTENED
 
 GROUP = ["base", "row", "changes", "weights", "dataset"]
 """Columns that identify a run except its seed."""
@@ -45,6 +47,10 @@ SCORES = [
     *(f"{key}_interval.{end}" for key in ("mean_iou", "j_and_f") for end in ("low", "high")),
 ]
 """Columns of the CSV after those, as far as a run has them."""
+_FURTHER = re.compile(
+    rf"right_object|{SHORTENED}|sets\.[^.]+\.(right_object|mean_iou(_interval\.(low|high))?)"
+)
+"""Further columns of numbers. The user names the sets of sentences."""
 DATA = [SCORED, TRAINED]
 """Columns of the CSV after the scores, as far as runs have them: `RunData.names`."""
 IDENTITY = ["parameters", "amounts", "usual_amounts", "code", "edited", "settings"]
@@ -57,8 +63,8 @@ They are "" where that is unknown."""
 def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
     """Return a line per ablation experiment and dataset, failed and waiting ones included.
 
-    Columns: COLUMNS, `rev` (the experiment's own commit), IDENTITY, and SCORES and DATA, NaN where
-    a run has none. `dataset` is "" before a run has scores.
+    Columns: COLUMNS, `rev` (the experiment's own commit), IDENTITY, and SCORES, those of sets
+    and DATA, NaN where a run has none. `dataset` is "" before a run has scores.
     """
     starts = {run.name: run.params for run in experiments if run.name == run.baseline}
     runs = [(run, row_of(run.name, run.params)) for run in rows_among(experiments)]
@@ -83,12 +89,18 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
             "rev": run.rev,
             **_identity(params, start, run.origin, run.code),
             "settings": params_digest_at(run.start[:7], params[BASE]),
+            **({} if run.shortened is None else {SHORTENED: run.shortened}),
         }
         for dataset, scores in run.scores.items() or [("", {})]:
             name, _, split = dataset.partition(" ")
             names = run.data.get(name, RunData()).names(split)
             lines.append(line | {"dataset": dataset} | scores | names)
-    return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *SCORES, *DATA, *IDENTITY])
+    numbers = _numbers_among(key for line in lines for key in line)
+    return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *numbers, *DATA, *IDENTITY])
+
+
+def _numbers_among(columns: Iterable[str]) -> list[str]:
+    return [*dict.fromkeys([*SCORES, *sorted(filter(_FURTHER.fullmatch, columns))])]
 
 
 def _identity(
@@ -117,8 +129,8 @@ def read_table(path: Path, here: pd.DataFrame | None = None) -> pd.DataFrame:
         return runs_of([])
     try:
         read = pd.read_csv(path, dtype=str, keep_default_na=False)
-        scores = read.reindex(columns=SCORES).apply(pd.to_numeric)
-        others = read.drop(columns=[*COLUMNS, *SCORES, *IDENTITY, "rev"], errors="ignore")
+        scores = read.reindex(columns=_numbers_among(read)).apply(pd.to_numeric)
+        others = read.drop(columns=[*COLUMNS, *scores, *IDENTITY, "rev"], errors="ignore")
         others = others.reindex(columns=[*dict.fromkeys([*DATA, *others])])
         table = read[COLUMNS].assign(seed=read["seed"].astype(int), rev="")
         identity = read.reindex(columns=IDENTITY, fill_value="")

@@ -122,8 +122,8 @@ def run_here(
     """
     started, skipped = _start(seeds, changes, base, wanted, now=True)
     print(
-        f"ran {started} experiments{skipped}. Next: `losh ablation show`; `dvc repro` restores "
-        "your own outputs"
+        f"ran {started} experiments{skipped}. Next: `losh ablation show`. data/ holds the last "
+        "row's outputs; `dvc repro` makes those of your params.yaml"
     )
 
 

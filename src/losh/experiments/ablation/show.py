@@ -1,39 +1,41 @@
 """`losh ablation show`: the runs as CSV, as Markdown tables and as a picture."""
 
 import math
-from collections.abc import Callable, Mapping
+from collections import Counter
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from textwrap import fill
 from typing import Any
 
-import numpy as np
 import pandas as pd
-from scipy import stats
 
-from losh.core.runtime.files import atomic_write, write_json
+from losh.core.params.unread import some_of
+from losh.core.reuse.dvc_files import project_params
+from losh.core.runtime.files import atomic_write, read_json, write_json
 from losh.errors import UserError
 from losh.evaluate import bootstrap
 from losh.evaluate.report.control import MISLEADING
-from losh.evaluate.report.likeness import caveat_among
 from losh.experiments.ablation import results
+from losh.experiments.ablation.comparison import Samples as Samples
+from losh.experiments.ablation.comparison import differences as differences
+from losh.experiments.ablation.comparison import gain_text as gain_text
+from losh.experiments.ablation.comparison import summarise as summarise
+from losh.experiments.ablation.picture import draw as draw
 from losh.experiments.ablation.results import (
     COLUMNS,
     DATA,
-    GROUP,
     IDENTITY,
     MAIN_SCORES,
     SCORES,
     names_of,
     other_code,
 )
+from losh.experiments.ablation.results import GROUP as GROUP
 from losh.experiments.ablation.rows import ROWS
-from losh.experiments.runs import cached_output, read_experiments
+from losh.experiments.ablation.tables import BESIDE as BESIDE
+from losh.experiments.ablation.tables import markdown as markdown
+from losh.experiments.runs import Experiment, cached_output, read_experiments
 
-Samples = Callable[[str, str], pd.DataFrame | None]
-"""(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""
-BESIDE = ("kinds.", "sets.", "stability")
-"""Scores that are shown beside the main one."""
 _ROW = ["base", "row", "seed", "parameters", "amounts"]
 """Columns that are equal where a row was run again."""
 _RUN = [*_ROW, "dataset", "code", *DATA]
@@ -42,15 +44,15 @@ BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to h
 
 
 def show() -> None:
-    """Print every run, and write metrics/ablation.csv and metrics/ablation.md with its picture.
+    """Print the runs of params.yaml's datasets, and write metrics/ablation.md with its picture.
 
-    A line of the CSV stays, unless an experiment here ran the same.
+    metrics/ablation.csv gets all runs. A line of it stays, unless an experiment here ran the same.
 
     Raises:
         UserError: no experiment is here, and the CSV has no run.
     """
-    path = Path("metrics/ablation.csv")
-    here = results.runs_of(read_experiments(all_commits=True))
+    path, experiments = Path("metrics/ablation.csv"), read_experiments(all_commits=True)
+    here = results.runs_of(experiments)
     earlier = results.read_table(path, here)
     if here.empty and earlier.empty:
         raise UserError(
@@ -65,15 +67,32 @@ def show() -> None:
         ["base", "changes", "row", "weights", "seed", "dataset"],
         key=lambda column: column.map([*ROWS, "other"].index) if column.name == "row" else column,
     )
-    lines, runs = _lines(everything, runs.index), runs.reset_index(drop=True)
+    lines, distinct = _lines(everything, runs.index), everything.drop_duplicates(_RUN)
+    datasets = project_params().get("datasets") or {}
+
+    def is_shown(part: str) -> bool:  # a run without scores names no dataset
+        return not datasets or part.partition(" ")[0] in (*datasets, "")
+
+    runs = runs[runs["dataset"].map(is_shown)].reset_index(drop=True)
     runs = runs.drop(columns=[key for key in (*SCORES, *DATA) if runs[key].isna().all()])
-    by_score = _by_main_score(runs)
+    runs["experiment"] = runs["rev"].map(_names(experiments))
+    by_score = _by_main_score(runs) if len(runs) else {}
     texts = {score: markdown(part, score, read_samples) for score, part in by_score.items()}
-    print("\n\n".join(texts.values()))
-    if (left_out := len(everything.drop_duplicates(_RUN)) - len(runs)) > 0:
+    print("\n\n".join(texts.values()) or "the datasets of params.yaml have no run of the ablation")
+    if runs["experiment"].notna().any():
+        print(
+            "\ndata/model holds the row that ran last. `dvc exp apply EXPERIMENT` puts another "
+            "run's model there, and its parameters in params.yaml"
+        )
+    if len(others := distinct["dataset"][~distinct["dataset"].map(is_shown)]):
+        names = some_of(sorted({part.partition(" ")[0] for part in others}))
+        print(f"\nnot shown, since params.yaml lacks {names}: {len(others)} lines of {path}")
+    if (left_out := len(distinct) - len(others) - len(runs)) > 0:
         why = "they have other parameters, or a newer run of their row has other code or data"
         print(f"\nleft out of the tables, since {why}: {left_out}. No line leaves {path}")
-    if missing := sorted({*lines.loc[lines["parameters"] == "", "start"]}):
+    if missing := sorted(
+        {*lines.loc[lines["parameters"].eq("") & lines["dataset"].map(is_shown), "start"]}
+    ):
         print(f"\nthe lines of {', '.join(missing)} stand apart until git has fetched that commit")
     if here.empty:
         print(f"\nno experiment is here: these are the runs of {path}; no file was written")
@@ -81,17 +100,34 @@ def show() -> None:
     with atomic_write(path) as part:
         filled = lines.drop(columns=[*COLUMNS, *IDENTITY, "rev", "here"]).dropna(axis=1, how="all")
         lines[[*COLUMNS, *filled, *IDENTITY]].to_csv(part, index=False, lineterminator="\n")
-    effects: dict[str, Any] = {}
+    if not by_score:
+        return
+    record = path.with_name("losh_effect.json")
+    effects = {key: one for key, one in _recorded(record).items() if not is_shown(key)}
     for score, part in by_score.items():
         if score:
             effects |= effect(part, score, read_samples)
             picture = "ablation.png" if score == MAIN_SCORES[0] else f"ablation_{score}.png"
-            draw(part, score, path.with_name(picture))
+            draw(part, score, path.with_name(picture), read_samples)
             texts[score] = f"![Scores of the rows]({picture})\n\n{texts[score]}"
-    write_json(path.with_name("losh_effect.json"), effects)
-    _write_between(path.with_suffix(".md"), "\n\n".join(texts.values()))
+    write_json(record, effects)
+    _write_between(page := path.with_suffix(".md"), "\n\n".join(texts.values()))
+    print(f"\nwrote {page}, with a picture")
     if kept := int((~runs["here"]).sum()):
         print(f"\nkept from {path}, their experiments are not here: {kept} (delete a line there)")
+
+
+def _names(experiments: list[Experiment]) -> dict[str, str]:
+    """Return commit -> what DVC knows a scored experiment by; two commits may share a name."""
+    uses = Counter(one.name for one in experiments)
+    scored = (one for one in experiments if one.rev and one.scores)
+    return {one.rev: one.name if uses[one.name] == 1 else one.rev[:8] for one in scored}
+
+
+def _recorded(path: Path) -> dict[str, Any]:
+    with suppress(UserError):  # it is missing, or has git's conflict marks, and is written anew
+        return read_json(path, "losh ablation show")
+    return {}
 
 
 def _lines(everything: pd.DataFrame, shown: pd.Index) -> pd.DataFrame:
@@ -117,56 +153,6 @@ def _by_main_score(runs: pd.DataFrame) -> dict[str, pd.DataFrame]:
     return {str(score): part.dropna(axis="columns", how="all") for score, part in groups}
 
 
-def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
-    """Write the tables: rows against the base, parts, kinds of expressions, and every run.
-
-    Args:
-        runs: of `results.newest`, without empty scores.
-        score: by which rows are compared; empty: no run has one.
-        samples: gives the samples of a run for the intervals over clips.
-    """
-
-    def minus_base(key: str) -> pd.DataFrame:
-        gains = differences(runs, key, dict.fromkeys(ROWS, "base"), samples)
-        return gains[[*GROUP, "text"]].rename(columns={"text": f"{key}, minus base"})
-
-    tables = []
-    if score:
-        kinds = [key for key in SCORES if key.startswith(BESIDE) and key in runs]
-        rows = summarise(runs, score).drop(columns=["low", "high"]).rename(columns={"mean": score})
-        rows = rows.merge(runs.groupby(GROUP, sort=False)[kinds].mean().reset_index(), on=GROUP)
-        by_kind = rows[GROUP]
-        for kind in kinds:
-            by_kind = by_kind.merge(minus_base(kind), "left", GROUP)
-        others = {row: other for row, (_, other) in ROWS.items() if other != "base"}
-        parts = differences(runs, score, others, samples)[[*GROUP, "against", "text"]]
-        tables = [
-            rows.merge(minus_base(score), "left", GROUP),
-            parts.rename(columns={"text": f"{score}, minus it"}),
-            by_kind.dropna(thresh=len(GROUP) + 1),
-        ]
-    scores = [key for key in SCORES if key in runs and "_interval" not in key]
-    notes = _caveats(runs)
-    data = [key for key in DATA if notes and key in runs]
-    every = runs[[*COLUMNS[:6], *scores, *data, "start", "state"]]
-    every = every.replace({"state": {"success": ""}})
-    shown = [_github(table) for table in tables if len(table)]
-    return "\n\n".join([*notes, *shown, "Every run:", _github(every)])
-
-
-def _caveats(runs: pd.DataFrame) -> list[str]:
-    """Return a sentence for each dataset whose runs are not all of the same data and code."""
-    return [
-        f"Not like with like: among the runs of {dataset}, {caveat}."
-        for dataset, part in runs.groupby("dataset", sort=False)
-        if (caveat := _caveat(part))
-    ]
-
-
-def _caveat(runs: pd.DataFrame) -> str:
-    return " and ".join(filter(None, [caveat_among(names_of(runs)), other_code(runs)]))
-
-
 @cache
 def read_samples(rev: str, dataset: str) -> pd.DataFrame | None:
     """Read an experiment's table of samples, as Samples says; `rev` is "" for a run elsewhere."""
@@ -177,76 +163,6 @@ def read_samples(rev: str, dataset: str) -> pd.DataFrame | None:
         return None
     table = bootstrap.read_table(data)
     return table[table["split"] == split] if split else table
-
-
-def summarise(runs: pd.DataFrame, score: str) -> pd.DataFrame:
-    """Return a line per row: GROUP, `seeds`, `mean`, `sd` (n - 1), `low` and `high`.
-
-    `low` and `high` bound the mean's 95 % interval by Student's t; for one seed, whose `sd` is NaN,
-    the run's own interval over clips if it has one.
-    """
-    table = runs.dropna(subset=[score]).groupby(GROUP, sort=False)
-    rows = table[score].agg(seeds="count", mean="mean", sd="std")
-    half = stats.t.ppf(0.975, rows["seeds"] - 1) * rows["sd"] / rows["seeds"] ** 0.5
-    rows = rows.assign(low=rows["mean"] - half, high=rows["mean"] + half)
-    if f"{score}_interval.low" in runs:
-        for end in ("low", "high"):
-            rows[end] = rows[end].fillna(table[f"{score}_interval.{end}"].mean())
-    return rows.reset_index()
-
-
-def differences(
-    runs: pd.DataFrame, score: str, against: Mapping[str, str], samples: Samples
-) -> pd.DataFrame:
-    """Return each row's gain over the row that `against` names, over shared seeds.
-
-    A difference may be chance in two ways. Another seed may reverse it: the paired t-test over
-    seeds gives its p value. Other clips may reverse it: the paired bootstrap over clips gives its
-    95 % interval. Without samples each run's own interval gives one that is wider: it takes the
-    clips of both for different ones. The t-test needs two seeds and is weak with three: the
-    difference must then be 2.5 times its standard deviation.
-
-    Columns: GROUP, `against`, `text` (the difference with both tests), `mine`, `theirs` (the scores
-    by seed), `difference`, and its 95 % interval `low`, `high` over seeds and clips: the widths of
-    both intervals, Student's t over seeds and the bootstrap over clips, added as squares.
-    `caveat` says if the data or code of the runs differ; `text` then has it instead of the tests.
-    `same_code` is False if their code does.
-    """
-    scored = runs.dropna(subset=[score])
-    lines = []
-    for key, ours in scored.groupby(GROUP, sort=False):
-        group = dict(zip(GROUP, key, strict=True))
-        other = against.get(group["row"], group["row"])
-        theirs = _runs_of_row(scored, group, other)
-        pairs = ours.merge(theirs, on="seed", suffixes=("", "_other"))
-        if pairs.empty or other == group["row"]:
-            continue
-        gains = pairs[score] - pairs[f"{score}_other"]
-        tested = len(gains) > 1 and np.ptp(gains) > 1e-12
-        p_value = stats.ttest_1samp(gains, 0).pvalue if tested else math.nan
-        tables = [
-            [samples(rev, group["dataset"]) for rev in revs]
-            for revs in zip(pairs["rev"], pairs["rev_other"], strict=True)
-        ]
-        both = [pair for pair in tables if all(table is not None for table in pair)]
-        interval, covered = _unpaired_interval(pairs, score), " unpaired"
-        if both:
-            mine, others = (pd.concat(side, ignore_index=True) for side in zip(*both, strict=True))
-            interval = bootstrap.paired_intervals(mine, others, [score]).get(score)
-            covered = f" of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
-        text = gain_text(gains.mean(), p_value, interval, covered)
-        compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
-        if caveat := _caveat(compared):  # the tests would credit the row with that
-            text = f"{gains.mean():+.3f} ({caveat})"
-        by_seed = stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
-        low, high = interval or (math.nan, math.nan)
-        half = math.hypot(by_seed, (high - low) / 2)
-        mean = gains.mean()
-        scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]
-        bounds = mean - half, mean + half
-        lines.append([*key, other, text, *scores, mean, *bounds, caveat, not other_code(compared)])
-    numbers = ["mine", "theirs", "difference", "low", "high"]
-    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, "caveat", "same_code"])
 
 
 def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[str, Any]]:
@@ -308,68 +224,6 @@ def _tuned_base(runs: pd.DataFrame, usual: pd.DataFrame, score: str) -> dict[str
     return tuned | {"base": best[score].round(4).tolist()}
 
 
-def gain_text(
-    difference: float, p_value: float, interval: tuple[float, float] | None, covered: str = ""
-) -> str:
-    """Write a difference with its tests, in bold if both find it significant (ours).
-
-    Args:
-        p_value: over seeds; NaN: not tested.
-        interval: over clips; None: unknown.
-        covered: what the interval covers, if not all seeds.
-    """
-    tests = [f"{interval[0]:+.3f}, {interval[1]:+.3f}{covered}"] if interval else []
-    tests += [] if math.isnan(p_value) else [f"p {p_value:.3f}"]
-    beyond_clips = interval is None or interval[0] > 0 or interval[1] < 0
-    bold = "**" if p_value < 0.05 and beyond_clips else ""
-    return f"{bold}{difference:+.3f}{bold}" + (f" ({', '.join(tests)})" if tests else "")
-
-
-def _unpaired_interval(pairs: pd.DataFrame, score: str) -> tuple[float, float] | None:
-    """Return the difference's interval over clips, from the runs' own intervals."""
-    low, high = f"{score}_interval.low", f"{score}_interval.high"
-    if low not in pairs:
-        return None
-    widths = [(pairs[high + run] - pairs[low + run]).mean() for run in ("", "_other")]
-    gain, half = (pairs[score] - pairs[f"{score}_other"]).mean(), math.hypot(*widths) / 2
-    return None if math.isnan(half) else (gain - half, gain + half)
-
-
-def _runs_of_row(runs: pd.DataFrame, group: dict[str, str], row: str) -> pd.DataFrame:
-    """Return another row's runs with the same changes, and with the same weights if several."""
-    same = runs[runs["row"] == row]
-    for key in ("base", "changes", "dataset"):
-        same = same[same[key] == group[key]]
-    exact = same[same["weights"] == group["weights"]]
-    return exact if len(exact) or same["weights"].nunique() != 1 else same
-
-
-def draw(runs: pd.DataFrame, score: str, out: Path) -> None:
-    """Draw the rows as bars with 95 % intervals, and a dot for each of several seeds."""
-    from matplotlib.figure import Figure
-
-    rows = summarise(runs, score)
-    shown = [key for key in GROUP if key == "row" or rows[key].nunique() > 1]
-    names = rows[shown].apply(lambda row: " ".join(filter(None, row)), axis=1)
-    # Show the last part of each changed key, in lines that fit beside the bars.
-    names = names.str.replace(r"(\w+\.)+(?=\w+=)", "", regex=True).map(lambda x: fill(x, 32))
-    figure = Figure(
-        figsize=(8, 1.1 + 0.34 * names.str.count("\n").add(1).sum()), layout="constrained"
-    )
-    axis = figure.subplots()
-    bars = axis.barh(names, rows["mean"], color="#9ecae1")
-    whiskers = [rows["mean"] - rows["low"], rows["high"] - rows["mean"]]
-    axis.errorbar(rows["mean"], names, xerr=whiskers, fmt="none", ecolor="black", capsize=3)
-    axis.bar_label(bars, fmt="%.3f", label_type="center", fontsize=8)
-    several = runs.merge(rows[rows["seeds"] > 1].assign(name=names), on=GROUP)
-    axis.plot(several[score], several["name"], "o", color="#08519c")
-    axis.invert_yaxis()
-    axis.set_title("\n".join(fill(note, 70) for note in _caveats(runs)), fontsize=9)
-    axis.set_xlabel(f"{score} (95 % interval over seeds, of a single seed over clips; dots: seeds)")
-    with atomic_write(out) as part:
-        figure.savefig(part, format="png", dpi=100, metadata={"Software": None})
-
-
 def _write_between(path: Path, text: str) -> None:
     """Put `text` between the page's two marks; the rest of the page stays."""
     page = path.read_text(encoding="utf-8") if path.exists() else f"{BEGIN}\n{END}\n"
@@ -380,19 +234,3 @@ def _write_between(path: Path, text: str) -> None:
     before, after = page.partition(BEGIN)[0], page.partition(END)[2]
     with atomic_write(path) as part:
         part.write_text(f"{before}{BEGIN}\n\n{text}\n\n{END}{after}", encoding="utf-8")
-
-
-def _github(table: pd.DataFrame) -> str:
-    """Write a Markdown table without its empty columns; `weights` join the other changes."""
-    table = table.copy()
-    for name in table.select_dtypes("float"):
-        table[name] = table[name].map("{:.3f}".format, na_action="ignore")
-    table = table.astype(object).fillna("").astype(str)
-    table["changes"] = (table["changes"] + " " + table.pop("weights")).str.strip()
-    filled = [name for name in table if name in ("base", "row") or (table[name] != "").any()]
-    names = [
-        name.replace("kinds.", "").replace("sets.", "").replace(".mean_iou", "") for name in filled
-    ]
-    return table[filled].to_markdown(
-        index=False, headers=names, disable_numparse=True, tablefmt="github"
-    )

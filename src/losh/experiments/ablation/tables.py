@@ -1,0 +1,101 @@
+"""The ablation's tables, in Markdown."""
+
+import re
+
+import pandas as pd
+
+from losh.experiments.ablation.comparison import (
+    SET_SCORES,
+    Samples,
+    caveats,
+    differences,
+    sets_of,
+    summarise,
+)
+from losh.experiments.ablation.results import COLUMNS, DATA, GROUP, SCORES
+from losh.experiments.ablation.rows import ROWS
+
+BESIDE = ("kinds.", "stability")
+"""Scores that are shown beside the main one."""
+_MEANINGS = {
+    "base": "has no part of LoSh",
+    "augmentation": "is the base, trained on short texts too",
+    "short": "is the base with the short stream",
+    "all": "is LoSh",
+}
+_TESTS = (
+    "Behind a difference stand its 95 % interval over clips and, from two seeds on, its p over "
+    "seeds. Bold passes both tests."
+)
+_ACCURACY = "Accuracy is how often the mask fits the described object better than any other."
+
+
+def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
+    """Write the tables: rows against the base, sets, parts, kinds of expressions, and every run.
+
+    Args:
+        runs: of `results.newest`, without empty scores.
+        score: by which rows are compared; empty: no run has one.
+        samples: gives the samples of a run for the intervals over clips.
+    """
+    tables, legend = [], []
+    if score:
+        kinds = [key for key in SCORES if key.startswith(BESIDE) and key in runs]
+        rows = summarise(runs, score).drop(columns=["low", "high"]).rename(columns={"mean": score})
+        rows = rows.merge(runs.groupby(GROUP, sort=False)[kinds].mean().reset_index(), on=GROUP)
+        by_kind = rows[GROUP]
+        for kind in kinds:
+            by_kind = by_kind.merge(_minus_base(runs, kind, kind, samples), "left", GROUP)
+        others = {row: other for row, (_, other) in ROWS.items() if other != "base"}
+        parts = differences(runs, score, others, samples)[[*GROUP, "against", "text"]]
+        tables = [
+            rows.merge(_minus_base(runs, score, score, samples), "left", GROUP),
+            _by_set(runs, samples),
+            parts.rename(columns={"text": f"{score}, minus it"}),
+            by_kind.dropna(thresh=len(GROUP) + 1),
+        ]
+        legend = [f"`{row}` {what}." for row, what in _MEANINGS.items() if row in {*runs["row"]}]
+        legend += [_TESTS, _ACCURACY] if "accuracy" in tables[1] else [_TESTS]
+    scores = [key for key in SCORES if key in runs and not re.search(r"_interval|^sets\.", key)]
+    notes = caveats(runs)
+    data = [key for key in DATA if notes and key in runs and runs[key].nunique() > 1]
+    every = runs.filter([*COLUMNS[:6], *scores, *data, "start", "state", "experiment"])
+    every = every.replace({"state": {"success": ""}})
+    shown = [" ".join(legend), *(_github(table) for table in tables if len(table))]
+    return "\n\n".join([*notes, *filter(None, shown), "Every run:", _github(every)])
+
+
+def _minus_base(runs: pd.DataFrame, key: str, heading: str, samples: Samples) -> pd.DataFrame:
+    gains = differences(runs, key, dict.fromkeys(ROWS, "base"), samples)
+    return gains[[*GROUP, "text"]].rename(columns={"text": f"{heading}, minus base"})
+
+
+def _by_set(runs: pd.DataFrame, samples: Samples) -> pd.DataFrame:
+    """Return a line per set of sentences and row; without sets, one with each row's accuracy."""
+    sets, parts = sets_of(runs), []
+    names = [*SET_SCORES] if len(sets) > 1 else ["right_object"]
+    for name, prefix in sets.items():
+        keys = {prefix + one: SET_SCORES[one] for one in names if prefix + one in runs}
+        means = runs.groupby(GROUP, sort=False)[[*keys]].mean().dropna(how="all").reset_index()
+        part = means[GROUP].assign(
+            set=re.sub(r"[|*`<\[\\]", r"\\\g<0>", name) if len(sets) > 1 else ""
+        )
+        for key, heading in keys.items():
+            part[heading] = means[key]
+            part = part.merge(_minus_base(runs, key, heading, samples), "left", GROUP)
+        parts.append(part)
+    return pd.concat(parts, ignore_index=True)
+
+
+def _github(table: pd.DataFrame) -> str:
+    """Write a Markdown table without its empty columns; `weights` join the other changes."""
+    table = table.copy()
+    for name in table.select_dtypes("float"):
+        table[name] = table[name].map("{:.3f}".format, na_action="ignore")
+    table = table.astype(object).fillna("").astype(str)
+    table["changes"] = (table["changes"] + " " + table.pop("weights")).str.strip()
+    filled = [name for name in table if name in ("base", "row") or (table[name] != "").any()]
+    names = [name.replace("kinds.", "").replace(".mean_iou", "") for name in filled]
+    return table[filled].to_markdown(
+        index=False, headers=names, disable_numparse=True, tablefmt="github"
+    )

@@ -1,0 +1,107 @@
+"""`losh ablation show` on a user's own dataset: its sets of sentences, and nothing of ours."""
+
+import json
+import re
+from pathlib import Path
+
+import pandas as pd
+import pytest
+import yaml
+from fixtures.repository import git
+from fixtures.tiny_training import shipped
+from PIL import Image
+
+from losh.core.dotted import flat
+from losh.core.params import check_params
+from losh.experiments.ablation.rows import SEED, plan
+from losh.experiments.ablation.show import show
+from losh.experiments.runs import Experiment
+
+RAW = shipped(datasets={"mine": {"kind": "folder"}}, train__datasets=["mine"])
+GAINS = {"looks": 0.2, "a|$_$": -0.1}
+"""Of the row `all`, in each set."""
+
+
+def samples(rev, _):
+    gain = "all" in rev
+    lines = [
+        {"video": video, "expression_set": name, "expression_id": name, "frame": "0", "union": 100}
+        | {"intersection": 50 + 100 * x * gain, "right_object": 0.5 + x * gain / 2}
+        for video in "abc"
+        for name, x in GAINS.items()
+    ]
+    return pd.DataFrame(lines) if rev else None
+
+
+@pytest.fixture
+def shown(tmp_path, monkeypatch, capsys):
+    """Return a function that shows three seeds of two rows, beside our shipped records."""
+    (tmp_path / "metrics").mkdir()
+    for name in ("metrics/ablation.csv", "metrics/losh_effect.json"):
+        (tmp_path / name).write_text(git("show", f":./{name}"))
+    (tmp_path / "params.yaml").write_text(yaml.safe_dump(RAW))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("losh.experiments.ablation.show.read_samples", samples)
+
+    def shown(shortened=0.5, is_here=True):
+        runs = [Experiment("main", "success", "main", flat(RAW), {})]
+        for name, row in plan(check_params(RAW), [0, 1, 2], [], wanted=["base", "all"]).items():
+            gain = ("all" in name) * (1 + (row[SEED] - 1) / 100)
+            scores = {"mean_iou": 0.5 + 0.05 * gain}
+            for key, x in GAINS.items():
+                scores[f"sets.{key}.mean_iou"] = 0.5 + x * gain
+                scores[f"sets.{key}.right_object"] = 0.5 + x * gain / 2
+            about = name, "success", "main", flat(RAW) | row, {"mine": scores}, name, "0123456"
+            runs.append(Experiment(*about, shortened=shortened if gain else None))
+        found = runs if is_here else []
+        monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: found)
+        show()
+        return capsys.readouterr().out
+
+    return shown
+
+
+def test_each_set_has_both_scores_with_both_tests(shown):
+    said = re.sub(" +", " ", shown())
+    assert (
+        "| looks | 0.700 | **+0.200** (+0.200, +0.200, p 0.000) "
+        "| 0.600 | **+0.100** (+0.100, +0.100, p 0.000) |"
+    ) in said
+    assert r"| a\|$_$ | 0.400 | **-0.100** (-0.100, -0.100, p 0.000) | 0.450 | **-0.050** " in said
+    assert Image.open("metrics/ablation.png").height > 400  # a line of panels for each set
+    assert "| looks | 0.700 | **+0.200**" in re.sub(" +", " ", shown(is_here=False))
+
+
+def test_other_datasets_are_counted_and_their_records_stay(shown):
+    ours = pd.read_csv("metrics/ablation.csv").drop(columns="amounts")  # these become JSON
+    effect = json.loads(Path("metrics/losh_effect.json").read_text())
+    said = shown()
+    assert said.count("moving_shapes") == 1 and f"lacks moving_shapes: {len(ours)} lines" in said
+    assert "moving_shapes" not in Path("metrics/ablation.md").read_text()
+    after = json.loads(Path("metrics/losh_effect.json").read_text())
+    assert after.pop("mine") and after == effect
+    lines = pd.read_csv("metrics/ablation.csv").query("dataset != 'mine'")
+    pd.testing.assert_frame_equal(lines[ours.columns].reset_index(drop=True), ours)
+
+
+def test_a_dataset_without_runs_gets_no_table_of_another(shown):
+    said = shown(is_here=False)
+    assert "have no run" in said and "|" not in said
+
+
+@pytest.mark.parametrize("shortened", [0.01, 0.5])
+def test_a_note_says_if_short_texts_changed_next_to_nothing(shown, shortened):
+    for said in (shown(shortened), shown(is_here=False)):
+        assert ("(all): short texts change only 1.0%" in said) == (shortened < 0.05)
+
+
+@pytest.mark.integration
+def test_the_printed_command_gives_a_rows_outputs(lab):
+    lab.now("--rows base short")
+    said, table, _ = lab.show()
+    (name,) = re.findall(r"ablation-\w+-base-0", said)
+    (command,) = re.findall(r"`(dvc .*?)`", said)
+    lab.run(command.replace("EXPERIMENT", name))
+    scores = json.loads((lab.root / "metrics/eval/moving_shapes.json").read_text())
+    assert scores["mean_iou"] == table.set_index("row")["mean_iou"]["base"]
+    assert table["mean_iou"].nunique() == 2
