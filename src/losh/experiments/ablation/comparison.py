@@ -130,7 +130,8 @@ def _caveat(runs: pd.DataFrame) -> str:
 
 def sets_of(runs: pd.DataFrame) -> dict[str, str]:
     """Return all sentences and each set of them: its name -> the beginning of its scores' keys."""
-    names = sorted({key.split(".")[1] for key in runs.columns if key.startswith("sets.")})
+    scored = runs.dropna(axis="columns", how="all").columns
+    names = sorted({key.split(".")[1] for key in scored if key.startswith("sets.")})
     return {"(all sentences)": ""} | {name: f"sets.{name}." for name in names}
 
 

@@ -25,7 +25,7 @@ _MEANINGS = {
 }
 _TESTS = (
     "Behind a difference stand its 95 % interval over clips and, from two seeds on, its p over "
-    "seeds. Bold passes both tests."
+    "seeds. Bold is significant by each of the two that is shown."
 )
 _ACCURACY = "Accuracy is how often the mask fits the described object better than any other."
 
