@@ -82,7 +82,8 @@ def show() -> None:
     if runs["experiment"].notna().any():
         print(
             "\ndata/model holds the row that ran last. `dvc exp apply EXPERIMENT` puts another "
-            "run's model there, and its parameters in params.yaml"
+            "run's model there. Commit your edits first: it also brings back that run's "
+            "params.yaml, code and metrics"
         )
     if len(others := distinct["dataset"][~distinct["dataset"].map(is_shown)]):
         names = some_of(sorted({part.partition(" ")[0] for part in others}))
