@@ -164,7 +164,7 @@ ALLOWED = {
         *(f"inference/{n}.py" for n in ("cached", "finite", "predictor", "text_cache")),
         *("networks/backbones/", "networks/losh/", "nn.py"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
-        *(f"short_text/{name}.py" for name in ("colours", "sides", "words")),
+        *(f"short_text/{name}.py" for name in ("colours", "matching", "sides", "words")),
     ),
 }
 

@@ -9,6 +9,7 @@ import pandas as pd
 import pytest
 import torch
 import yaml
+from fixtures.own_folder_fixture import make_squares
 from fixtures.real_weights import needing
 from fixtures.tiny_training import SHARED
 from test_whole_pipeline import call, clone
@@ -106,6 +107,32 @@ def test_sgmg_trains_on_pairs_that_are_joined_as_they_load(recipe, weights, tmp_
     (other,) = set(pairs["text"]) - {cases[0]["text"]}
     assert cases[0]["tiles"][-1]["label"] == f"the other sentence: {other}"
     assert f"the other sentence: {other}" in (root / "metrics/report/index.html").read_text()
+
+
+def test_the_recipe_for_a_folder_trains_all_of_losh_and_scores_by_set(tmp_path, monkeypatch):
+    root = clone(tmp_path / "clone")
+    monkeypatch.setenv("PYTHONPATH", str(root / "src"))
+    rows = [
+        f"{video},the {colour} box is {verb},{number},{split},{verb}"
+        for video, split in (("a", "train"), ("bb", "test"), ("ccc", "test"))
+        for number, colour, verb in ((1, "red", "staying"), (2, "blue", "leaving"))
+    ]
+    make_squares(root / "data/sources/my_clips", *rows)
+    call(root, sys.executable, "-m", "losh.cli", "recipe", "my_clips_dinov2")
+    raw = yaml.safe_load((root / "params.yaml").read_text())
+    names = raw["model"]["backbone"]["checkpoint"], raw["model"]["text_encoder"]
+    with needing(*names):
+        for name in names:
+            fetch_model(name)
+    raw["train"] |= {"min_steps_per_epoch": 2, "short_side": 96}
+    (root / "params.yaml").write_text(yaml.safe_dump(raw, sort_keys=False))
+    call(root, sys.executable, "-m", "dvc", "repro")
+    training = json.loads((root / "metrics/train.json").read_text())
+    assert training["steps"] == 6 and training["shortened_samples"] == 1
+    assert training["loss"]["consistency"] > 0 and training["loss"]["intersection"] > 0
+    sets = json.loads((root / "metrics/eval/my_clips.json").read_text())["sets"]
+    assert {name: one["samples"] for name, one in sets.items()} == {"staying": 2, "leaving": 2}
+    assert "(sets, leaving)" in (root / "metrics/report/index.html").read_text()
 
 
 def untrained_score(data):
