@@ -144,9 +144,8 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     other = json.loads(recorded("default.json"))["other_clips"]
     assert other["seeds"] == [201, 202, 203]
     long, longer = other["long"], json.loads(recorded("default.json"))["augmentation"]["long"]["4"]
-    assert f"from {mean(long['base']):.3f} to {mean(long['losh']):.3f}" in text
-    assert f"time, for {mean(longer['mean_iou']):.3f}" in text
     results = " ".join((ROOT / "docs/results.md").read_text("utf-8").split())
+    assert f"has {mean(longer['mean_iou']):.3f} against LoSh's {mean(long['losh']):.3f}" in results
     counts = "{sentences} sent.* for {only_losh_right}, .* {only_base_right}, .* for {both_right}"
     assert re.search(counts.format_map(other["shared_action"]), results)
     for kind in (scores["kinds"][name] for name in ("place_or_relation", "misleading")):
@@ -189,6 +188,28 @@ def test_the_readmes_claims_on_real_video_are_those_of_both_halves():
     among = ("short", "augmentation"), ("all", "augmentation"), ("all", "short")
     ranks = [of_halves("both", score, *rows)["p"] < 0.05 for score in measures for rows in among]
     assert "do not rank" in text and not any(ranks)
+
+
+def test_the_claims_on_jhmdb_as_a_folder_are_those_of_its_twelve_runs():
+    text, results = (
+        " ".join(page.read_text("utf-8").split()) for page in (README, ROOT / "docs/results.md")
+    )
+    folder = ROOT / "metrics/own_clips/jhmdb"
+    runs = list(csv.DictReader((folder / "ablation.csv").read_text().splitlines()))
+    assert len({(run["row"], run["seed"]) for run in runs}) == len(runs) == 12
+
+    def gain(kind):
+        key = f"sets.{kind}.right_object"
+        ours, base = (
+            [float(x[key]) for x in runs if x["row"] == r] for r in ("augmentation", "base")
+        )
+        return mean(ours) - mean(base)
+
+    assert f"gains {gain('same_action'):.3f} in accuracy" in text
+    assert f"it loses {-gain('other_action'):.3f}, not significantly" in text
+    first, rows, seeds = json.loads((folder / "times.json").read_text())["cpu_seconds"].values()
+    assert all(f"takes {(first + rows) / 60:.0f} minutes" in page for page in (text, results))
+    assert f"{(first + rows + seeds) / 60:.0f} for three seeds" in results
 
 
 def test_the_comments_of_params_fit_a_screen():

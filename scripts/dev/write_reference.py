@@ -311,6 +311,7 @@ def jhmdb_other_scores() -> str:
     """Show the differences in the scores that decide nothing, on both halves."""
     scores = {
         "right_all_pairs": "all pairs: right person",
+        "pairs_mean_iou": "all pairs: mean IoU",
         "mean_iou": "single clips: mean IoU",
         "map_all_queries": "single clips: mAP",
     }
@@ -319,6 +320,18 @@ def jhmdb_other_scores() -> str:
         base, *others = (of_halves("both", score, row) for row in _JHMDB_ROWS)
         rows.append([name, *(_tested(x) or f"{x['mean'] - base['mean']:+.3f}" for x in others)])
     return table(" | ".join(["both halves, minus the base", *[*_JHMDB_ROWS.values()][1:]]), rows)
+
+
+def jhmdb_folder() -> str:
+    """Condense the table by set that `losh ablation show` wrote of JHMDB as a folder."""
+    page = (ROOT / "metrics/own_clips/jhmdb/ablation.md").read_text(encoding="utf-8")
+    cells: dict[str, list[str]] = {}
+    for kind in ("same_action", "other_action"):
+        for line in (line for line in page.splitlines() if f"| {kind} " in line):
+            _, row, _, _, iou, iou_gain, accuracy, gain = map(str.strip, line.split("|")[1:-1])
+            cells.setdefault(row, []).extend([gain or accuracy, iou_gain or iou])
+    head = "row | same action: accuracy | mean IoU | other action: accuracy | mean IoU"
+    return table(head, ([name, *cells[row]] for row, name in _JHMDB_ROWS.items()))
 
 
 def jhmdb_controls() -> str:

@@ -17,6 +17,7 @@ from fixtures.tiny_training import ROOT, changed
 from project import clone, environment
 from test_whole_pipeline import call
 
+import losh
 from losh.core.dotted import flat
 from losh.core.params import check_params
 from losh.experiments.ablation.rows import row_of
@@ -50,6 +51,8 @@ SHORTENED = {
         r"\1 && sed -i 's/: torchvision/: null/; s/consistency: [0-9.]\\+/consistency: 0/' "
         "params.yaml &&"
     ),
+    # The clone has no clips of its own, so the rows run on the default's.
+    r"&& git commit -am \"My clips\"": "&& git checkout params.yaml",
     # Other recipes fetch gigabytes and train for hours.
     r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
 }
@@ -98,7 +101,8 @@ def test_the_experiment_switches_all_of_losh_off_and_is_the_control_of_ci():
 def test_the_options_of_a_cheap_form_give_the_measured_row(row):
     (command,) = (command for command in commands(README) if f" -n {row} " in command)
     values = {key: yaml.safe_load(x) for key, x in re.findall(r"-S (\S+)=(\S+)", command)}
-    params = flat(check_params(changed(yaml.safe_load(default_params()), **values)).by_section())
+    (recipe,) = re.findall(r"losh recipe (\S+) && git commit", README)
+    params = flat(losh.load_params(recipe=recipe, overrides=values).by_section())
     assert row_of("", params) == row and params["train.losses.ambiguous_short"] == "skip"
     assert params["train.augmentation.short_text"] == (0.5 if row == "augmentation" else 0)
 
