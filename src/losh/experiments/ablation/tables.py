@@ -25,9 +25,11 @@ _MEANINGS = {
 }
 _TESTS = (
     "Behind a difference stand its 95 % interval over clips and, from two seeds on, its p over "
-    "seeds. Bold is significant by each of the two that is shown."
+    "seeds. Bold is significant: p is below 0.05, and the interval, if any, excludes 0."
 )
-_ACCURACY = "Accuracy is how often the mask fits the described object better than any other."
+_ACCURACY = (
+    "Accuracy is how often the mask fits the described object better than all others in view."
+)
 
 
 def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
