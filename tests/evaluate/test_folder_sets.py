@@ -108,6 +108,12 @@ def test_annotated_frames_without_the_object_are_counted(masked, count):
     assert [int(mark.split()[2]) for mark in marks] == ([count] if count else [])
 
 
+def by_pixels(mask, own, *others):
+    rivals = [one for one in others if one.any() and (one != own).any()]
+    ious = [(mask & one).sum() / (mask | one).sum() for one in (own, *rivals)]
+    return bool(ious[0] > max(ious[1:])) if rivals else None
+
+
 def test_codes_and_pixels_choose_the_same_object():
     rng, found = np.random.default_rng(0), set()
     for _ in range(300):
@@ -116,5 +122,5 @@ def test_codes_and_pixels_choose_the_same_object():
         if truths["1"].any():
             codes = {name: encode_mask(one) for name, one in truths.items()}
             found.add(right := is_right_code(encode_mask(mask), codes, "1"))
-            assert right is is_right_object(mask, truths, "1")
+            assert right is is_right_object(mask, truths, "1") is by_pixels(mask, *masks)
     assert found == {True, False, None}

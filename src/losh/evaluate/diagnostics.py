@@ -9,8 +9,7 @@ from typing import Any
 import numpy as np
 from pycocotools import mask as coco_mask
 
-from losh.core.media.masks import Rle, area
-from losh.core.media.overlap import areas_of, iou
+from losh.core.media.masks import Rle, area, encode_mask
 from losh.evaluate.setup import ExpressionRow
 
 
@@ -23,18 +22,14 @@ def is_right_object(mask: np.ndarray, truths: dict[str, np.ndarray], instance: s
         mask: bool [H, W].
         truths: instance -> bool [H, W].
     """
-    truth = truths[instance]
-    # By pixels, not by name: a group of objects of which one is visible is that object.
-    others = [one for one in truths.values() if one.any() and not np.array_equal(one, truth)]
-    if not others:
-        return None
-    own, *rivals = (float(iou(*areas_of(mask, one))) for one in (truth, *others))
-    return bool(mask.any()) and own > max(rivals)
+    codes = {name: encode_mask(one) for name, one in truths.items()}
+    return is_right_code(encode_mask(mask), codes, instance)
 
 
 def is_right_code(mask: Rle, truths: dict[str, Rle], instance: str) -> bool | None:
     """Return `is_right_object` of run-length codes, which suits a frame with many objects."""
     truth = truths[instance]
+    # By pixels, not by name: a group of objects of which one is visible is that object.
     others = [one for one in truths.values() if area(one) and one["counts"] != truth["counts"]]
     if not others:
         return None
@@ -73,12 +68,9 @@ def diagnostic_scores(rows: Sequence[ExpressionRow]) -> dict[str, Any]:
 
 
 def _mean_iou(rows: Sequence[ExpressionRow]) -> dict[str, float]:
-    if videos := [row for row in rows if row.visible_frames]:
-        ious, frames = (
-            [x.visible_iou or 0.0 for x in videos],
-            [x.visible_frames or 0 for x in videos],
-        )
-        return {"mean_iou": fmean(ious, frames)}
+    frames = [row.visible_frames or 0 for row in rows]
+    if any(frames):  # of whole videos
+        return {"mean_iou": fmean([row.visible_iou or 0.0 for row in rows], frames)}
     ious = [row.iou for row in rows if row.iou is not None]
     return {"mean_iou": fmean(ious)} if ious else {}
 
