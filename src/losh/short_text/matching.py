@@ -6,6 +6,8 @@ import unicodedata
 from losh.short_text.words import PREPOSITIONS, WEARING
 
 _ARTICLES = frozenset({"a", "an", "the"})
+_LINKS = PREPOSITIONS | WEARING
+"""They end a text's subject."""
 
 
 def content_words(text: str) -> list[str]:
@@ -23,6 +25,6 @@ def also_fits(short: str, other: str) -> bool:
     "A coat" does not, since it begins after that text's subject.
     """
     own, theirs = content_words(short), content_words(other)
-    links = (i for i, word in enumerate(theirs) if i and word in PREPOSITIONS | WEARING)
+    links = (i for i, word in enumerate(theirs) if i and word in _LINKS)
     subject, rest = theirs[: next(links, None)], iter(theirs)
     return {*own[:1]} <= {*subject} and all(word in rest for word in own)
