@@ -81,9 +81,8 @@ def show() -> None:
     print("\n\n".join(texts.values()) or "the datasets of params.yaml have no run of the ablation")
     if runs["experiment"].notna().any():
         print(
-            "\ndata/model holds the row that ran last. `dvc exp apply EXPERIMENT` puts another "
-            "run's model there. Commit your edits first: it also brings back that run's "
-            "params.yaml, code and metrics"
+            "\n`dvc exp apply EXPERIMENT` puts that run's model in data/model. Commit your edits "
+            "first: it also brings back that run's params.yaml, code and metrics"
         )
     if len(others := distinct["dataset"][~distinct["dataset"].map(is_shown)]):
         names = some_of(sorted({part.partition(" ")[0] for part in others}))
