@@ -16,7 +16,7 @@ from project import ROOT
 
 from losh.core.params import check_params
 from losh.errors import UserError
-from losh.experiments.runs import references
+from losh.experiments.references import references
 from losh.train import criterion
 from losh.train.training import train
 

@@ -6,7 +6,7 @@ import pytest
 from project import clone
 from test_whole_pipeline import call
 
-from losh.experiments.runs import references
+from losh.experiments.references import references
 
 pytestmark = pytest.mark.integration
 

@@ -19,7 +19,8 @@ from losh.evaluate.report.page import HERE, LISTS, PAGE, evaluated_datasets, wri
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import Intervals
 from losh.evaluate.side_by_side import SideBySide
-from losh.experiments.runs import cached_output, references, sample_table
+from losh.experiments.references import references
+from losh.experiments.runs import cached_output, sample_table
 
 
 def write_comparison(name: str, out: Path, show: Sequence[str] = ()) -> None:

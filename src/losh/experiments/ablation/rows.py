@@ -28,7 +28,8 @@ from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
 from losh.experiments.ablation.workspace import own_workspace, restoring
 from losh.experiments.identity import Origin, shared_parameters
-from losh.experiments.runs import Experiment, dvc, read_experiments, references
+from losh.experiments.references import references
+from losh.experiments.runs import Experiment, dvc, read_experiments
 
 WEIGHTS = {"intersection": 0.8, "consistency": 0.5}
 """Weights of the losses where params.yaml has switched them off, and no `losh_` recipe fits it."""

@@ -1,0 +1,81 @@
+"""Find an experiment's model file in DVC's cache by the experiment's name. Nothing is written."""
+
+import json
+import re
+import shlex
+from pathlib import Path
+
+from losh.core.runtime.git import git
+from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.errors import UserError
+from losh.experiments.references import Reference, references
+
+
+def experiment_model(name: str) -> Path | None:
+    """Return the model file of a DVC experiment of the project in the working folder.
+
+    Args:
+        name: of the experiment, or at least seven digits of its commit. Of equal names, that of
+            the current commit is taken, as in DVC.
+
+    Returns:
+        A read-only file in DVC's cache, whose name is its digest and has no ending. None if there
+        is no such experiment, or no git repository.
+
+    Raises:
+        UserError: experiments of other commits have this name and different models; the
+            experiment ended before its training; or the cache lacks the file.
+    """
+    is_commit = re.fullmatch("[0-9a-f]{7,40}", name)
+    named = [
+        one
+        for one in references()
+        if one.name == name or (is_commit and one.commit.startswith(name))
+    ]
+    if not (named := [one for one in named if _is_of_this_project(one)]):
+        return None
+    head = (git(Path(), "rev-parse", "HEAD") or "").strip()
+    named = [one for one in named if one.start == head] or named
+    files = {_model_of(one) for one in named}
+    if len(files) > 1:
+        commits = ", ".join(f"{one.commit[:8]} (started from {one.start[:7]})" for one in named)
+        raise UserError(
+            f"{len(named)} experiments are called {name}, and their models differ",
+            f"Name one by its commit; the newest first: {commits}",
+        )
+    return files.pop()
+
+
+def _is_of_this_project(experiment: Reference) -> bool:
+    from losh.experiments.identity import Origin  # slow, and most names are no experiment's
+
+    origin = Origin.of_commit(experiment.commit)
+    return not origin.is_of_another_project(experiment.start, experiment.commit, is_scored=True)
+
+
+def _model_of(experiment: Reference) -> Path:
+    from losh.core.reuse.dvc_files import cached_file
+    from losh.evaluate.report.provenance import MODEL, Provenance
+
+    provenance, what = Provenance(experiment.commit), f"the experiment {experiment.name}"
+    stage, digest = provenance.outs.get(MODEL, ("", None))
+    if not digest:
+        raise UserError(f"{what} has no model", "Name one that has scores in `losh compare -A`")
+    if why := next(provenance._faults(stage, "", set()), ""):
+        raise UserError(
+            f"{what} ended before its training, and holds an earlier run's model ({why})",
+            "Name one that has scores in `losh compare -A`",
+        )
+    if cached_file(digest).is_file():
+        listed = {
+            one["relpath"]: one["md5"] for one in json.loads(cached_file(digest).read_bytes())
+        }
+        if DEFAULT_MODEL.name not in listed:
+            raise UserError(f"{what} has no {DEFAULT_MODEL}", "Name another one")
+        if (file := cached_file(listed[DEFAULT_MODEL.name])).is_file():
+            return file
+    pull = shlex.join(["dvc", "exp", "pull", "origin", experiment.name])
+    raise UserError(
+        f"DVC's cache lacks the model of {what}",
+        f"`{pull}` fetches it, if it was pushed; else run the experiment again",
+    )

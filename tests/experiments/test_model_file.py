@@ -1,0 +1,60 @@
+"""An experiment's model is found by its name, and the workspace stays as it is."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+import yaml
+from fixtures.ablation_lab import Lab, repository
+
+from losh.errors import UserError
+from losh.experiments.model_file import experiment_model
+
+pytestmark = pytest.mark.integration
+TRAIN = "mkdir -p data/model && echo ${train.seed} > data/model/model.safetensors"
+STAGES = {
+    "check": {"cmd": "true", "params": ["train"]},
+    "train": {"cmd": TRAIN, "params": ["train"], "outs": ["data/model"]},
+}
+
+
+def test_a_name_gives_that_experiments_model_or_the_reason_why_not(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert experiment_model("first") is None  # no repository
+    lab = Lab(repository(tmp_path / "lab"), tmp_path)
+    monkeypatch.chdir(lab.root)
+    (lab.root / "dvc.yaml").write_text(yaml.safe_dump({"stages": STAGES}))
+    (lab.root / "params.yaml").write_text("train: {seed: 0}\n")
+    lab.run("dvc init -q")
+    lab.run("dvc repro -q")
+    lab.commit()
+    lab.run("dvc exp run -q --temp -n seed(1) -S train.seed=1")
+    lab.run("dvc exp run -q --temp -n early -S train.seed=5 check")
+    assert experiment_model("seed(1)").read_text() == "1\n"
+    assert experiment_model("other") is None and experiment_model("main") is None
+    with pytest.raises(UserError, match=r"ended before its training.*train\.seed changed"):
+        experiment_model("early")
+
+    lab.run("git commit -q --allow-empty -m second")
+    lab.run("dvc exp run -q --temp -n seed(1) -S train.seed=2")
+    assert experiment_model("seed(1)").read_text() == "2\n"  # the current commit's
+    lab.run("git commit -q --allow-empty -m third")
+    with pytest.raises(UserError, match="2 experiments are called") as ambiguous:
+        experiment_model("seed(1)")
+    commits = re.findall(r"(\w+) \(started", str(ambiguous.value))
+    assert {experiment_model(one).read_text() for one in commits} == {"1\n", "2\n"}
+    assert not lab.run("git status --short")
+    assert (lab.root / "data/model/model.safetensors").read_text() == "0\n"
+
+    experiment_model(commits[0]).unlink()
+    with pytest.raises(UserError, match=re.escape("`dvc exp pull origin 'seed(1)'`")):
+        experiment_model(commits[0])
+
+
+def test_a_name_that_is_no_experiments_imports_no_slow_library(tmp_path):
+    code = (
+        "import sys; from losh.experiments.model_file import experiment_model as find; find('x');"
+        "sys.exit(sorted({'dvc', 'pandas', 'pydantic', 'torch'} & {*sys.modules}) or 0)"
+    )
+    assert subprocess.run([sys.executable, "-c", code], cwd=tmp_path).returncode == 0
