@@ -4,6 +4,7 @@ import copy
 import pkgutil
 import re
 import sys
+from contextlib import suppress
 from functools import cache, lru_cache
 from importlib import import_module
 from importlib.util import find_spec
@@ -12,13 +13,15 @@ from typing import Any
 
 from pydantic import ValidationError
 from pydantic_core import to_jsonable_python
-from ruamel.yaml import YAML, YAMLError
+from ruamel.yaml import YAML, YAMLError, events
 
 from losh.core.params import Params, PipelineParams
 from losh.core.params.model import TransformerParams
 from losh.core.params.section import Section, refusal
 from losh.core.params.start import Start
-from losh.errors import UserError
+from losh.core.runtime import limits
+from losh.core.runtime.user_files import read_limited
+from losh.errors import UserError, first_line, reason
 from losh.legacy.parameters import translate
 
 _BASES = "losh.bases"
@@ -39,13 +42,64 @@ def parameters_class(name: str) -> type[PipelineParams]:
 
 
 def parse_yaml(text: str) -> Any:
-    """Parse YAML 1.2, as DVC does: `1e-4` is a number, and a key given twice is an error."""
-    return copy.deepcopy(_parsed(text))
+    """Parse YAML 1.2, as DVC does: `1e-4` is a number, and a key given twice is an error.
+
+    Raises:
+        YAMLError: it is not YAML, or is beyond the limits of `check_yaml`.
+    """
+    return copy.deepcopy(shared_yaml(text))
 
 
 @lru_cache(maxsize=128)  # a stage reads params.yaml several times, and `losh recipe` every recipe
-def _parsed(text: str) -> Any:
-    return YAML(typ="safe").load(text)
+def shared_yaml(text: str) -> Any:
+    """Return what `parse_yaml` does, but no copy: callers must not change it."""
+    try:
+        check_yaml(text, "it")
+        return YAML(typ="safe").load(text)
+    except UserError as error:
+        raise YAMLError(error.what) from error
+    except (ValueError, TypeError, LookupError, AssertionError, AttributeError) as error:
+        raise YAMLError(first_line(error)) from None  # of a value, such as the date 2024-13-01
+
+
+def check_yaml(text: str, name: object) -> None:
+    """Check YAML against the limits of size and nesting, with its aliases as if written out.
+
+    No value is built, so this is quick for any text. Faults of syntax are left to the parser.
+
+    Raises:
+        UserError: it is beyond a limit; the line begins with `name`.
+    """
+    values = letters = 0
+    opened: list[list[Any]] = [[None, 0, 0, 0]]
+    """Of the text and each open collection: its anchor, both counts before it, its height."""
+    anchors: dict[str | None, tuple[int, int, int]] = {}
+    with suppress(YAMLError):
+        for event in YAML(typ="safe").parse(text):
+            height = 0
+            if isinstance(event, events.ScalarEvent):
+                anchors[event.anchor] = 1, len(event.value), 0
+                values, letters = values + 1, letters + len(event.value)
+            elif isinstance(event, events.AliasEvent):
+                more_values, more_letters, height = anchors.get(event.anchor, (0, 0, 0))
+                values, letters = values + more_values, letters + more_letters
+            elif isinstance(event, events.CollectionStartEvent):
+                anchors[event.anchor] = 0, 0, limits.MAX_NESTING  # within itself it has no end
+                opened.append([event.anchor, values, letters, 0])
+                values += 1
+            elif isinstance(event, events.CollectionEndEvent):
+                anchor, values_before, letters_before, inner = opened.pop()
+                height = inner + 1
+                anchors[anchor] = values - values_before, letters - letters_before, height
+            opened[-1][3] = max(opened[-1][3], height)
+            if len(opened) - 1 + height > limits.MAX_NESTING:
+                raise limits.too_deep(name)
+            if values > limits.MAX_YAML_VALUES or letters > limits.MAX_YAML_BYTES:
+                raise UserError(
+                    f"{name} is above the limit of {limits.MAX_YAML_VALUES:,} values and "
+                    f"{limits.MAX_YAML_BYTES // 10**6} MB, with its aliases written out",
+                    "Check that it is the right file",
+                )
 
 
 def load_params(path: Path = Path("params.yaml")) -> Params:
@@ -62,12 +116,14 @@ def read_text(path: Path) -> str:
     """Read a YAML file's text, which DVC takes in UTF-8 only.
 
     Raises:
-        UserError: it is missing or has another encoding.
+        UserError: it is missing or too large, or has another encoding.
     """
     try:
-        return path.read_text(encoding="utf-8-sig")
+        return re.sub("\r\n?", "\n", read_limited(path, limits.MAX_YAML_BYTES).decode("utf-8-sig"))
     except FileNotFoundError:
         raise UserError(f"{path} is missing", "Run from the repository's root") from None
+    except OSError as error:
+        raise UserError(f"{path} cannot be read ({reason(error)})") from None
     except UnicodeDecodeError:
         raise UserError(f"{path} is not UTF-8 text", "Save it as UTF-8") from None
 
@@ -76,7 +132,7 @@ def read_yaml(path: Path) -> Any:
     """Read a YAML file's values, unchecked.
 
     Raises:
-        UserError: a missing file or bad YAML, with its line.
+        UserError: a missing file, one beyond a limit, or bad YAML, with its line.
     """
     text = read_text(path)
     if re.search("^<{7} ", text, re.MULTILINE):
@@ -84,10 +140,13 @@ def read_yaml(path: Path) -> Any:
     try:
         return parse_yaml(text)
     except YAMLError as error:
+        if isinstance(error.__cause__, UserError):
+            check_yaml(text, path)  # again, for the file's name
         mark = getattr(error, "problem_mark", None)
         where = f"{path}:{mark.line + 1}" if mark else str(path)
         # Of a key given twice the message goes on with both values.
         why = str(getattr(error, "problem", error)).partition(" with value ")[0]
+        why = why.partition("\n")[0][:200]
         raise UserError(f"{where} is not valid YAML ({why})", "Fix that line") from None
 
 

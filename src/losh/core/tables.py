@@ -10,8 +10,10 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
+from losh.core.runtime.limits import MAX_CELLS, MAX_CHARACTERS, MAX_LINES, MAX_TEXT_BYTES
 from losh.core.runtime.spreadsheets import unescaped
-from losh.errors import reason
+from losh.core.runtime.user_files import read_limited
+from losh.errors import UserError, reason
 
 SEPARATORS = ",;\t|"
 NO_SEPARATOR = "\x1f"
@@ -63,11 +65,20 @@ def tidy(text: str) -> str:
     return " ".join(unicodedata.normalize("NFC", re.sub("[\0\u200b\ufeff]", "", text)).split())
 
 
-def read_typed_table(path: Path, required: Sequence[str], optional: Sequence[str] = ()) -> Table:
+def read_typed_table(
+    path: Path,
+    required: Sequence[str],
+    optional: Sequence[str] = (),
+    repeatable: Sequence[str] = (),
+) -> Table:
     """Read a user's table; all that is wrong with it is in the result's `faults`.
 
     The header is the first row that has the `required` columns, in any order and letter case,
     with any of SEPARATORS or that of a line `sep=`. Other columns are kept, empty rows are not.
+    A cell of a column that is named here has at most MAX_CHARACTERS.
+
+    Args:
+        repeatable: optional columns that the header may have twice.
     """
     text, table = read_text(path)
     if table.faults:
@@ -82,6 +93,7 @@ def read_typed_table(path: Path, required: Sequence[str], optional: Sequence[str
         table.faults.append((line, f"has two columns named {twice[0]}; rename one of them"))
     if not table.faults:
         _read_rows(lines, line, table)
+        _refuse_long_cells(table, (*required, *optional, *repeatable))
     return table
 
 
@@ -89,7 +101,12 @@ def read_text(path: Path) -> tuple[str, Table]:
     """Return a file's text in any encoding that a table may have, with the faults and notes."""
     table = Table()
     try:
-        return _decode(path.read_bytes(), table), table
+        data = read_limited(path, MAX_TEXT_BYTES)
+        if max(data.count(b"\n"), data.count(b"\r")) > MAX_LINES:
+            return "", Table(faults=[(0, f"is above the limit of {MAX_LINES:,} lines")])
+        return _decode(data, table), table
+    except UserError as error:
+        return "", Table(faults=[(0, error.what.removeprefix(f"{path} "))])
     except OSError as error:
         return "", Table(faults=[(0, f"cannot be read ({reason(error)})")])
 
@@ -113,7 +130,7 @@ def _decode(data: bytes, table: Table) -> str:
     for page, name in CODE_PAGES.items() if encoding == "utf-8-sig" else ():
         text = data.decode(page, "replace")
         if not GARBLED.search(text):
-            word = next(word for word in re.split("[ \r\n\t,;]", text) if not word.isascii())
+            word = next(word for word in re.split("[ \r\n\t,;]", text) if not word.isascii())[:80]
             table.notes.append((line, f"is read as {name}; if {word!r} is wrong, {SAVE_AGAIN}"))
             return text
     table.faults.append((line, f"is not UTF-8; {SAVE_AGAIN}"))
@@ -148,6 +165,10 @@ def _read_rows(lines: list[str], header_line: int, table: Table) -> None:
     if table.title:
         table.notes.append((header_line, "is the header; the lines above it are ignored"))
     below = {line: cells for line, cells in found.items() if line > header_line}
+    if width * len(below) > MAX_CELLS:
+        size = f"{len(below):,} rows of {width:,} columns"
+        table.faults.append((0, f"has {size}, above the limit of {MAX_CELLS:,} cells"))
+        return
     # One row that is longer than the others has a separator in a text, even if it ends empty.
     padded = all(len(cells) > width for cells in below.values() if cells)
     for line, cells in below.items():
@@ -162,6 +183,15 @@ def _read_rows(lines: list[str], header_line: int, table: Table) -> None:
     while not any(cells[-1].strip() for cells in (table.header, *table.rows.values())):
         for cells in (table.header, *table.rows.values()):
             cells.pop()  # spreadsheets write empty columns at the end
+
+
+def _refuse_long_cells(table: Table, names: Sequence[str]) -> None:
+    for place, name in enumerate(table.columns):
+        for line, cells in [*table.rows.items()] if name in names else ():
+            if (length := len(cells[place])) > MAX_CHARACTERS:
+                what = f"has {length:,} characters in the column {name}"
+                table.faults.append((line, f"{what}; the limit is {MAX_CHARACTERS:,}"))
+                del table.rows[line]
 
 
 def _split(lines: list[str], separator: str) -> Iterator[tuple[int, list[str] | None]]:

@@ -77,7 +77,7 @@ FAULTS = [
     (lambda root: write_rows(root, ROWS[0]), "expressions.csv: has no row"),
     (with_row("walk,the disc, round,1,train,"), "expressions.csv:6: has 6 columns, not 5"),
     (with_row('walk,"the disc,1,train,'), "expressions.csv:6: has a stray quotation mark"),
-    (with_row(f"walk,{'a' * 200_000},1,train,"), "expressions.csv:6: has an expression of 200,000"),
+    (with_row(f"walk,{'a' * 200_000},1,train,"), "expressions.csv:6: has 200,000 characters"),
     (with_row("walk,12 ?!,1,train,"), "expressions.csv:6: has an expression without a letter"),
     (with_row("walk,a disc,1,train,-"), "expressions.csv:6: has an expression without a letter"),
     (with_row("walk,a disc,1,vaild,"), "expressions.csv:6: has an unknown split 'vaild'"),

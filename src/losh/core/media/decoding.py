@@ -24,9 +24,11 @@ from losh.core.media.containers import demux, is_merged, late_streams, open_medi
 from losh.core.media.images import FETCH_AGAIN as FETCH_AGAIN
 from losh.core.media.images import VOID as VOID
 from losh.core.media.images import decode_image as decode_image
+from losh.core.media.images import open_image
 from losh.core.media.images import quiet_opencv as quiet_opencv
 from losh.core.media.masks import encode_mask as encode_mask
 from losh.core.runtime.limits import check_pixels
+from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, reason
 
 RESTORE = "Restore it, or repeat the download stage"
@@ -401,16 +403,16 @@ def video_size(path: Path) -> tuple[int, int]:
 def image_size(path: Path) -> tuple[int, int]:
     """Height and width of an image file in pixels, from its header."""
     try:
-        with Image.open(path) as image:
+        with open_image(path) as image:
             return image.height, image.width
-    except (OSError, SyntaxError, Image.DecompressionBombError) as error:
+    except (OSError, SyntaxError) as error:
         raise damaged(f"{path} does not open as an image ({reason(error)})") from None
 
 
 def read_bytes(path: Path) -> bytes:
-    """Return a file's bytes; an empty file is an error."""
+    """Return a file's bytes; an empty file is an error, and so is one above the limit."""
     try:
-        data = path.read_bytes()
+        data = read_limited(path)
     except OSError as error:
         raise UserError(f"{path} cannot be read ({error.strerror})", RESTORE) from None
     if not data:
@@ -440,14 +442,14 @@ def as_rows_first(mask: np.ndarray, height: int, width: int, path: Path) -> np.n
 def read_indices(path: Path) -> np.ndarray:
     """Return an indexed PNG's indices or a grey one's values: uint8 or (16 bits) uint16 [H, W]."""
     try:
-        with Image.open(path) as image:
+        with open_image(path) as image:
             if image.format != "PNG" or image.mode not in ("P", "L", "1", "I;16", "I"):
                 raise damaged(
                     f"{path} is {image.format} of mode {image.mode}, not an indexed or grey PNG "
                     "(`losh import-masks` converts the masks of annotation tools)"
                 )
             return np.asarray(image.convert("L") if image.mode == "1" else image)
-    except (OSError, SyntaxError, ValueError, Image.DecompressionBombError):
+    except (OSError, SyntaxError, ValueError):
         raise damaged(f"{path} is missing or does not decode as an image") from None
 
 

@@ -1,17 +1,25 @@
-"""Decode stored frames. Flow and training read them without importing a video decoder."""
+"""Open and decode pictures. Flow and training do so without importing a video decoder."""
 
+import io
+import warnings
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Any
 
 import cv2
 import numpy as np
+from PIL import Image
 
-from losh.errors import UserError
+from losh.core.runtime.limits import MAX_PIXELS, check_pixels
+from losh.errors import UserError, is_out_of_memory
 
 FETCH_AGAIN = "Fetch the published file again"
 VOID = 255
 """DAVIS's index of pixels that are not scored; never an object."""
+
+# Pillow warns of an attack from half of our limit on, which cameras reach.
+warnings.filterwarnings("ignore", category=Image.DecompressionBombWarning)
 
 
 @contextmanager
@@ -25,14 +33,57 @@ def quiet_opencv() -> Iterator[None]:
         log.setLogLevel(level)
 
 
+def open_image(
+    source: Path | bytes, name: object = None, formats: list[str] | None = None
+) -> Image.Image:
+    """Open a picture as `Image.open` does, which reads only its header.
+
+    Args:
+        name: for the error; the path by default.
+
+    Raises:
+        UserError: it has more than MAX_PIXELS.
+        OSError, SyntaxError, ValueError: Pillow cannot read it.
+    """
+    name = name or source
+    try:
+        image = Image.open(
+            io.BytesIO(source) if isinstance(source, bytes) else source, "r", formats
+        )
+    except Image.DecompressionBombError:
+        raise _too_large(name) from None
+    try:
+        check_pixels(name, image.height, image.width)  # a program may lift Pillow's limit
+    except UserError:
+        image.close()
+        raise
+    return image
+
+
+def _too_large(name: object) -> UserError:
+    return UserError(
+        f"{name} is above the limit of {MAX_PIXELS // 10**6} megapixels", "Shrink it first"
+    )
+
+
 def decode_image(data: bytes, name: str, advice: str = FETCH_AGAIN) -> np.ndarray:
     """Decode an image file's bytes: uint8 or uint16 [H, W, 3] RGB, rotated as its EXIF says.
 
     `name` and `advice` are for errors.
+
+    Raises:
+        UserError: it does not decode, or its header says that it has more than MAX_PIXELS.
     """
+    with suppress(OSError, SyntaxError, ValueError):  # OpenCV reads some that Pillow does not
+        open_image(data, name).close()
     flags = cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH
-    with quiet_opencv():
-        image = cv2.imdecode(np.frombuffer(data, np.uint8), flags) if data else None
+    try:
+        with quiet_opencv():
+            image = cv2.imdecode(np.frombuffer(data, np.uint8), flags) if data else None
+    except cv2.error as error:
+        if is_out_of_memory(error):
+            raise
+        image = None  # such as a side above OpenCV's own limit
     if image is None:
         raise UserError(f"{name} does not decode as an image", advice)
     return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)

@@ -15,7 +15,7 @@ from PIL import Image
 from tifffile import PHOTOMETRIC
 
 from losh.core.media.decoding import quiet_opencv
-from losh.core.runtime.limits import check_pixels
+from losh.core.runtime.limits import MAX_TIFF_FRAME_BYTES, check_pixels, check_size
 from losh.errors import UserError, first_line
 
 TIFFS = (".tif", ".tiff")
@@ -72,6 +72,8 @@ class Tiff:
         self._shape, self._axes = first.shape, self._named_axes(first)
         height, width, self._length, self.planes, self.channels = map(self._along, "YXTZC")
         check_pixels(path, height, width)
+        unpacked = height * width * self.planes * self.channels * self.dtype.itemsize
+        check_size(f"{path}: one frame, unpacked,", unpacked, MAX_TIFF_FRAME_BYTES)
         self.count = self._length * len(self._series)
         if len(self._series) > 1 and (self._length > 1 or file.is_ome):
             self.notes.append(f"holds {len(self._series)} series, which are read as one video")

@@ -3,13 +3,13 @@
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cache, lru_cache
+from functools import cache
 from pathlib import Path
 from typing import Any
 
-import yaml
+from ruamel.yaml import YAMLError
 
-from losh.core.configuration import read_text, read_yaml
+from losh.core.configuration import read_text, read_yaml, shared_yaml
 from losh.core.dotted import ABSENT, value_at
 from losh.core.runtime import layout
 from losh.core.runtime.files import atomic_write
@@ -49,7 +49,7 @@ def stage_definitions() -> dict[str, Any]:
     Raises:
         UserError: there is no dvc.yaml.
     """
-    stages = _parsed(read_text(workflow_folder() / "dvc.yaml")).get("stages") or {}
+    stages = (shared_yaml(read_text(workflow_folder() / "dvc.yaml")) or {}).get("stages") or {}
     return {name: stage.get("do", stage) for name, stage in stages.items()}
 
 
@@ -114,26 +114,11 @@ def locked_stages(text: str | None) -> dict[str, Any]:
     return quick_yaml(text or "").get("stages") or {}
 
 
-@lru_cache(maxsize=4)
 def quick_yaml(text: str) -> dict[str, Any]:
     """Parse a mapping that DVC wrote; {} if the text is none."""
-    with suppress(yaml.YAMLError, TypeError, ValueError):
-        return _parsed(text)
+    with suppress(YAMLError, TypeError, ValueError):
+        return dict(shared_yaml(text) or {})
     return {}
-
-
-class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
-    """PyYAML's fast loader, which here reads 1e-05 as a number, as DVC's does."""
-
-
-_Loader.add_implicit_resolver(
-    "tag:yaml.org,2002:float", re.compile(r"[\d.]+[eE][-+]?\d+$"), list("0123456789")
-)
-
-
-@lru_cache(maxsize=2)
-def _parsed(text: str) -> dict[str, Any]:
-    return dict(yaml.load(text, _Loader) or {})
 
 
 def dvc_cache() -> Path:

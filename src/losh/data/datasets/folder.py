@@ -3,7 +3,6 @@
 `download.check_folder` looks through the folder once; this reader relies on what it found.
 """
 
-import json
 from collections.abc import Iterator
 from functools import lru_cache
 from pathlib import Path, PurePosixPath
@@ -15,6 +14,7 @@ from losh.core.media.decoding import VOID, decode_video, read_bytes
 from losh.core.media.masks import Rle, area, decode, encode_mask, union
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import Pictures, is_raw, read_labels
+from losh.core.runtime.user_files import read_limited_json
 from losh.data.datasets.formats import checked_code
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, Video
 from losh.errors import UserError
@@ -165,7 +165,7 @@ def read_runs(path: Path) -> dict[str, dict[str, Any]]:
 def _read_runs(path: Path, stamp: int) -> dict[str, dict[str, Any]]:
     """Read the file once for all its frames; `stamp` is its modification time."""
     try:
-        frames = json.loads(path.read_text(encoding="utf-8-sig"))
+        frames = read_limited_json(path)
     except ValueError as error:
         raise UserError(f"{path} is not JSON in UTF-8 ({error})") from None
     if not (isinstance(frames, dict) and all(isinstance(row, dict) for row in frames.values())):

@@ -21,7 +21,8 @@ from pycocotools import mask as coco_mask
 from losh.core.media.decoding import RESTORE, damaged, read_bytes
 from losh.core.media.masks import Rle, decode, encode_mask, union
 from losh.core.media.patches import runs_of
-from losh.core.runtime.limits import MAX_PIXELS
+from losh.core.runtime.limits import MAX_CHARACTERS, MAX_PIXELS, MAX_TEXT_BYTES
+from losh.core.runtime.user_files import parse_json, read_limited
 from losh.errors import UserError, first_line
 
 LONGEST_SIDE = 1 << 15
@@ -54,7 +55,7 @@ def complete_names(names: Iterable[str], first: int) -> tuple[str, ...]:
 def read_text(path: Path, encoding: str = "utf-8-sig") -> str:
     """Return a text file's contents without a byte-order mark."""
     try:
-        return path.read_bytes().decode(encoding)
+        return read_limited(path, MAX_TEXT_BYTES).decode(encoding)
     except OSError as error:
         raise UserError(f"{path} cannot be read ({error.strerror})", RESTORE) from None
     except UnicodeDecodeError as error:
@@ -69,6 +70,7 @@ def read_csv(path: Path, required: tuple[str, ...]) -> Iterator[tuple[int, dict[
     """
     # Not splitlines(): a query may contain characters that it takes for line ends.
     lines = [line.rstrip("\r") for line in read_text(path).split("\n")]
+    csv.field_size_limit(max(csv.field_size_limit(), *map(len, lines)))
     header = [column.strip().lower() for column in next(csv.reader(lines[:1]), [])]
     lacking = [column for column in required if column not in header]
     if lacking:
@@ -84,13 +86,16 @@ def read_csv(path: Path, required: tuple[str, ...]) -> Iterator[tuple[int, dict[
                 f"{path}:{number} has {len(values)} columns, not {len(header)}",
                 "Quote a text that holds a comma",
             )
+        if (length := max(map(len, values))) > MAX_CHARACTERS:
+            what = f"has a cell of {length:,} characters; the limit is {MAX_CHARACTERS:,}"
+            raise damaged(f"{path}:{number} {what}")
         yield number, {column: value.strip() for column, value in zip(header, values, strict=True)}
 
 
 def read_json_object(path: Path) -> dict[str, Any]:
     """Return the object that a published JSON file holds."""
     try:
-        table = json.loads(read_text(path))
+        table = parse_json(read_bytes(path), path)
     except ValueError as error:
         raise damaged(f"{path} is not the published {path.name} ({error})") from None
     if not isinstance(table, dict):
@@ -162,6 +167,8 @@ def mask_of_polygons(polygons: Any, height: int, width: int) -> np.ndarray:
             or not np.isfinite(polygon).all()
         ):
             raise ValueError("a polygon is not a list of at least three points x, y")
+        if max(map(abs, polygon)) > 2 * LONGEST_SIDE:  # pycocotools stores its whole outline
+            raise ValueError(f"a polygon has a point beyond the limit of {2 * LONGEST_SIDE:,} px")
     if not polygons:
         return np.zeros((height, width), bool)
     codes = coco_mask.frPyObjects(polygons, height, width)
@@ -254,5 +261,5 @@ class MaskDict:
             text = file.read(end - start).decode("utf-8", "replace")
         try:
             return json.JSONDecoder().raw_decode(text)[0]
-        except ValueError as error:
+        except (ValueError, RecursionError) as error:
             raise damaged(f"{self.path} is damaged at object {key} ({error})") from None

@@ -11,8 +11,7 @@ from dataclasses import replace
 from functools import cache, lru_cache
 from pathlib import Path
 
-import yaml
-
+from losh.core.configuration import read_yaml
 from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
@@ -118,9 +117,8 @@ def is_assembled(unpacked: Path) -> bool:
 def configured_source(name: str) -> str | None:
     """Return `source` of the dataset in params.yaml; None where a reader is used without one."""
     try:
-        params = yaml.safe_load(Path("params.yaml").read_text(encoding="utf-8"))
-        return params["datasets"][name]["source"]
-    except (OSError, yaml.YAMLError, TypeError, KeyError):
+        return read_yaml(Path("params.yaml"))["datasets"][name]["source"]
+    except (UserError, TypeError, KeyError):
         return None
 
 

@@ -14,7 +14,7 @@ import numpy as np
 
 from losh.core.media.decoding import NOTHING, VOID, video_notes
 from losh.core.media.pictures import is_raw, picture_notes
-from losh.core.runtime.limits import MAX_CHARACTERS
+from losh.core.runtime.limits import MAX_CHARACTERS, excerpt
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.core.tables import Table, read_text, read_typed_table, tidy
@@ -189,12 +189,12 @@ def read_table(root: Path) -> tuple[list[Row], list[Fault]]:
 
 
 def _read_rows(root: Path, checked: Checked) -> list[Row]:
-    table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL)
+    table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL, [_SET])
     checked.faults += [Fault(TABLE, *fault) for fault in table.faults]
     checked.notes += [Fault(TABLE, *note) for note in table.notes]
     known, sets = (*REQUIRED, *OPTIONAL), _sets_of(table)
     used = (*known, _SET) if table.columns.count(_SET) < 2 else known
-    if others := [repr(name) for name in table.columns if name not in used]:
+    if others := [excerpt(name) for name in table.columns if name not in used]:
         what = f"has columns that are ignored: {', '.join(others)} (used: {', '.join(used)})"
         checked.notes.append(Fault(TABLE, 0, what))
     rows = []
@@ -232,6 +232,8 @@ def _rows_of_class(root: Path, media: Collection[str], checked: Checked) -> list
     faults = [what for _, what in table.faults]
     if not faults and (len(lines) != 1 or not any(map(str.isalpha, lines[0]))):
         faults = [f"does not hold one name, such as nucleus; several classes need {TABLE}"]
+    elif not faults and len(lines[0]) > MAX_CHARACTERS:
+        faults = [f"has {len(lines[0]):,} characters; the limit is {MAX_CHARACTERS:,}"]
     names = [
         name
         for name in media
@@ -265,12 +267,10 @@ def splits_of(names: Collection[str]) -> dict[str, str]:
 
 def _faults_of(row: Row) -> Iterator[str]:
     for text in (row.expression, row.short) if row.short else (row.expression,):
-        if len(text) > MAX_CHARACTERS:
-            yield f"has an expression of {len(text):,} characters; the limit is {MAX_CHARACTERS:,}"
-        elif not any(character.isalpha() for character in text):
-            yield f"has an expression without a letter ({text!r})"
+        if not any(character.isalpha() for character in text):
+            yield f"has an expression without a letter ({excerpt(text)})"
     if row.split not in SPLITS:
-        yield f"has an unknown split {row.split!r}; it is one of {', '.join(SPLITS)}"
+        yield f"has an unknown split {excerpt(row.split)}; it is one of {', '.join(SPLITS)}"
 
 
 def _find_videos(
@@ -288,7 +288,7 @@ def _find_videos(
     for row in rows:
         video = names.get(row.video, "")
         if not video:
-            fault = f"names the video {row.video!r}, not in {VIDEOS}/{hints[row.video]}"
+            fault = f"names the video {excerpt(row.video)}, not in {VIDEOS}/{hints[row.video]}"
         elif len(media[video]) > 1:
             fault = f"may mean {' or '.join(media[video])}; rename one of them"
         elif (other := first.setdefault(video, row)).split != row.split:
@@ -319,7 +319,7 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
         if not checked.videos[video].masks:
             fault = f"has a video without masks: no {MASKS}/{video}/, .png, .tif or .json"
         elif unknown := sorted({*members} - {*objects}):
-            what = f"means object {unknown[0]!r}" if row.object else "names no object"
+            what = f"means object {excerpt(unknown[0])}" if row.object else "names no object"
             shown = ", ".join(objects[:_LISTED]) + ", ..." * (len(objects) > _LISTED)
             fault = f"{what}; the masks of {video!r} show {shown or 'none'}"
             fault += f" ({ALL} names every one)" * (len(objects) > 1)

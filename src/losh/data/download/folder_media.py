@@ -20,6 +20,7 @@ from losh.core.media.decoding import (
 from losh.core.media.masks import area
 from losh.core.media.pictures import frame_count, is_raw, read_labels
 from losh.core.media.tiffs import TIFFS
+from losh.core.runtime.limits import excerpt
 from losh.data.datasets.candidates import LITTER as LITTER
 from losh.data.datasets.folder import (
     BINARY,
@@ -317,11 +318,11 @@ def _inspect_runs(root: Path, file: str, inspected: Inspected) -> Iterator[Fault
         yield _fault(error, root, file)
         return
     for key, codes in frames.items():
-        where = f"frame {key!r}"
+        where = f"frame {excerpt(key)}"
         try:
             inspected.masks[str(_frame_of(key, inspected))] = key
             for name, code in codes.items():
-                where = f"frame {key!r}, object {name!r}"
+                where = f"frame {excerpt(key)}, object {excerpt(name)}"
                 if name != name.strip() or name in ("", str(VOID)):
                     raise ValueError(f"has no valid name ({VOID} is for unscored pixels: use 0255)")
                 code = checked_code(code)

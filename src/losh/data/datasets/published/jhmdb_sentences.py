@@ -5,7 +5,6 @@ https://kgavrilyuk.github.io/publication/actor_action/; see docs/reference/datas
 """
 
 import hashlib
-import json
 import random
 from collections import Counter
 from collections.abc import Iterator
@@ -24,6 +23,7 @@ from losh.core.media.decoding import (
     video_size,
 )
 from losh.core.media.pictures import read_image
+from losh.core.runtime.user_files import parse_json
 from losh.data.clips.pairing import source_of as source_of
 from losh.data.datasets.formats import complete_names, names_in, read_csv, read_text
 from losh.data.datasets.published.a2d_sentences import SENTENCES, SENTENCES_PAGE
@@ -215,7 +215,7 @@ class Reader(DatasetReader):
         try:
             # Rows are [video, frame path, mask path, frames, query]; the paths begin with
             # ./jhmdb_sentences/ wherever the data lie.
-            for video, frame_path, *_ in json.loads(read_text(path)):
+            for video, frame_path, *_ in parse_json(read_text(path), path):
                 if video in frames:
                     frames[video].append(int(PurePosixPath(frame_path).stem) - 1)
         except (ValueError, TypeError) as error:
