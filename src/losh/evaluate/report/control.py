@@ -4,13 +4,13 @@
 """
 
 import json
+import re
 from dataclasses import dataclass
 from statistics import fmean
 from typing import Any
 
-import yaml
-
 from losh import bases
+from losh.core.configuration import parse_yaml
 from losh.core.dotted import flat
 from losh.core.runtime.files import fingerprint
 from losh.evaluate.report.likeness import RunData, caveat_among
@@ -44,6 +44,8 @@ OF_FROZEN_ENCODERS = {
     "train.cache_features",
     "train.cache_precision",
 }
+_TEXT_IN_YAML_1_1 = re.compile(r"(?<=[ \[,])([-+]?\d+(?:[eE][-+]?|\.\d*[eE])\d+)(?=[\s,\]}]|$)")
+"""Numbers such as `1e-05`, which the records of earlier releases digest as texts."""
 
 
 @dataclass(frozen=True)
@@ -69,12 +71,13 @@ def recorded_control(
         scores: the run's metrics/eval/DATASET.json.
         training: its metrics/train.json.
     """
-    model = yaml.safe_load(params).get("model", {})
+    model = parse_yaml(params).get("model", {})
     base = model.get("base", "")
     record = json.loads(effects or "{}").get(dataset, {}).get(base)
     if not (record and scores["samples"] and model.get("short_stream")):
         return None
-    if record["settings"] != params_digest(params, base):
+    spellings = params, _TEXT_IN_YAML_1_1.sub(r'"\1"', params)
+    if not any(record["settings"] == params_digest(text, base) for text in spellings):
         return None
     best, values = record.get("tuned", record), flat(scores)
     title = f"{base} alone: mean of {len(best['base'])} recorded seeds"
@@ -92,7 +95,8 @@ def recorded_control(
 def params_digest(text: str | bytes, base: str) -> str:
     """Digest a params.yaml without what the ablation's rows set, and without other bases."""
     others = {*bases.names(), "zero_shot"} - {base}
-    params = flat({key: part for key, part in yaml.safe_load(text).items() if key not in others})
+    sections = parse_yaml(text if isinstance(text, str) else text.decode())
+    params = flat({key: part for key, part in sections.items() if key not in others})
     # A null or a false says as much as an absent key.
     without = {*SET_BY_ROWS, "evaluate.candidates"}  # of models that are not trained here
     without |= {key for key, value in _AS_BEFORE.items() if params.get(key) == value}
