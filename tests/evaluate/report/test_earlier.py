@@ -86,7 +86,10 @@ def test_scores_that_only_another_processor_changed_are_not_compared(tmp_path):
 
     compares(0.4, "a")
     commit(root, "ours")
-    assert not compares(0.401, "a") and compares(0.401, "b")
+    assert not compares(0.401, "a")
+    words = " ".join((root / "metrics/report/index.html").read_text().split())
+    assert "scored 0.4000" in words and "no earlier scores" not in words
+    assert compares(0.401, "b")
 
 
 def test_later_commits_of_code_that_no_stage_runs_are_no_change(tmp_path):
@@ -104,3 +107,13 @@ def test_later_commits_of_code_that_no_stage_runs_are_no_change(tmp_path):
     put(root / "src/mine.py", "X = 1")
     assert "later.py" not in page(4, "a") and "mine.py" in page(4, "a")
     assert "later.py" in page(4, "b")
+
+
+def test_a_number_that_is_written_otherwise_is_no_changed_parameter(tmp_path):
+    root = repository(tmp_path)
+    params = make_root(root, {NAME: scores(0.4)}, train__weight_decay=0.00001)
+    commit(root, "the run")
+    text = (root / "params.yaml").read_text()
+    assert "weight_decay: 1.0e-05" in text
+    put(root / "params.yaml", text.replace("weight_decay: 1.0e-05", "weight_decay: 1e-5"))
+    assert "earlier:mean_iou" not in Page(page_of(root, params)).cells

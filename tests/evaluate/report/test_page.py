@@ -137,3 +137,19 @@ def test_two_runs_stand_side_by_side_and_only_a_pair_gets_wide_pictures(tmp_path
         "strip both",
         "strip both pair",
     ]
+
+
+@pytest.mark.parametrize("name", ["long_interval", "low", "samples"])
+def test_a_set_may_have_any_name(tmp_path, name):
+    of_set = {"samples": 1, "mean_iou": 0.25, "mean_iou_interval": {"low": 0.125, "high": 0.375}}
+    scores = SCORES["folder"] | {"sets": {name: of_set}}
+    page = Page(page_of(tmp_path, make_root(tmp_path, {"folder": scores})))
+    assert page.cells[f"sets.{name}.mean_iou"] == "0.2500" and "(0.1250, 0.3750)" in page.text
+
+
+def test_equal_curves_are_one_line_with_both_names(tmp_path):
+    params = make_root(tmp_path, {"folder": SCORES["folder"]})
+    for name, rate in (("backbone", 2), ("rest", 2), ("text", 3)):
+        path = tmp_path / f"metrics/train/plots/metrics/rate/{name}.tsv"
+        put(path, f"step\t{name}\n1\t{rate}\n2\t1\n")
+    assert {"backbone = rest", "text"} <= {*Page(page_of(tmp_path, params)).text}

@@ -22,6 +22,7 @@ WIDTH_OF_KINDS = 4.6
 STYLE = {
     "svg.fonttype": "none",  # text stays text: it can be searched and takes the page's font
     "svg.hashsalt": "losh",  # the same chart is the same bytes
+    "text.parse_math": False,  # users name sets and metrics
     "font.size": 8,
     "axes.spines.top": False,
     "axes.spines.right": False,
@@ -41,7 +42,8 @@ def line_chart(
 ) -> Markup:
     """Draw lines over shared axes, with a legend where there is more than one.
 
-    Where every x is a whole number, so are the ticks of the x axis.
+    Equal lines are drawn once, with all their names. Where every x is a whole number, so are the
+    ticks of the x axis.
 
     Args:
         lines: name -> its points.
@@ -52,7 +54,11 @@ def line_chart(
     """
     with matplotlib.rc_context(STYLE):
         figure, axis = _axis(SMALL, title, x_label)
+        equal: dict[tuple[Any, ...], list[str]] = {}
         for name, points in lines.items():
+            equal.setdefault(tuple(points), []).append(name)
+        for points, names in equal.items():
+            name = " = ".join(names)
             style = {"color": GREY, "linestyle": "--"} if name == grey else {}
             marker = "." if len(points) <= 30 else ""
             axis.plot(*zip(*points, strict=True), marker=marker, label=name, **style)

@@ -136,6 +136,16 @@ class DatasetSection:
     """Source files that differ from those of `earlier`."""
     upper_bounds: dict[str, float] = field(default_factory=dict)
     """Heading of a kind of sample -> the oracle's mean IoU."""
+    repeated: Earlier | None = None
+    """The committed run, if it has this run's inputs."""
+
+    @property
+    def committed_headline(self) -> float | None:
+        """The headline score of `repeated`, where another processor has changed it."""
+        if not (self.repeated and self.headline):
+            return None
+        value = numbers(self.repeated.scores).get(self.headline.key)
+        return None if value == self.headline.value else value
 
     @property
     def main_rows(self) -> list[ScoreRow]:
@@ -210,6 +220,7 @@ def dataset_section(
         earlier = chosen_scores(path, chosen, places.root)
     else:
         earlier = earlier_scores(path, scores, places.root)
+    repeated, earlier = (earlier, None) if earlier and earlier.is_repeated else (None, earlier)
     upper_bounds = _take_oracle(scores)
     before, label = (earlier.scores, earlier.label) if earlier else ({}, "")
     evaluated = places.root / places.data / "evaluate" / name
@@ -256,6 +267,7 @@ def dataset_section(
         given=scores.get(GIVEN, ""),
         changed_code=earlier.changed_code(places.root) if earlier else [],
         upper_bounds=upper_bounds,
+        repeated=repeated,
     )
 
 
@@ -275,7 +287,7 @@ def _outdated(name: str, root: Path, chosen: ComparedRun | None) -> str:
     if why := Provenance(None, root).outdated(name):
         return f"The scores of {name} here are those of an earlier run: {why}. Run `dvc repro`"
     if chosen and (why := Provenance(chosen.commit, root).outdated(name)):
-        advice = f"`dvc exp apply {chosen.name} && dvc repro` scores it"
+        advice = "Run that experiment again, by `dvc exp run --temp` with its settings"
         advice = advice if chosen.start else "Name a commit that was made after `dvc repro`"
         return f"{chosen.name} has no scores of its own for {name}: {why}. {advice}"
     return ""

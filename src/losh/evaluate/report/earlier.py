@@ -4,12 +4,13 @@
 Experiments, also those in DVC's temporary folders, have the commit that they started from as HEAD.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-import yaml
+from ruamel.yaml import YAMLError
 
+from losh.core.configuration import parse_yaml
 from losh.core.runtime.git import git, text_at
 from losh.evaluate.report.provenance import Provenance, changed_code
 from losh.evaluate.report.scores import changed_params
@@ -47,6 +48,8 @@ class Earlier:
     """The user's choice; None: found in the history."""
     training: dict[str, Any] = field(default_factory=dict)
     """metrics/train.json of that commit."""
+    is_repeated: bool = False
+    """Whether this run has the same parameters, code and data: then nothing is compared."""
 
     @property
     def label(self) -> str:
@@ -61,10 +64,9 @@ class Earlier:
 
 
 def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earlier | None:
-    """Find the last committed run with scores in `path`, if this run has other inputs than that.
+    """Find the last committed run with scores in `path`.
 
-    Scores that only another processor has changed are not compared. None also outside git, and
-    before the first commit of scores.
+    None outside git, and before the first commit of scores.
 
     Args:
         path: relative to `root`.
@@ -80,7 +82,7 @@ def earlier_scores(path: Path, now: dict[str, Any], root: Path = Path()) -> Earl
             if changed_params(earlier.params, _parsed(text_at(None, "params.yaml", root))):
                 return earlier
             is_repeated = then.stages and then.inputs() == Provenance(None, root).inputs()
-            return None if scores == now or is_repeated else earlier
+            return replace(earlier, is_repeated=bool(scores == now or is_repeated))
     return None
 
 
@@ -113,7 +115,7 @@ def _earlier(
 def _parsed(text: str | None) -> dict[str, Any]:
     """Parse a mapping of JSON, which YAML includes, or YAML; empty where it is not one."""
     try:
-        values = yaml.safe_load(text or "")
-    except yaml.YAMLError:
+        values = parse_yaml(text or "")
+    except YAMLError:
         return {}
     return values if isinstance(values, dict) else {}

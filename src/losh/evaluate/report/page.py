@@ -5,11 +5,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import yaml
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
 
-from losh.core.configuration import without_trial
+from losh.core.configuration import parse_yaml, without_trial
 from losh.core.params import Params
 from losh.core.params.risks import risk_notes
 from losh.core.reuse.dvc_files import STAGES
@@ -95,7 +94,7 @@ def write_report(
     """
     # As the file has them, like those of the earlier commit: the schema would add its defaults.
     text = (places.root / "params.yaml").read_text(encoding="utf-8")
-    raw = yaml.safe_load(text)
+    raw = parse_yaml(text)
     done = evaluated_datasets(params, places)
     sections = [
         dataset_section(name, places, raw, chosen, (paired or {}).get(name)) for name in done
@@ -165,7 +164,7 @@ def _subject(params: Params) -> str:
 
 
 def write_stage_page(params: Params) -> None:
-    """Write the output of the stage `report`, and print time and memory of each stage's last run.
+    """Write the output of the stage `report`, and print time and memory of the stages that did work.
 
     They are not on the page, so that the same run gives the same bytes. After a trial, the time
     of the whole run is printed instead.
@@ -174,17 +173,17 @@ def write_stage_page(params: Params) -> None:
     if params.trial:
         print_estimate(without_trial(), read_records())
         return
-    print(f"report: wrote {PAGE}. Time and peak memory of each stage's last run:")
+    records = [(name, one) for name, one in read_records().items() if one.seconds >= 1]
+    heading = ". Time and peak memory of each stage's last run:" if records else ""
+    print(f"report: wrote {PAGE}{heading}")
     order = {stage: place for place, stage in enumerate(STAGES)}
-    records = read_records().items()
     for name, record in sorted(
         records, key=lambda x: order.get(x[0].partition("@")[0], len(order))
     ):
         gpu = f", {record.gpu_memory_mb} MB of GPU memory" if record.gpu_memory_mb else ""
-        print(
-            f"{name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB   "
-            f"processes: {record.processes}, {record.device}{gpu}"
-        )
+        is_plain = record.processes == 1 and record.device.startswith("CPU")
+        where = "" if is_plain else f"   processes: {record.processes}, {record.device}{gpu}"
+        print(f"{name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB{where}")
 
 
 def evaluated_datasets(params: Params, places: Workspace = HERE) -> list[str]:

@@ -193,8 +193,7 @@ def numbers(values: dict[str, Any]) -> dict[str, float]:
         key: value
         for key, value in flat(scores).items()
         if isinstance(value, int | float)
-        and f"{INTERVAL}." not in key
-        and not key.endswith(".samples")
+        and not key.endswith((f"{INTERVAL}.low", f"{INTERVAL}.high", ".samples"))
     }
 
 
@@ -202,9 +201,11 @@ def intervals_of(values: dict[str, Any], prefix: str = "") -> Intervals:
     """Return the intervals that stand next to scores (`KEY_interval`), by the scores' keys."""
     intervals: Intervals = {}
     for key, value in values.items():
-        if key.endswith(INTERVAL):
+        if not isinstance(value, dict):
+            continue
+        if key.endswith(INTERVAL) and "low" in value:  # a user's set may have such a name too
             intervals[prefix + key.removesuffix(INTERVAL)] = (value["low"], value["high"])
-        elif isinstance(value, dict):
+        else:
             intervals |= intervals_of(value, f"{prefix}{key}.")
     return intervals
 
