@@ -3,7 +3,6 @@
 import pytest
 from fixtures.tiny_training import ROOT, tiny_params
 
-from losh.checks.check import _note_changes
 from losh.core.configuration import check_params
 from losh.core.params.risks import risks
 from losh.core.recipes import recipe_files, recipe_values
@@ -45,12 +44,3 @@ def test_published_raft_weights_need_more_iterations(model, checkpoint, iteratio
         flow__model=model, flow__checkpoint=checkpoint, flow__iterations=iterations
     )
     assert ({"flow.iterations": 20} in dict(risks(params)).values()) == is_noted
-
-
-@pytest.mark.parametrize("base", ["mttr", "referformer"])
-def test_another_base_is_said_to_switch_our_encoder_loss_on(base, capsys):
-    key = f"{base}.losses.encoder_reference"
-    _note_changes(tiny_params(model__base=base))
-    assert f"`-S {key}=0`" in capsys.readouterr().out
-    _note_changes(tiny_params(model__base=base, **{key: 0.0}))
-    assert "encoder loss" not in capsys.readouterr().out

@@ -180,13 +180,6 @@ def _note_changes(params: Params) -> None:
     """Warn of settings that may ruin the training, and name the changed keys without effect."""
     for note in risk_notes(params):
         print(f"warning: {note}")
-    base, losses = params.model.base, getattr(params.pipeline, "losses", None)
-    weight = getattr(losses, "encoder_reference", 0)
-    if weight and params.train.epochs and base in ("mttr", "referformer"):  # the default has none
-        print(
-            f"note: {base} trains with our encoder loss, at weight {weight:g}; the published one "
-            f"does not. `-S {base}.losses.encoder_reference=0` switches it off"
-        )
     if changed := tuple(f"{key}." for key in uncommitted_values("HEAD")):
         unread = unread_keys(project_params())
         for note in unread_notes((key for key in unread if f"{key}.".startswith(changed)), unread):

@@ -5,6 +5,7 @@ from itertools import product
 
 from losh.checks.models import scored_files
 from losh.core.params import DatasetParams, MovingShapesParams, Params
+from losh.core.params.risks import require_text_rate
 from losh.errors import UserError
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, require_base, require_window
 from losh.train.features.check import JHMDB_SIZE
@@ -12,6 +13,7 @@ from losh.train.features.check import JHMDB_SIZE
 
 def require_settings(params: Params) -> None:
     """Refuse all that the parameters alone tell. A plain loop runs these checks too."""
+    require_text_rate(params)
     require_scoring(params)
     require_long_sides(params)
     require_training_data(params)

@@ -44,7 +44,7 @@ class Parameters(PipelineParams):
     """How often an epoch repeats the sentences of those pictures."""
     layouts: Fraction
     """Share of the examples without pixels (true boxes only) that an epoch uses."""
-    generated: NotNegative
+    generated: float = Field(ge=0, le=1000)
     """Generated sentences per human one: plurals, ordinals, negation, motion and parts."""
     absent: Fraction
     """Share of the sentences that describe nothing in their scene."""

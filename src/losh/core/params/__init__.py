@@ -35,6 +35,7 @@ from losh.core.params.training import (
     CropParams,
     LossParams,
     TrainParams,
+    usual_text_rate,
 )
 from losh.core.params.zero_shot import ZeroShotParams
 
@@ -116,6 +117,15 @@ class Params(Section):
         """Return all values as in params.yaml: section -> key -> value."""
         values = self.model_dump()
         return values | values.pop("pipelines")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _text_rate_suits_the_encoder(cls, values: Any) -> Any:
+        match values:
+            case {"model": {"text_encoder": name}, "train": {"text_encoder_learning_rate": None}}:
+                rate = {"text_encoder_learning_rate": usual_text_rate(name)}
+                return {**values, "train": {**values["train"], **rate}}
+        return values
 
     @field_validator("datasets", mode="before")
     @classmethod

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from math import gcd, lcm
+from math import gcd, lcm, prod
 from typing import Annotated, ClassVar, Literal
 
-from pydantic import Field, model_validator
+from pydantic import Field, field_validator, model_validator
 
-from losh.core.params.section import Conflict, Count, Epochs, Fraction, NotNegative, Section, Side
+from losh.core.params.section import Conflict, Epochs, Fraction, NotNegative, Section, Side
 
 Heads = Annotated[int, Field(ge=1, le=256)]
 Blocks = Annotated[int, Field(ge=1, le=256)]
+_MOST_WINDOW_CELLS = 8192
+"""Attention's memory grows with their square. Published windows have at most 1,152."""
 
 
 class BackboneParams(Section):
@@ -28,20 +30,21 @@ class BackboneParams(Section):
     ReferFormer and SgMg 4. Those that no layer reads only take time."""
     embed_dim: int = Field(default=96, ge=1, le=4096)
     """Channels of the first stage (video_swin), or of the adapter (dinov2, siglip)."""
-    depths: list[Blocks] = Field(default=[2, 2, 6], min_length=1)
+    depths: list[Blocks] = Field(default=[2, 2, 6], min_length=1, max_length=8)
     """Blocks per stage (video_swin)."""
     num_heads: list[Heads] = Field(default=[3, 6, 12])
     """Attention heads per stage, which divide its channels (video_swin)."""
     window_size: list[Blocks] = Field(default=[8, 7, 7], min_length=3, max_length=3)
-    """Frames, rows and columns of an attention window (video_swin)."""
+    """Frames, rows and columns of an attention window (video_swin). Their product is at most 8192.
+    """
     drop_path: Fraction = 0.1
     """Stochastic depth of the last block (any video_swin). Published: 0.1"""
-    motion_channels: int = Field(default=0, ge=0)
+    motion_channels: int = Field(default=0, ge=0, le=1024)
     """Channels of our 3-D convolutions at the finest level (any video_swin); 0: none. Published: 0
     """
     feature_dropout: Fraction = 0.0
     """Share of the frozen channels that training drops in each clip (dinov2, siglip)."""
-    layers: list[Blocks] | None = Field(default=None, min_length=1)
+    layers: list[Blocks] | None = Field(default=None, min_length=1, max_length=256)
     """Layers whose outputs are concatenated, counted from 1 (dinov2, siglip); null: the last. Each
     is normalised first."""
     aligned: str | None = None
@@ -61,6 +64,15 @@ class BackboneParams(Section):
         if self.name == "video_swin":
             return "embedded"
         return "timm" if self.name.startswith("timm/") else "torchvision"
+
+    @field_validator("window_size")
+    @classmethod
+    def _window_fits_memory(cls, size: list[int]) -> list[int]:
+        if prod(size) > _MOST_WINDOW_CELLS:
+            raise ValueError(
+                f"{size} has {prod(size):,} cells; the limit is {_MOST_WINDOW_CELLS:,}"
+            )
+        return size
 
     @model_validator(mode="after")
     def stages_agree(self) -> BackboneParams:
@@ -111,7 +123,7 @@ class ModelParams(Section):
     """Also run the short expression through the network. Published: true"""
     cross_attention: bool
     """Long-short cross-attention; needs short_stream. Published: in the paper, not in its code"""
-    cross_attention_blocks: Count
+    cross_attention_blocks: int = Field(ge=1, le=64)
     """Number of encoder layers that are followed by a cross-attention block (ours). At most the
     base's encoder_layers."""
     cross_attention_place: Literal["inside", "after"]

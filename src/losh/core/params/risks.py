@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from losh.core.dotted import as_options
 from losh.core.params import Params
 from losh.core.params.flow import FLOW_CHECKPOINTS
-from losh.errors import Settings
+from losh.core.params.training import EMBEDDED_TEXT_RATE, PRETRAINED_TEXT_RATE
+from losh.errors import Settings, UserError
 
-_HIGHEST_TEXT_RATE, _USUAL_TEXT_RATE = 1e-4, 1e-5
-"""At 1e-3, roberta-base gives all words one vector after 24 steps. ReferFormer uses 1e-5."""
+_HIGHEST_TEXT_RATE = 1e-4
 _FEWEST_ITERATIONS, _USUAL_ITERATIONS = 4, 20
 """Of RAFT with published weights: in our recipes for a CPU, and in the published ones."""
 
@@ -23,7 +23,7 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
         yield (
             f"train.text_encoder_learning_rate is {rate:g}, which can destroy what "
             f"{model.text_encoder} has learnt",
-            {"train.text_encoder_learning_rate": _USUAL_TEXT_RATE},
+            {"train.text_encoder_learning_rate": PRETRAINED_TEXT_RATE},
         )
     if params.flow_datasets:
         yield from _risks_of_augmentation(params)
@@ -46,6 +46,23 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
         if count := train.backbone_frozen_stages:
             what = f"freezes {count} stage(s) of the {part} at random weights"
             yield f"train.backbone_frozen_stages {what}", {"train.backbone_frozen_stages": 0}
+
+
+def require_text_rate(params: Params) -> None:
+    """Refuse, by a UserError, to train another text encoder at the rate of the embedded one.
+
+    A params.yaml of an earlier release holds that number, although its user never chose it.
+    """
+    name, key = params.model.text_encoder, "train.text_encoder_learning_rate"
+    is_trained = params.train.epochs and params.pipeline.reads_frames
+    is_inherited = params.train.text_encoder_learning_rate == EMBEDDED_TEXT_RATE
+    if is_trained and is_inherited and name != "embedded":
+        raise UserError(
+            f"{key} is {EMBEDDED_TEXT_RATE:g}, which suits only the embedded text encoder, and "
+            f"would destroy what {name} has learnt",
+            f"Set it to null for {PRETRAINED_TEXT_RATE:g}, to 0, or to any other rate",
+            {key: None},
+        )
 
 
 def _risks_of_augmentation(params: Params) -> Iterator[tuple[str, Settings]]:

@@ -125,7 +125,7 @@ def explain(error: ValidationError, section: str = "") -> str:
     if fault["type"] == "value_error":
         return f"{name}: {message}" if keys else message
     value = fault.get("input")
-    shown = "" if isinstance(value, dict) else f", not {value!r}"
+    shown = "" if isinstance(value, dict) else f", not {value!r:.100}"
     return f"{name}: {message[:1].lower() + message[1:]}{shown}"
 
 

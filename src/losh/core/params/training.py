@@ -22,6 +22,15 @@ from losh.core.params.section import (
 )
 from losh.core.params.start import Start
 
+EMBEDDED_TEXT_RATE, PRETRAINED_TEXT_RATE = 1e-3, 1e-5
+"""At the first, roberta-base gives all words one vector after 24 steps. The second is that of
+ReferFormer."""
+
+
+def usual_text_rate(text_encoder: object) -> float:
+    """Return the `text_encoder_learning_rate` that null stands for, by `model.text_encoder`."""
+    return EMBEDDED_TEXT_RATE if text_encoder == "embedded" else PRETRAINED_TEXT_RATE
+
 
 class LossParams(Section):
     """LoSh's own losses; those of one stream are in the base pipeline's section."""
@@ -245,9 +254,11 @@ class TrainParams(Section):
     backbone_learning_rate: NotNegative
     """Peak learning rate of the backbone; 0 freezes it. Published: 1.0e-5"""
     backbone_frozen_stages: int = Field(ge=0)
-    """Number of first backbone stages that are frozen (ours). Published: 0"""
+    """Number of first backbone stages that are frozen (ours). A stage without any pretrained
+    weight is trained. Published: 0"""
     text_encoder_learning_rate: NotNegative
-    """Peak learning rate of the text encoder; 0 freezes it. Published: 0"""
+    """Peak learning rate of the text encoder; 0 freezes it; null: 1e-3 for ours, else 1e-5.
+    Published: 0"""
     weight_decay: NotNegative
     """Decoupled weight decay. Published: 1.0e-4"""
     clip_norm: Positive

@@ -46,7 +46,8 @@ def generated(params_yaml: str) -> dict[Path, str]:
     """Return the text of each generated file, with the values of `params_yaml`."""
     document = parse_yaml_for_update(params_yaml, "params.yaml")
     params = check_params(document)
-    written = params.train.model_copy(update={"epochs": document["train"]["epochs"]})  # null
+    nulls = {key: None for key, value in document["train"].items() if value is None}
+    written = params.train.model_copy(update=nulls)  # not the values that they stand for
     sections = list(_sections(params.model_copy(update={"train": written})))
     text = sort_sections(_with_comments(document, sections), params)
     copy, changes = parse_yaml_for_update(text, "params.yaml"), read_yaml(ROOT / SHIPPED_RECIPE)
