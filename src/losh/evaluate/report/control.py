@@ -12,6 +12,7 @@ from typing import Any
 from losh import bases
 from losh.core.configuration import parse_yaml
 from losh.core.dotted import flat
+from losh.core.params.training import usual_text_rate
 from losh.core.runtime.files import fingerprint
 from losh.evaluate.report.likeness import RunData, caveat_among
 
@@ -97,6 +98,8 @@ def params_digest(text: str | bytes, base: str) -> str:
     others = {*bases.names(), "zero_shot"} - {base}
     sections = parse_yaml(text if isinstance(text, str) else text.decode())
     params = flat({key: part for key, part in sections.items() if key not in others})
+    if params.get(rate := "train.text_encoder_learning_rate", 0) is None:
+        params[rate] = usual_text_rate(params.get("model.text_encoder"))
     # A null or a false says as much as an absent key.
     without = {*SET_BY_ROWS, "evaluate.candidates"}  # of models that are not trained here
     without |= {key for key, value in _AS_BEFORE.items() if params.get(key) == value}
