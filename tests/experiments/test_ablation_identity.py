@@ -78,7 +78,11 @@ def test_a_shallow_clone_and_other_parameters_lose_no_line(lab):
     lab.commit()
     lab.run(f"git clone -q --depth 1 file://{lab.root} ../second")
     second = Lab(lab.outside / "second", lab.outside)
-    second.now("--rows base --seeds 1")
+    assert "`git fetch --unshallow`" in second.now("--rows base --seeds 1", fails=True)
+    switches = "model.short_stream=false", "model.cross_attention=false", "train.seed=1"
+    options = " -S ".join([*switches, "train.losses.consistency=0", "train.losses.intersection=0"])
+    second.run(f"dvc exp run -n {name_of('sgmg', 'base', 1)} -S {options}")
+    second.run("git checkout params.yaml")
     said, table, effects = second.show()
     assert table["seed"].tolist() == [0, 1, 0, 9] and table["note"].tolist().count("mine") == 2
     assert effects["moving_shapes"]["sgmg"]["difference"] == 0.1
@@ -107,16 +111,12 @@ def test_the_same_command_goes_on_after_a_signal(lab, number):
     own, rows = (lab.root / "params.yaml").read_bytes(), "--rows short +consistency"
     with lab.in_a_stage(f"losh ablation queue --now {rows}", number):
         assert "still runs" in lab.now(rows, fails=True)
-    left = (lab.root / "params.yaml").read_bytes()
-    assert (left == own) == (number == signal.SIGHUP)
-    if number == signal.SIGKILL:
-        lab.edit("  batch_size: 4", "  batch_size: 5")
-        assert "cp .dvc/tmp/ablation/params.yaml params.yaml" in lab.now(rows, fails=True)
-        (lab.root / "params.yaml").write_bytes(left)
+    assert (lab.root / "params.yaml").read_bytes() == own
     lab.ran()
     lab.now(rows)
     assert lab.ran() == ["0 0.0", "0 7.0"] and (lab.root / "params.yaml").read_bytes() == own
     assert lab.run("git branch --show-current") == "main\n"
+    assert not [*lab.root.glob(".dvc/tmp/exps/standalone/tmp*")]
 
 
 def test_the_queue_gets_only_missing_and_failed_rows(lab):
@@ -140,14 +140,14 @@ def test_the_queue_gets_only_missing_and_failed_rows(lab):
     assert table["seed"].tolist() == [0, 1, 2] and {*table["state"]} == {"success"}
 
 
-def test_an_edit_during_a_row_is_credited_to_neither_code(lab):
+def test_an_edit_during_a_row_counts_from_the_next_row_on(lab):
     lab.meanwhile(f"printf 0.3 > {NET}")
     lab.now("--rows base all --seeds 1")  # `all` runs first, with 0.1
     said, _, effects = lab.show()
-    assert "+0.100 (other code or files: src)" in said and not effects
+    assert "+0.100 (other code or files: net.py)" in said and not effects
     (lab.root / NET).write_text("0.1")
     said = lab.now("--rows base all --seeds 1")
-    assert "ran 2 experiments." in said and said.count("run again") == 1
+    assert "ran 1 experiments, and skipped 1" in said and said.count("run again") == 1
 
 
 def test_untracked_files_count_where_dvc_commits_them(lab):
@@ -201,7 +201,7 @@ def test_a_row_waits_across_a_commit_but_not_for_a_dead_worker(lab):
 
 def test_an_item_of_a_list_can_be_set(lab):
     row = "--rows all -S train.consistency.levels.0=0"
-    assert "was edited" not in lab.now(row) and "(1 finished)" in lab.now(row)
+    assert "ran 1 experiments." in lab.now(row) and "(1 finished)" in lab.now(row)
     said = lab.now("--rows all -S train.consistency.levels.9=0", fails=True)
     assert re.search("error: .* no item of a list", said) and "Traceback" not in said
 

@@ -1,56 +1,61 @@
-"""`losh ablation queue --now` loses nothing that its user types, stages or commits meanwhile."""
+"""`losh ablation queue --now` leaves the workspace to its user, who may work on meanwhile."""
 
-import re
+import shutil
 import signal
 import subprocess
 import time
 
 import psutil
 import pytest
+import yaml
+from fixtures.ablation_lab import Lab
 from workflow.project import environment
 
 pytestmark = pytest.mark.integration
 
 
-def test_each_edit_of_the_parameters_during_a_row_is_kept(lab):
-    own = (file := lab.root / "params.yaml").read_bytes()
-    edits = {
-        "# try 8 next": "echo '# try 8 next' >> params.yaml",
-        "batch_size: 5": "sed -i 's/batch_size: 4/batch_size: 5/' params.yaml",
-    }
-    kept = {}
-    for seed, (typed, command) in enumerate(edits.items()):
-        lab.meanwhile(command)
-        said = lab.now(f"--rows base --seeds {seed} 7")
-        (kept[typed],) = re.findall(r"\.dvc/tmp/\S+\.yaml", said)
-        assert file.read_bytes() == own
-    assert all(typed in (lab.root / name).read_text() for typed, name in kept.items())
-    assert "ran 1 experiments, and skipped 2" in lab.now("--rows base --seeds 0 1 7")
+def test_an_edit_of_the_parameters_during_a_row_stays_and_changes_no_row(lab):
+    typed = "s/  batch_size: 4/  batch_size: 5/; /^  tf32:/d; $a mine: {depth: 2} # try 8 next"
+    lab.meanwhile(f"sed -i '{typed}' params.yaml")
+    said = lab.now("--rows base all")
+    assert "dvc exp apply" not in said and "# try 8 next" in (lab.root / "params.yaml").read_text()
+    lab.run("git checkout params.yaml")
+    _, table, effects = lab.show()
+    assert table["changes"].tolist() == ["", ""] and table["parameters"].nunique() == 1
+    assert effects["moving_shapes"]["sgmg"]["difference"] == 0.1
 
 
-@pytest.mark.parametrize("number", [None, signal.SIGTERM, signal.SIGKILL])
-def test_the_index_comes_back_and_a_commit_is_named_with_the_way_back(lab, number):
+def test_the_index_and_a_commit_on_a_new_branch_get_nothing_of_a_row(lab):
+    start = lab.run("git rev-parse main")
     lab.edit("consistency: 0.5", "consistency: 7.0")
     lab.run("git add params.yaml")
-    staged = lab.run("git diff --cached params.yaml")
-    work = "echo idea > 'my notes.md' && git add 'my notes.md' && git commit -qam 'My notes'"
+    staged = lab.run("git diff --cached")
+    lab.meanwhile(
+        "git switch -qc feature && echo idea > notes.md && git add notes.md && "
+        "git commit -qm Notes notes.md"
+    )
+    lab.now("--rows base")
+    assert lab.run("git diff --cached") == staged and lab.run("git rev-parse main") == start
+    assert lab.run("git status --short --branch") == "## feature\nM  params.yaml\n"
+    assert lab.run("git log --name-only --format=%s main..") == "Notes\n\nnotes.md\n"
+    assert len(lab.show()[1]) == 1
 
-    def shell(command):
-        subprocess.run(command, shell=True, cwd=lab.root, env=lab.environment, check=True)
 
-    if number is None:
-        lab.meanwhile(work)
-        said = lab.now("--rows base")
-    else:
-        with lab.in_a_stage("losh ablation queue --now --rows base", number):
-            shell(work)
-        said = (lab.outside / "said").read_text()
-        said += lab.now("--rows base") if number == signal.SIGKILL else ""
-    assert lab.run("git diff --cached params.yaml dvc.lock metrics") == staged
-    (cure,) = re.findall(r"your commit \w+ \(My notes\).*`(.*)`", said)
-    lab.run("git reset -q params.yaml")
-    shell(cure)
-    assert lab.run("git show --name-only --format=%s main") == "My notes\n\nmy notes.md\n"
+def test_a_row_finds_untracked_code_in_a_folder_whose_name_is_not_ascii(lab):
+    lab = Lab(shutil.move(lab.root, lab.outside / "thèse"), lab.outside)
+    lab.run("git config user.name Zoë")
+    workflow = yaml.safe_load((file := lab.root / "dvc.yaml").read_text())
+    stage = workflow["stages"]["evaluate"]["do"]
+    stage["cmd"] = f"sh tools/new/first.sh && {stage['cmd']}"
+    stage["deps"].append("tools/new/first.sh")
+    file.write_text(yaml.safe_dump(workflow))
+    (lab.root / "tools/new").mkdir(parents=True)
+    (lab.root / "tools/new/first.sh").write_text("test -f src/losh/new.py && test ! -e large.mp4")
+    for name in ("src/losh/new.py", "large.mp4"):
+        (lab.root / name).touch()
+    before = lab.run("git status --short")
+    assert "ran 1 experiments." in lab.now("--rows base")
+    assert lab.run("git status --short") == before
 
 
 def test_kill_of_the_command_alone_ends_its_stage_and_the_row_runs_again(lab):
@@ -69,15 +74,8 @@ def test_kill_of_the_command_alone_ends_its_stage_and_the_row_runs_again(lab):
         finally:
             (lab.outside / "hold").unlink()
     assert (lab.root / "params.yaml").read_bytes() == own
+    assert not [*lab.root.glob(".dvc/tmp/exps/standalone/tmp*")]
     assert "ran 1 experiments" in lab.run(command) and len(lab.show()[1]) == 1
-
-
-def test_a_switch_back_to_the_branch_leaves_no_row_on_it(lab):
-    start = lab.run("git rev-parse main")
-    lab.meanwhile("git switch -q main")
-    lab.now("--rows base")
-    assert lab.run("git rev-parse main") == start and len(lab.show()[1]) == 1
-    assert not lab.run("git status --short params.yaml")
 
 
 def test_rows_with_an_untracked_file_outlast_git_gc(lab):

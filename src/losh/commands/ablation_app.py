@@ -24,7 +24,7 @@ def queue(
         list[str] | None,
         typer.Option("--set", "-S", help="KEY=VALUE in every row; KEY=A,B for both"),
     ] = None,
-    now: Annotated[bool, typer.Option("--now", help="run them in the workspace instead")] = False,
+    now: Annotated[bool, typer.Option("--now", help="run them one by one instead")] = False,
 ) -> None:
     """Queue the missing and failed rows as experiments; `dvc queue start` runs them."""
     require_repository("losh ablation")

@@ -58,10 +58,10 @@ def _model_of(experiment: Reference) -> Path:
     from losh.evaluate.report.provenance import MODEL, Provenance
 
     provenance, what = Provenance(experiment.commit), f"the experiment {experiment.name}"
-    stage, digest = provenance.outs.get(MODEL, ("", None))
+    _, digest = provenance.outs.get(MODEL, ("", None))
     if not digest:
         raise UserError(f"{what} has no model", "Name one that has scores in `losh compare -A`")
-    if why := next(provenance._faults(stage, "", set()), ""):
+    if why := provenance.untrained():
         raise UserError(
             f"{what} ended before its training, and holds an earlier run's model ({why})",
             "Name one that has scores in `losh compare -A`",

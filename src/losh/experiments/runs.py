@@ -349,9 +349,9 @@ def dvc(*arguments: str, shown: bool = False) -> str:
     """
     if RWLOCK.is_file() and not RWLOCK.stat().st_size:
         RWLOCK.unlink(missing_ok=True)
-    command = [sys.executable, "-m", "dvc", *arguments]
+    module = "losh.experiments.temporary_dvc" if "--temp" in arguments else "dvc"
+    command = [sys.executable, "-m", module, *arguments]
     if shown:
-        # A run in the workspace inherits the ablation's lock.
         if run_with_children(command):
             raise UserError(f"`dvc {' '.join(arguments[:2])}` failed", "See above")
         return ""

@@ -1,36 +1,67 @@
 """Run a command whose own processes must not outlive this one."""
 
+import signal
 import subprocess
+import sys
+import threading
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 
 import psutil
 
 _PATIENCE = 120.0
 """Seconds that a training gets to save its state."""
+_CLEANING = 30.0
+"""Seconds that the command then gets to clean up."""
 
 
 def run_with_children(command: list[str]) -> int:
     """Run a command that inherits our open files, and return its exit code.
 
-    If a signal's handler raises SystemExit meanwhile, all that the command has started gets
-    SIGTERM, and is waited for. Ctrl-C needs no help: a terminal sends it to all of them.
+    At SIGHUP, or a signal whose handler raises SystemExit, all that the command has started gets
+    SIGTERM, and is waited for. The command then gets SIGINT: DVC gives the workspace back if it
+    is just stashing it, and removes an experiment's copy.
     """
-    with subprocess.Popen(command, close_fds=False) as process:
+    with _hangup_exits(), subprocess.Popen(command, close_fds=False) as process:
         try:
             return process.wait()
+        except KeyboardInterrupt:  # a terminal has sent it to all of them
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(_PATIENCE)
+            raise
         except SystemExit:
-            with suppress(psutil.Error):
-                _end(psutil.Process(process.pid))
+            with suppress(psutil.Error, subprocess.TimeoutExpired):
+                _end_children(psutil.Process(process.pid))
+                process.send_signal(signal.SIGINT)
+                process.send_signal(signal.SIGCONT)
+                process.wait(_CLEANING)
             raise
         finally:
-            process.kill()
+            try:
+                if process.poll() is None:
+                    with suppress(psutil.Error):
+                        _end_children(psutil.Process(process.pid))
+            finally:
+                process.kill()
 
 
-def _end(parent: psutil.Process) -> None:
-    parent.suspend()  # or it might start its next stage
+@contextmanager
+def _hangup_exits() -> Iterator[None]:
+    is_main = threading.current_thread() is threading.main_thread()
+    if handles := is_main and signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
+        signal.signal(signal.SIGHUP, lambda number, _: sys.exit(128 + number))
+    try:
+        yield
+    finally:
+        if handles:
+            signal.signal(signal.SIGHUP, signal.SIG_DFL)
+
+
+def _end_children(parent: psutil.Process) -> None:
+    """End them, and leave the parent suspended: it might start a stage, or remove one's folder."""
+    parent.suspend()
     children = parent.children(recursive=True)
-    parent.kill()
     for stop in (psutil.Process.terminate, psutil.Process.kill):
         for child in children:
             with suppress(psutil.Error):

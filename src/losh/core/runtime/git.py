@@ -96,6 +96,15 @@ def require_tracked(names: Iterable[str]) -> None:
         )
 
 
+def require_whole_history(project: Path) -> None:
+    """Refuse, by a UserError, to run an experiment in a copy of a shallow clone."""
+    if git(project, "rev-parse", "--is-shallow-repository") == "true\n":
+        raise UserError(
+            f"{project} is a shallow clone, where DVC loses queued and temporary experiments",
+            "Run `git fetch --unshallow` there, then start the experiment again",
+        )
+
+
 def require_collectable() -> None:
     """In a queued or temporary experiment, refuse one that DVC would lose at its end.
 
@@ -104,11 +113,7 @@ def require_collectable() -> None:
     """
     if (project := project_folder()) == Path.cwd():
         return
-    if git(project, "rev-parse", "--is-shallow-repository") == "true\n":
-        raise UserError(
-            f"{project} is a shallow clone, where DVC loses queued and temporary experiments",
-            "Run `git fetch --unshallow` there, then start the experiment again",
-        )
+    require_whole_history(project)
     name, start = (os.environ.get(f"DVC_EXP_{part}", "") for part in ("NAME", "BASELINE_REV"))
     other = git(project, "log", "-1", "--format=%ct", f"refs/exps/{start[:2]}/{start[2:]}/{name}")
     queued = git(Path(), "log", "-1", "--format=%ct", "refs/exps/exec/EXEC_MERGE")

@@ -56,6 +56,10 @@ class Provenance:
             return f"{path} is not the file that dvc.lock records"
         return next(self._faults(stage, dataset, set()), "")
 
+    def untrained(self) -> str:
+        """Say why the recorded model is that of an earlier run; "" if it is not."""
+        return next(self._faults(self.outs[MODEL][0], "", set()), "") if MODEL in self.outs else ""
+
     def result(self, dataset: str) -> tuple[str, str] | None:
         """Return the digests of the model and of a dataset's scores; None if one is unknown."""
         model, scores = self._digest(MODEL), self._digest(_scores_of(dataset))

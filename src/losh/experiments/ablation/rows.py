@@ -21,13 +21,14 @@ from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import fingerprint
-from losh.core.runtime.git import git
+from losh.core.runtime.git import git, require_whole_history
 from losh.errors import UserError
 from losh.evaluate.report.control import _AUGMENTATION, BASE, RULE, SEED, SET_BY_ROWS, SWITCHES
 from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
-from losh.experiments.ablation.workspace import own_workspace, restoring
+from losh.experiments.ablation.temporary import only_ablation, run_in_copy
 from losh.experiments.identity import Origin, shared_parameters
+from losh.experiments.overrides import overrides
 from losh.experiments.references import references
 from losh.experiments.runs import Experiment, dvc, read_experiments
 
@@ -117,23 +118,19 @@ def queue(
 def run_here(
     seeds: list[int], changes: list[str], base: str | None = None, wanted: list[str] | None = None
 ) -> None:
-    """Run those rows one by one in the workspace instead; params.yaml is restored.
-
-    A queued experiment checks out and hashes all data anew, which can outlast a light training.
-    """
+    """Run those rows one by one instead, each in a temporary copy; the workspace stays as it is."""
     started, skipped = _start(seeds, changes, base, wanted, now=True)
-    print(
-        f"ran {started} experiments{skipped}. Next: `losh ablation show`. data/ holds the last "
-        "row's outputs; `dvc repro` makes those of your params.yaml"
-    )
+    print(f"ran {started} experiments{skipped}. Next: `losh ablation show`")
 
 
 def _start(
     seeds: list[int], changes: list[str], base: str | None, wanted: list[str] | None, now: bool
 ) -> tuple[int, str]:
     """Run or queue the missing rows; return their number, and words on the others."""
-    with own_workspace():
-        params, own = load_params(), flat(project_params())
+    require_whole_history(Path.cwd())
+    with only_ablation():
+        params, first = load_params(), project_params()
+        own = flat(first)
         rows: dict[str, _Row] = {}
         for each in product(*map(_each_value, changes)):
             for name, values in plan(params, seeds, [*each], base, wanted).items():
@@ -144,26 +141,33 @@ def _start(
         for run in runs:
             if same := rows.get(_identity(run.name, run.params)):
                 same.runs.append(run)
-        # DVC refuses a name that any project has used at this commit.
-        head = (git(Path(), "rev-parse", "HEAD") or "").strip()
-        taken = {one.name for one in references() if one.start == head}
-        taken |= {run.name for run in runs if run.start == head}
         _say_why_rows_repeat(rows.values())
         states: Counter[str] = Counter()
         for row in rows.values():
             origin = Origin.of_workspace(row.params)  # anew: the row before may have taken hours
             states[state := _state(row.runs, origin)] += 1
             if state == "missing":
-                names = (f"{row.name}-{n}" if n > 1 else row.name for n in count(1))
-                options = ["--name", next(one for one in names if one not in taken)]
-                options += ["--message", origin.message, *_options(row.values, own)]
-                with restoring(_by_key(row.values), origin.message):
-                    dvc("exp", "run", *([] if now else ["--queue"]), *options, shown=now)
+                options = ["--name", _free_name(row.name, runs), "--message", origin.message]
+                # The user may have edited params.yaml since, and all rows must share theirs.
+                options += [*overrides(project_params(), first), *_options(row.values, own)]
+                if now:
+                    run_in_copy(options)
+                else:
+                    dvc("exp", "run", "--queue", *options)
     if now and states["waiting"]:
         print("note: `dvc queue start` runs the rows that wait in DVC's queue", file=sys.stderr)
     started = states.pop("missing", 0)
     kinds = ", ".join(f"{number} {state}" for state, number in sorted(states.items()))
     return started, f", and skipped {states.total()} ({kinds})" if states else ""
+
+
+def _free_name(name: str, runs: list[Experiment]) -> str:
+    """Add a number if need be: DVC refuses a name that any project has used at this commit."""
+    head = (git(Path(), "rev-parse", "HEAD") or "").strip()
+    taken = {one.name for one in references() if one.start == head}
+    taken |= {run.name for run in runs if run.start == head}
+    names = (f"{name}-{n}" if n > 1 else name for n in count(1))
+    return next(one for one in names if one not in taken)
 
 
 def _by_key(values: dict[str, Any]) -> dict[str, Any]:

@@ -1,0 +1,73 @@
+"""Run the ablation's rows one by one in DVC's temporary copies of the project."""
+
+import fcntl
+import os
+import re
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from losh.core.reuse.digests import COPIES
+from losh.core.reuse.dvc_files import stage_definitions
+from losh.core.runtime.git import git
+from losh.errors import UserError
+from losh.experiments.runs import dvc
+
+_LOCK = Path(".dvc/tmp/ablation.lock")
+"""Each row's copy gets this file too, which tells it from the copies of other experiments."""
+
+
+@contextmanager
+def only_ablation() -> Iterator[None]:
+    """Keep other ablations of this project out, and remove the copies that a killed one has left.
+
+    Raises:
+        UserError: another one runs, which may be about to start the same rows.
+    """
+    _LOCK.parent.mkdir(parents=True, exist_ok=True)
+    with _LOCK.open("a") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            what = "a row of the ablation still runs in this project"
+            raise UserError(what, "Wait for it, or stop its `exp run`") from None
+        except OSError:  # the file system has no locks, so a copy may be in use
+            pass
+        else:
+            prefix = (git(Path(), "rev-parse", "--show-prefix") or "").rstrip("\n")
+            for copy in Path(COPIES, "standalone").glob("*"):
+                if (copy / prefix / _LOCK).exists():
+                    shutil.rmtree(copy, ignore_errors=True)
+        os.set_inheritable(lock.fileno(), True)  # DVC may outlive this process
+        yield
+
+
+def run_in_copy(options: list[str]) -> None:
+    """Run an experiment with these options of `dvc exp run`, within `only_ablation`.
+
+    Its stages read what git ignores, such as data/sources and scratch/, in the project itself.
+
+    Raises:
+        UserError: it failed.
+    """
+    copied = (f"--copy-paths={path}" for path in (_LOCK, *_untracked_inputs()))
+    dvc("exp", "run", "--temp", *options, *copied, shown=True)
+
+
+def _untracked_inputs() -> list[str]:
+    """Return the files of code and of stages' deps that git neither tracks nor ignores.
+
+    A folder without any tracked file stands for its files, since DVC would not make it for them.
+    """
+    deps = (dep for stage in stage_definitions().values() for dep in stage.get("deps", ()))
+    paths = {re.sub(r"\$\{.*", "*", dep) for dep in deps if isinstance(dep, str)}
+    paths = {one for one in paths if not one.startswith(("/", "..", "data/", "metrics/", "*"))}
+
+    def untracked(*options: str) -> list[str]:
+        listed = git(Path(), "ls-files", "-z", "--others", "--exclude-standard", *options)
+        return (listed or "").split("\0")[:-1]
+
+    files = [Path(name) for name in untracked("--", "src", "stages", *paths)]
+    places = {place for file in files for place in (file, *file.parents)}
+    return [name for name in untracked("--directory") if Path(name) in places]

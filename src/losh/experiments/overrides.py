@@ -1,0 +1,20 @@
+"""The options `-S` by which an experiment gets other parameters than params.yaml has."""
+
+import shlex
+from typing import Any
+
+from losh.core.dotted import ABSENT, as_options, edits, flat
+
+
+def overrides(present: dict[str, Any], wanted: dict[str, Any]) -> list[str]:
+    """Return the arguments of `dvc exp run` that turn one params.yaml's values into another's."""
+    removed, values = [], {}
+    for key, old, new in edits("", present, wanted):
+        is_section = isinstance(new, dict)
+        if old is not ABSENT and (new is ABSENT or is_section):
+            removed += ["-S", f"~{key}"]
+        if is_section:
+            values |= flat(new, f"+{key}.")
+        elif new is not ABSENT:
+            values[f"+{key}" if old is ABSENT else key] = new
+    return [*removed, *shlex.split(as_options(values))]
