@@ -20,6 +20,7 @@ from losh.data.datasets import published
 
 ROOT = Path(__file__).parents[1]
 README = ROOT / "README.md"
+GUIDE = ROOT / "docs" / "your_data.md"
 REFERENCE = ROOT / "docs" / "reference"
 PAGES = sorted([*tracked("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "tests" / "README.md"])
 FOLDER_NOTES = [
@@ -145,6 +146,8 @@ def test_the_readme_and_the_tools_page_quote_the_recorded_scores():
     assert other["seeds"] == [201, 202, 203]
     long, longer = other["long"], json.loads(recorded("default.json"))["augmentation"]["long"]["4"]
     results = " ".join((ROOT / "docs/results.md").read_text("utf-8").split())
+    alone = json.loads(recorded("default.json"))["base_by_epochs"]["4"]
+    assert f"and the base {mean(alone['mean_iou']):.3f}" in results
     assert f"has {mean(longer['mean_iou']):.3f} against LoSh's {mean(long['losh']):.3f}" in results
     counts = "{sentences} sent.* for {only_losh_right}, .* {only_base_right}, .* for {both_right}"
     assert re.search(counts.format_map(other["shared_action"]), results)
@@ -191,25 +194,31 @@ def test_the_readmes_claims_on_real_video_are_those_of_both_halves():
 
 
 def test_the_claims_on_jhmdb_as_a_folder_are_those_of_its_twelve_runs():
-    text, results = (
-        " ".join(page.read_text("utf-8").split()) for page in (README, ROOT / "docs/results.md")
-    )
+    text, guide = (" ".join(page.read_text("utf-8").split()) for page in (README, GUIDE))
     folder = ROOT / "metrics/own_clips/jhmdb"
     runs = list(csv.DictReader((folder / "ablation.csv").read_text().splitlines()))
     assert len({(run["row"], run["seed"]) for run in runs}) == len(runs) == 12
 
-    def gain(kind):
-        key = f"sets.{kind}.right_object"
-        ours, base = (
-            [float(x[key]) for x in runs if x["row"] == r] for r in ("augmentation", "base")
-        )
-        return mean(ours) - mean(base)
+    def iou(row):
+        return mean(float(x["sets.other_action.mean_iou"]) for x in runs if x["row"] == row)
 
-    assert f"gains {gain('same_action'):.3f} in accuracy" in text
-    assert f"it loses {-gain('other_action'):.3f}, not significantly" in text
+    worst = min(map(iou, ("augmentation", "short", "all")))
+    assert f"lost up to {iou('base') - worst:.3f} in mean IoU" in text
     first, rows, seeds = json.loads((folder / "times.json").read_text())["cpu_seconds"].values()
-    assert all(f"takes {(first + rows) / 60:.0f} minutes" in page for page in (text, results))
-    assert f"{(first + rows + seeds) / 60:.0f} for three seeds" in results
+    assert f"takes {(first + rows) / 60:.0f} minutes" in guide
+    assert f"{(first + rows + seeds) / 60:.0f} for three seeds" in guide
+
+
+def test_the_loss_without_the_filter_and_the_larynxs_scores_are_the_recorded_ones():
+    text, guide = (" ".join(page.read_text("utf-8").split()) for page in (README, GUIDE))
+    column = runpy.run_path(str(ROOT / "scripts/dev/write_reference.py"))["column"]
+    other = partial(column, "real_video/jhmdb_gain/runs.csv", "right_other_action")
+    loss = mean(other(row="base")) - mean(other(row="augmentation_unfiltered"))
+    assert f"the augmentation lost {loss:.2f} in accuracy" in text
+    head = json.loads((ROOT / "metrics/own_clips/larynx.json").read_text())
+    before, after = (scores["test"]["j_and_f"] for scores in (head["untrained"], head))
+    base = column("own_clips/larynx_dinov2.csv", "j_and_f", dataset="my_clips test")
+    assert f"| {before:.2f} | **{after:.2f}** | {min(base):.2f} to {max(base):.2f}," in guide
 
 
 def test_the_comments_of_params_fit_a_screen():

@@ -24,16 +24,6 @@ from losh.data.datasets import published
 
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^(<!-- table: (\w+) -->\n).*?^(<!-- end -->)", re.MULTILINE | re.DOTALL)
-BASES = {"sgmg": "SgMg", "mttr": "MTTR"}
-JHMDB = {
-    "mean_iou": "clips: mean IoU",
-    "overall_iou": "overall IoU",
-    "map_all_queries": "mAP",
-    "pairs_mean_iou": "pairs: mean IoU",
-    "right_same_action": "right person, same action",
-    "right_other_action": "other action",
-}
-"""Columns of the recorded runs on JHMDB -> their headings."""
 _JHMDB_ROWS = {
     "base": "the base",
     "augmentation": "the augmentation",
@@ -163,20 +153,6 @@ def _interval(group: list[list[dict[str, str]]]) -> str:
     return f"{low:.2f} to {high:.2f}"
 
 
-def failures() -> str:
-    """Group the same sentences by the step that failed."""
-    kinds = recorded("real_video/losh_sam2_videos.json")["kinds"]
-    names = {
-        "good": "good",
-        "wrong_choice": "another object is chosen, or none",
-        "poor_outline": "a poor first outline",
-        "lost": "lost or merged while tracked",
-        "no_candidate": "no candidate",
-    }
-    rows = [[names[k], kinds[k]["samples"], kinds[k]["j_and_f"]] for k in names if k in kinds]
-    return table("[outcome](../reference/artefacts.md#which-step-fails) | sentences | J&F", rows)
-
-
 def held_back() -> str:
     """List the scores of `losh_sam2` on data on which nothing was tuned."""
     rows = recorded("real_video/held_back.csv")
@@ -205,38 +181,6 @@ def chooser() -> str:
             rows.append([f"{name} {split}", *(scores[split][key] for key in keys), true_boxes])
     head = "box accuracy | chooser | hand-set rules | upper bound"
     return table(f"{head} | chooser on true boxes", rows)
-
-
-def jhmdb() -> str:
-    """Show the ablation of the recipe `losh_jhmdb`."""
-    names = {
-        "all": "**LoSh**",
-        "short": "the base with the short stream",
-        "base": "the base alone",
-    }
-    file = "real_video/losh_jhmdb_ablation.csv"
-    rows = [
-        [name, *(mean(column(file, key, row=row, same_action_share="0.5")) for key in JHMDB)]
-        for row, name in names.items()
-    ]
-    clips = recorded("real_video/losh_jhmdb_sentences_no_text.json")
-    pairs = recorded("real_video/losh_jhmdb_pairs_no_text.json")
-    right = [pairs["sets"][kind]["right_object"] for kind in ("same_action", "other_action")]
-    blind = 'LoSh with "a person" for every sentence (one seed)'
-    rows.append([blind, *map(clips.get, [*JHMDB][:3]), pairs["mean_iou"], *right])
-    return table(" | ".join(["model", *JHMDB.values()]), rows)
-
-
-def jhmdb_sgmg() -> str:
-    """Show the runs of the recipe `losh_jhmdb_sgmg`."""
-    file = "real_video/losh_jhmdb_sgmg.csv"
-    runs = {
-        "**LoSh**": "all",
-        "the base alone": "base",
-        'LoSh\'s seed 0, given "a person" for every sentence': "no_text",
-    }
-    rows = ([name, *(mean(column(file, k, row=row)) for k in JHMDB)] for name, row in runs.items())
-    return table(" | ".join(["model", *JHMDB.values()]), rows)
 
 
 def of_halves(half: str, score: str, row: str, against: str = "base") -> dict[str, float]:
@@ -396,45 +340,6 @@ def headline() -> str:
     return table(f"sentences | number | mean IoU: the tuned base | {head}", rows)
 
 
-def _by_epochs() -> Iterator[tuple[str, str, dict[str, Any]]]:
-    """Yield the name, CPU time over LoSh's if measured, and record of each one-stream training."""
-    record, seconds = recorded("default.json"), recorded("times.json")["training_on_other_clips"]
-    for epochs, one in record["base_by_epochs"].items():
-        yield f"the tuned base, {epochs} epochs", "", one
-    for epochs, one in record["augmentation"]["long"].items():
-        cpu = mean(seconds["augmentation_by_epochs"][epochs]) / mean(seconds["losh"])
-        yield f"the augmentation, {epochs} epochs", f"{cpu:.2f}", one
-
-
-def augmentation() -> str:
-    """Compare one-stream trainings with the tuned base and LoSh, on those clips' long sentences."""
-    rows = (
-        [
-            name,
-            mean(one["mean_iou"]),
-            cpu,
-            *(_with_interval(one["minus"][row]) for row in ("base", "losh")),
-        ]
-        for name, cpu, one in _by_epochs()
-    )
-    return table(
-        "training | mean IoU | CPU time over LoSh's | minus the tuned base | minus LoSh", rows
-    )
-
-
-def rates() -> str:
-    """Show the base at each learning rate, without and with the augmentation."""
-    both = "train.learning_rate={0} train.backbone_learning_rate={0}".format
-    runs = {"5e-4, as LoSh": ""} | {x: both(float(x)) for x in ("1.5e-4", "5e-5", "1.5e-5")}
-    scores = {x: column("ablation.csv", "mean_iou", row="base", changes=runs[x]) for x in runs}
-    augmented = recorded("default.json")["augmentation"]["rates"]
-    rows = [
-        ["the base", *map(mean, scores.values())],
-        ["the augmentation", *(mean(augmented[str(float(x.partition(",")[0]))]) for x in runs)],
-    ]
-    return table(" | ".join(["mean IoU at the rate", *runs]), rows)
-
-
 def default() -> str:
     """Show the default's ablation."""
     runs = {
@@ -457,45 +362,6 @@ def default() -> str:
         rows.append([name, iou, more.get("mean_iou", ""), inside, stability])
     head = "means of three seeds | mean IoU | minus LoSh (95 % interval over clips, p over seeds)"
     return table(f"{head} | long mask inside the short | stability", rows)
-
-
-def cross_attention() -> str:
-    """Show how much of the short stream's answer reaches the long stream."""
-    rows = []
-    for name, run in sorted(recorded("cross_attention.json").items(), reverse=True):
-        base, start, *levels = name.split("_")
-        title = f"{BASES[base]}, `{start}`" + (f", only level {levels[-1]}" if levels else "")
-        real = run["real_texts"]
-        scores = real["base"], real["before_training"], run["ceiling"], run["through_cross_blocks"]
-        rows.append([title, *scores])
-    head = "mean IoU | real texts: the base | with new blocks | ceiling"
-    return table(f"{head} | through the blocks, after training", rows)
-
-
-def position() -> str:
-    """Show whether the bases learn to tell two equal shapes apart by their side."""
-    runs = recorded("position.json")
-    parts = {"SgMg, the default's start": runs["sgmg"]["before_training"]}
-    parts |= {f"{name}, trained": runs[base]["trained"] for base, name in BASES.items()}
-    rows = ([name, part["right_object"], part["mean_iou"]] for name, part in parts.items())
-    return table("model | right shape | mean IoU", rows, digits=2)
-
-
-def fit() -> str:
-    """Show how the long stream learns to choose through the cross blocks on real clips."""
-    runs = recorded("real_video/losh_fit.json")
-    masks = "{mean_iou:.2f}; {follow_the_sentence} of {samples}".format_map
-    measures = {
-        "base": "the fitted base, real texts",
-        "before_training": "with new blocks, real texts",
-        "training_frames_short_stream": "after training: the short stream",
-        "training_frames": "**after training: the long stream**",
-        "later_frames": "the long stream, six frames later",
-        "training_frames_without_cross_blocks": "the long stream with the blocks removed",
-    }
-    starts = runs["mttr_short_only"], runs["mttr_short_only_zero"]
-    rows = ([title, *(masks(run[key]) for run in starts)] for key, title in measures.items())
-    return table("IoU; masks that follow their sentence | `aligned` | `zero`", rows)
 
 
 def flow_methods() -> str:
@@ -521,22 +387,6 @@ def flow_methods() -> str:
         "JHMDB: warp error | on people"
     )
     return table(head, [*rows, ["zero flow", *zero, 1.0, 1.0, 1.0]], digits=2)
-
-
-def consistency() -> str:
-    """Compare trainings with RAFT's flow, with zero flow and without the consistency loss."""
-    runs = recorded("real_video/consistency.json")
-    measures = {
-        "cosine distance along RAFT's flow": "{consistency:.4f}",
-        "cosine distance at zero flow": "{consistency_with_zero_flow:.4f}",
-        "cosine distance between a frame's cells (0 is collapse)": "{distance_between_cells:.3f}",
-        "effective rank of a frame's cells (1 is collapse)": "{effective_rank:.1f}",
-        "[stability](reference/artefacts.md#scores) of the masks": "{stability:.3f}",
-        "mean IoU": "{mean_iou:.3f}",
-    }
-    trainings = [runs[name] for name in ("raft", "zero_flow", "no_loss")]
-    rows = ([title, *map(form.format_map, trainings)] for title, form in measures.items())
-    return table("trained with | RAFT's flow | zero flow | no loss", rows)
 
 
 def speed() -> str:
@@ -571,20 +421,6 @@ def own_clips() -> str:
     )
     head = "test J&F | labelled training frames | `losh_sam2` | trained"
     return f"{table(head, rows, digits=2)}\n\n{counts.format(**whole)}"
-
-
-def larynx() -> str:
-    """Compare LoSh with its base on the larynx."""
-    file = "own_clips/larynx_ablation.csv"
-    rows = [
-        [f"`{split}`"]
-        + [
-            column(file, "j_and_f", row=row, dataset=f"my_clips {split}")[0]
-            for row in ("base", "all")
-        ]
-        for split in ("valid", "test")
-    ]
-    return table("J&F on the larynx, one seed | the base | LoSh", rows)
 
 
 def pages() -> dict[Path, str]:

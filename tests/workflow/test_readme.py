@@ -24,6 +24,8 @@ from losh.experiments.ablation.rows import row_of
 from losh.networks.pretrained.weights import find_weights
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
+EXPERIMENTS = (ROOT / "docs/experiments.md").read_text(encoding="utf-8")
+CHEAP_FORMS = EXPERIMENTS.split("### The cheap forms")[1].split("\n#")[0]
 BLOCK = re.compile(r"^```\w*\n((?:.*\n)*?)```$|((?:^    .*\n(?:\n(?=    ))?)+)", re.MULTILINE)
 TYPED = re.compile(r"(?:[A-Z_]+=\S+ )*(?:git|cd|make|dvc|losh|python|pip|source) \S")
 DONE = re.compile(r"git clone |cd |pip install ")
@@ -53,6 +55,8 @@ SHORTENED = {
     ),
     # The clone has no clips of its own, so the rows run on the default's.
     r"&& git commit -am \"My clips\"": "&& git checkout params.yaml",
+    # That row needs the hub; test_your_data.py runs it with tiny models.
+    r"--rows pretrained ": "--rows ",
     # Other recipes fetch gigabytes and train for hours.
     r"(losh recipe (?!losh_a2d_sentences )\S+ && dvc repro)": r"\1 --dry --single-item check",
 }
@@ -99,7 +103,7 @@ def test_the_experiment_switches_all_of_losh_off_and_is_the_control_of_ci():
 
 @pytest.mark.parametrize("row", ["augmentation", "short"])
 def test_the_options_of_a_cheap_form_give_the_measured_row(row):
-    (command,) = (command for command in commands(README) if f" -n {row} " in command)
+    (command,) = (command for command in commands(CHEAP_FORMS) if f" -n {row} " in command)
     values = {key: yaml.safe_load(x) for key, x in re.findall(r"-S (\S+)=(\S+)", command)}
     (recipe,) = re.findall(r"losh recipe (\S+) && git commit", README)
     params = flat(losh.load_params(recipe=recipe, overrides=values).by_section())
@@ -164,7 +168,7 @@ def test_every_command_of_the_readme_works_in_a_fresh_clone(origin, tmp_path):
     (root / ".dvc/tmp").mkdir()
     (root / ".dvc/tmp/rwlock").touch()  # as a kill can leave it
     said = {}
-    for command in commands(README):
+    for command in commands(README + CHEAP_FORMS):
         if PRETRAINED.search(command) and "losh recipe" not in command:
             continue
         params = (root / "params.yaml").read_bytes()
