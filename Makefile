@@ -81,9 +81,6 @@ params: install ## write params.yaml's comments and docs/reference/parameters.md
 reference: install ## the same, and the manual's tables of commands, recipes and scores
 	python scripts/dev/write_reference.py
 
-deps: # earlier manuals name it
-	@echo "Nothing to do: the stage check finds the code that each stage imports."
-
 docs: install ## build the pages as a site, site/index.html; a broken link fails
 	@python -c "import furo, myst_parser" 2>/dev/null || python -m pip install --quiet -e ".[docs]"
 	@rm -rf site
