@@ -16,6 +16,7 @@ from fixtures.tiny_training import tiny_raw
 
 from losh.checks import check
 from losh.checks.added import require_stored
+from losh.checks.added_missing import way_to_restore
 from losh.commands.merging import merged
 from losh.core.params import check_params
 from losh.data.download import download
@@ -337,3 +338,32 @@ def test_a_clip_may_go_with_its_row(capsys):
     write_rows(SOURCE, *ROWS[:-1])
     check.watch_sources(PARAMS, Path("data/inputs"))
     assert "the files of mine have changed" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("was_read", [False, True])
+@pytest.mark.parametrize("keeps_dvc_file", [False, True])
+def test_check_prints_the_command_that_restores_a_vanished_folder(keeps_dvc_file, was_read, capsys):
+    dvc("add", str(SOURCE))
+    subprocess.run("git add -A && git -c user.name=t -c user.email=t@t commit -qm Data", shell=True)
+    if was_read:
+        check.check_inputs(PARAMS)
+        download("mine", PARAMS.datasets["mine"], Path("data/raw/mine"))
+    labels = MINE.read_bytes()
+    shutil.rmtree(SOURCE)
+    if not keeps_dvc_file:
+        subprocess.run(["git", "rm", "-q", f"{SOURCE}.dvc"], check=True)
+    capsys.readouterr()
+    check.check_inputs(PARAMS)
+    (command,) = re.findall(r"`(.*?)` restores", capsys.readouterr().out)
+    for step in map(shlex.split, command.split(" && ")):
+        dvc(step[1], step[2:]) if step[0] == "dvc" else subprocess.run(step, check=True)
+    assert MINE.read_bytes() == labels
+
+
+def test_what_the_cache_lacks_is_pulled_and_what_was_never_added_has_no_command():
+    dvc("add", str(SHORT))
+    assert not way_to_restore(SHORT) and not way_to_restore(Path("data/sources/other"))
+    SHORT.unlink()
+    assert way_to_restore(SHORT).startswith("`dvc checkout 'checkpoints/my short.csv.dvc'`")
+    shutil.rmtree(".dvc/cache")
+    assert way_to_restore(SHORT.parent).startswith("`dvc pull 'checkpoints/my short.csv.dvc'`")

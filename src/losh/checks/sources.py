@@ -6,6 +6,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from losh.checks.added_missing import way_to_restore
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import resolve_in_repo
 from losh.data.datasets.sources import HUB, SOURCES, open_reader, unpacked_folder, variable_of
@@ -40,6 +41,8 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
     """
     now = version_of(name, params)
     seen = _seen(data / "raw" / name / SEEN, may_pull=not now)
+    if (now or not seen) and (way := way_to_restore(_place(name, params))):
+        print(f"note: files of {name} are missing. {way}")  # else `_without_files` says so
     checked, read = seen.get("checked", {}), seen.get("read", {})
     found, fault = None, None
     try:
@@ -176,6 +179,5 @@ def _missing(name: str, params: WithFiles) -> str:
 
 
 def _remedy(name: str, params: WithFiles) -> str:
-    if Path(f"{_place(name, params)}.dvc").is_file():
-        return "`dvc pull` fetches them"
-    return f"Put them there or name their folder in {variable_of(name)}"
+    otherwise = f"Put them there or name their folder in {variable_of(name)}"
+    return way_to_restore(_place(name, params)) or otherwise

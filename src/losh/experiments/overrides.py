@@ -11,7 +11,8 @@ def overrides(present: dict[str, Any], wanted: dict[str, Any]) -> list[str]:
     removed, values = [], {}
     for key, old, new in edits("", present, wanted):
         is_section = isinstance(new, dict)
-        if old is not ABSENT and (new is ABSENT or is_section):
+        # Hydra cannot remove a null, which says as much as an absent key.
+        if old is not ABSENT and old is not None and (new is ABSENT or is_section):
             removed += ["-S", f"~{key}"]
         if is_section:
             values |= flat(new, f"+{key}.")

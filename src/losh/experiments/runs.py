@@ -1,6 +1,7 @@
 """DVC's experiments with their own parameters and scores, and `losh compare`, their table."""
 
 import json
+import shlex
 import shutil
 import subprocess
 import sys
@@ -15,8 +16,9 @@ from typing import Any
 import pandas as pd
 from tabulate import tabulate
 
-from losh.core.dotted import flat
+from losh.core.dotted import flat, with_values
 from losh.core.params.unread import NAMED, some_of, unread_keys, unread_notes
+from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.children import run_with_children
 from losh.core.runtime.git import git
 from losh.errors import UserError
@@ -33,6 +35,7 @@ from losh.evaluate.report.scores import (
     splits_of,
 )
 from losh.experiments.identity import Origin
+from losh.experiments.overrides import overrides
 from losh.experiments.references import references
 from losh.train.short_texts import SHORTENED
 
@@ -180,11 +183,8 @@ def _differences(experiments: list[Experiment]) -> Iterator[list[str]]:
 def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
     """Say why a row has no scores, or why they do not show the effect of its changes."""
     name, changed = entry.name, _changed_keys(entry, start)
-    apply = "" if entry.rev == "workspace" else f"dvc exp apply {name} && "
     for dataset, why in entry.outdated.items():
-        is_commit = entry.rev == entry.start != "workspace"
-        advice = "" if is_commit else f". `{apply}dvc repro` scores it"
-        yield f"{name}, {dataset}: unscored, since {why}{advice}"
+        yield f"{name}, {dataset}: unscored, since {why}{_way_to_score(entry)}"
     yield from (f"{name}: {note}" for note in unread_notes(changed, entry.unread))
     read = [key for key in changed if key not in entry.unread]
     is_known = entry.results and all(entry.results.values())
@@ -198,6 +198,20 @@ def _notes(entry: Experiment, start: Experiment | None) -> Iterator[str]:
     yield from (f"{name}: {remark}" for remark in entry.remarks)
     if entry.dropped_start:
         yield f"{name}: {entry.dropped_start}. Compare it with a run of `-S train.start_from=null`"
+
+
+def _way_to_score(entry: Experiment) -> str:
+    if entry.rev == "workspace":
+        return ". `dvc repro` scores it"
+    if entry.rev == entry.start:  # a commit
+        return ""
+    present, wanted = (with_values({}, one) for one in (flat(project_params()), entry.params))
+    run = shlex.join(["dvc", "exp", "run", "--temp", *overrides(present, wanted)])
+    return (
+        f". `{run}` scores its parameters with the workspace's code, and reuses finished stages "
+        f"(`dvc exp apply {shlex.quote(entry.name)}` would delete edits that `dvc add` has not "
+        "stored)"
+    )
 
 
 def _start_of(entry: Experiment, experiments: list[Experiment]) -> Experiment | None:
