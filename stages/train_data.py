@@ -1,4 +1,4 @@
-"""Stage train_data: which artefacts train.datasets names, for DVC to watch.
+"""Stage train_data: what a training reads of train.datasets, for DVC to watch.
 
 Usage: python stages/train_data.py
 """
@@ -18,4 +18,5 @@ from losh.data.train_data import describe_train_data
 
 if __name__ == "__main__":
     with running_stage() as params:
-        describe_train_data(params.train.datasets, Path("data/train_data.json"))
+        names, validates = params.train.datasets, params.train.validation_fraction > 0
+        describe_train_data(names, Path("data/train_data.json"), validates=validates)

@@ -10,12 +10,12 @@ from fixtures.tiny_training import TINY_FRAMES, shipped, tiny_params
 
 from losh.commands.upgrade import upgrade
 from losh.core.params import PublishedParams
-from losh.core.runtime.files import write_json
+from losh.core.runtime.files import sha256_of, write_json
 from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.data.identity import record_left_out
-from losh.data.train_data import describe_train_data
+from losh.data.train_data import artefact_files, describe_train_data
 from losh.short_text.parse import parse_text
 from losh.train.inputs import load_train_samples
 from losh.train.stopped import Run
@@ -53,12 +53,14 @@ def test_upgrade_counts_missing_videos_as_the_stages_do(tmp_path, monkeypatch, c
     shutil.rmtree(source / "DAVIS/JPEGImages/480p/dogs-scale")
     download("mine", PublishedParams(**entry), data / "raw/mine")
     extract_frames(data / "raw/mine", data / "frames/mine", TINY_FRAMES)
-    for file in ("flow/mine/index.json", "short_text/mine.csv", "model/model.safetensors"):
+    for file in ("flow/mine/index.json", "model/model.safetensors"):
         write_json(data / file, {"videos": {}})
+    (data / "short_text").mkdir()
+    shutil.copy(data / "raw/mine/expressions.csv", data / "short_text/mine.csv")
     monkeypatch.setattr("losh.commands.upgrade._measure_stored_data", lambda _: None)
 
-    def train():
-        digests = describe_train_data(["mine"], data / "train_data.json")
+    def train(digests):
+        write_json(data / "train_data.json", {"datasets": digests})
         Run(Path("scratch/train/stopped"), {"data": {"datasets": digests}}).write()
         record_left_out(["mine"], data, data / "model")
 
@@ -66,13 +68,14 @@ def test_upgrade_counts_missing_videos_as_the_stages_do(tmp_path, monkeypatch, c
         files = (*data.rglob("*.json"), *Path("scratch/train").rglob("*.json"))
         return {file: file.read_bytes() for file in files}
 
-    train()
+    train(describe_train_data(["mine"], data / "train_data.json"))
     current = stored()
     for file in (data / "raw/mine/dataset.json", data / "frames/mine/index.json"):
         earlier = json.loads(file.read_text())
         del earlier["missing_videos"]
         write_json(file, earlier)
-    train()
+    whole = artefact_files("mine", data)  # which earlier releases digested
+    train({"mine": {part: sha256_of(file) for part, file in whole.items()}})
     source.rename("away")
     upgrade()
     assert "cannot be counted" in capsys.readouterr().out

@@ -1,4 +1,4 @@
-"""What a training on a folder reads: its steps, the filter, and what it says it leaves out."""
+"""What a training on a folder reads: its steps, its samples and the filter."""
 
 import os
 
@@ -75,12 +75,12 @@ def test_an_own_loop_has_the_same_filter(policy, alike):
 @pytest.mark.parametrize(
     ("rows", "share"),
     [
-        # Of three samples each, the filter leaves the one whose frame shows no second ball.
-        (GIRLS[2:4], 1 / 3),
+        # Of four samples, the filter leaves the one whose frame shows no other ball.
+        (GIRLS[2:4], 1 / 4),
         (["yard,ball,1,train,", "yard,the disc,2,train,"], 0),
     ],
 )
-def test_a_training_counts_its_short_texts_and_absent_objects(rows, share, tmp_path, capsys):
+def test_a_training_counts_its_short_texts(rows, share, tmp_path, capsys):
     params = folder(tmp_path, rows, train__losses__ambiguous_short="skip")
     constant_flow(data := tmp_path / "data", "d")
     describe_train_data(["d"], data / "train_data.json", data)
@@ -88,7 +88,7 @@ def test_a_training_counts_its_short_texts_and_absent_objects(rows, share, tmp_p
     said = capsys.readouterr().out
     assert summary["shortened_samples"] == pytest.approx(share, abs=1e-4)
     assert ("short texts change only 0.0%" in said) == (not share)
-    assert "1 annotated frame(s) of d left out" in said
+    assert "train: 4 samples" in said and "left out" not in said
 
 
 @pytest.mark.parametrize(("windows", "steps"), [(2, 230), (10, 230), (919, 230), (8000, 2000)])

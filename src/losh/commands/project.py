@@ -49,6 +49,7 @@ DISPENSABLE = FOR_THE_RECORD | {
     "data/inputs/sources/${key}.json in the deps of download",
     "data/candidates in the deps of train_data",
     "train.start_from in the params of evaluate",
+    "train.validation_fraction in the params of train_data",
     "short_text.mode in the params of train",
 }
 """An earlier project runs without these, as it did with its own version."""

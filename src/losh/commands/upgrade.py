@@ -3,7 +3,7 @@
 import copy
 import json
 from collections.abc import Iterator
-from contextlib import chdir, suppress
+from contextlib import chdir, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from losh.core.configuration import (
     read_text,
     read_yaml,
 )
+from losh.core.params import Params
 from losh.core.recipes import PARAMS, RECIPES, TEMPLATE, keep_copy
 from losh.core.runtime.files import atomic_write, read_json, sha256_of, write_json
 from losh.core.runtime.layout import DATA_METRICS, SCRATCH
@@ -41,10 +42,38 @@ def upgrade(path: Path = PARAMS) -> None:
     if path.name == PARAMS.name and path.with_name("data").is_dir():
         _measure_stored_data(path)
         params = load_params(path)
-        with chdir(path.parent):  # sources are relative to the project
+        with chdir(path.parent), _same_training_data(params):  # sources are relative to it
             for name in params.datasets:
                 with suppress(UserError, OSError, KeyError):  # their stage makes such data again
                     _count_missing_videos(name, is_trained=params.train.epochs > 0)
+
+
+@contextmanager
+def _same_training_data(params: Params, data: Path = Path("data")) -> Iterator[None]:
+    """Keep finished and stopped trainings valid across a block that only rewrites records.
+
+    They know their data by digests, which earlier releases took of whole files, with the test data.
+    """
+    from losh.data.train_data import TrainingPart, artefact_files
+
+    def parts(name: str) -> dict[str, str]:
+        return TrainingPart.of(name, data, params.train.validation_fraction > 0).digests()
+
+    before: dict[str, tuple[str, str]] = {}
+    for name in params.train.datasets:
+        files = artefact_files(name, data) | {"features": data / "features" / name / "index.json"}
+        with suppress(UserError, OSError, KeyError):  # their stage makes such data again
+            whole = {part: sha256_of(file) for part, file in files.items() if file.is_file()}
+            before |= {one: (name, part) for part, one in (*whole.items(), *parts(name).items())}
+    yield
+    now = {name: parts(name) for name in {name for name, _ in before.values()}}
+    records = data / "train_data.json", *SCRATCH.glob("train/*/inputs.json")
+    for file in filter(Path.is_file, records):
+        text = stored = read_text(file)
+        for digest, (name, part) in before.items():
+            text = text.replace(digest, now[name][part])
+        if text != stored:
+            write_json(file, json.loads(text))
 
 
 def _count_missing_videos(name: str, is_trained: bool, data: Path = Path("data")) -> None:
@@ -72,14 +101,8 @@ def _count_missing_videos(name: str, is_trained: bool, data: Path = Path("data")
     if not missing:
         return
     if index.is_file():
-        train_data, before = data / "train_data.json", sha256_of(index)
-        with atomic_write(index) as part:
-            write_json(part, read_json(index, "dvc repro") | {MISSING: missing})
-            after = sha256_of(part)
-            # Trainings know their frames by the index's digest, and the frames are the same.
-            for file in filter(Path.is_file, (train_data, *SCRATCH.glob("train/*/inputs.json"))):
-                if before in (text := read_text(file)):
-                    write_json(file, json.loads(text.replace(before, after)))
+        write_json(index, read_json(index, "dvc repro") | {MISSING: missing})
+        train_data = data / "train_data.json"
         if is_trained and train_data.is_file() and (data / "model/model.safetensors").is_file():
             record_left_out(read_json(train_data, "dvc repro")["datasets"], data, data / "model")
     # Last, so that a stopped upgrade is done again.

@@ -27,7 +27,7 @@ from losh.networks.losh.checkpoint import COMPILED, load_model, save_model
 from losh.networks.losh.header import SHORT_TEXT_MODE
 from losh.networks.losh.losh import LoSh
 from losh.train.building import initial_network, model_config
-from losh.train.criterion import Criterion
+from losh.train.criterion import Criterion, learns_absence
 from losh.train.features.check import require_frozen_settings
 from losh.train.step import TrainingStep
 
@@ -168,7 +168,8 @@ def build_criterion(params: Params, network: nn.Module) -> Criterion:
             "this network was loaded without parameters, so train.text_encoder_learning_rate and "
             "train.backbone_frozen_stages do not decide which of its layers train"
         )
-    return Criterion(network.base, params.train.losses, params.train.consistency)
+    options = params.train
+    return Criterion(network.base, options.losses, options.consistency, learns_absence(params))
 
 
 def record_training_data(params: Params, network: LoSh, datasets: dict[str, str]) -> None:

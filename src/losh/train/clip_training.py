@@ -16,13 +16,7 @@ from losh.core.runtime.distributed import Processes, stall_limit
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import ClipDataset, readable
-from losh.data.clips.samples import (
-    ABSENT_OBJECT,
-    Sample,
-    absent_frames,
-    group_samples,
-    read_expressions,
-)
+from losh.data.clips.samples import Sample, group_samples, protocol_of, read_expressions
 from losh.data.validation import valid_videos
 from losh.errors import NotFinite
 from losh.inference.cached import open_features
@@ -32,6 +26,7 @@ from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.building import clips_class, initial_network, input_size, model_config, read_samples
 from losh.train.clip_task import ClipTask
+from losh.train.criterion import learns_absence
 from losh.train.inputs import (
     read_sentences,
     text_cache,
@@ -58,13 +53,13 @@ class ClipTraining(ClipTask, TrainingTask):
         self.held_out_videos = _by_split({(s.dataset, s.video) for s in self.held_out}, root)
         self.summary = f"{len(self.trained)} samples, {len(self.held_out)} held out for validation"
         notes = [f"{n} expressions left out: {why}" for why, n in sorted(samples.left_out.items())]
-        notes += _absence_notes(self.samples, options.datasets, root)
         notes += _validation_notes(self.held_out_videos, params, root)
         self.model, of_weights = initial_network(params)
         self.notes = [*(f"train: {note}" for note in notes), *of_weights]
         self.config = model_config(params, len(self.trained[0].window))
         self.sources = [group[0].dataset for group in self._windows()]
         super().__init__(self.model, text_cache(self.model, params, root), options)
+        self.criterion.absence = learns_absence(params)
 
     def _windows(self) -> list[list[Sample]]:
         return group_samples(self.trained, self.params.train.expressions_per_window)
@@ -133,7 +128,8 @@ def validate(
 ) -> dict[str, float]:
     """Return mean and overall IoU and the precisions of the best query on held-out samples.
 
-    A sample counts once per annotated frame that shows its instance.
+    A sample counts once per annotated frame that shows its instance. In a user's folder the other
+    frames count too: an empty mask has an IoU of 1 there, and any other 0.
 
     Raises:
         NotFinite: in all processes, if in one.
@@ -165,13 +161,18 @@ def _overlap(predictor: Predictor, samples: list[Sample], root: Path, share: sli
         padded = size_of(batch.clips.frames.shape[-2:])
         for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
             store = stores[sample.dataset]
+            protocol = protocol_of(store.index, store.videos[sample.video]["split"])
+            # The names order a sum, so a folder's must not hold the set, which users rename.
+            own = f"{sample.video}/{sample.window}/{sample.expression_id}"
+            name = own if sample.may_be_absent else sample.sample_id
             for k, position in enumerate(sample.annotated):
-                truth = store.masks(sample.video, sample.window[position]).get(sample.instance)
-                if truth is None or not truth.any():
+                annotation = store.annotation(sample.video, sample.window[position])
+                truth = annotation.mask(sample.instance)
+                if not (sample.may_be_absent or truth.any()):
                     continue
                 sizes = FrameSizes(padded, size_of(clip.frames.shape[1:3]), size_of(truth.shape))
-                mask = predictor.masks(prediction, k, sizes, store.index["protocol"])[0]
-                overlap.add(f"{sample.dataset}/{sample.sample_id}/{k}", mask, truth)
+                mask = predictor.masks(prediction, k, sizes, protocol)[0]
+                overlap.add(f"{sample.dataset}/{name}/{k}", mask, truth)
     return overlap
 
 
@@ -182,17 +183,6 @@ def _by_split(videos: set[tuple[str, str]], root: Path) -> HeldOut:
         split = stores[name].videos[video]["split"]
         named.setdefault(name, {}).setdefault(split, []).append(video)
     return named
-
-
-def _absence_notes(samples: list[Sample], datasets: list[str], root: Path) -> Iterator[str]:
-    """Count the frames that a user has annotated, and that train nothing."""
-    for name in datasets:
-        store = FrameStore(root / "frames" / name)
-        if store.index["kind"] == "folder":
-            table = read_expressions(root / "short_text" / f"{name}.csv")
-            own = [sample for sample in samples if sample.dataset == name]
-            if count := absent_frames(store, table[table["split"] == "train"], own):
-                yield f"{count} annotated frame(s) of {name} left out: {ABSENT_OBJECT}"
 
 
 def _validation_notes(held_out: HeldOut, params: Params, root: Path) -> Iterator[str]:

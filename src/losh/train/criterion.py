@@ -7,9 +7,10 @@ from typing import Self, TypeVar
 import torch
 from scipy.optimize import linear_sum_assignment
 from torch import Tensor
+from torch.nn.functional import softplus
 from torch.utils.checkpoint import checkpoint
 
-from losh.core.params import ConsistencyParams, LossParams
+from losh.core.params import ConsistencyParams, LossParams, Params
 from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.losses import (
     Loss,
@@ -45,6 +46,15 @@ class StreamTargets:
         return ~torch.tensor(self.counted).to(device, non_blocking=True)
 
 
+def learns_absence(params: Params) -> bool:
+    """Whether a training has the loss `absent`: on a user's folder, unless its head is dense.
+
+    A dense head has one query, whose own losses empty its mask.
+    """
+    kinds = (params.datasets[name].kind for name in params.train.datasets)
+    return "folder" in kinds and not params.pipeline.is_dense
+
+
 class Criterion:
     """Matching and losses of LoSh on a base pipeline.
 
@@ -53,15 +63,21 @@ class Criterion:
             pipeline that made the output, which may be a copy of this one.
         losses: weights of LoSh's own losses. A loss of weight 0 has no key.
         consistency: how the consistency loss compares frames.
+        absence: add the loss `absent`, see `learns_absence`.
     """
 
     def __init__(
-        self, pipeline: RVOSPipeline, losses: LossParams, consistency: ConsistencyParams
+        self,
+        pipeline: RVOSPipeline,
+        losses: LossParams,
+        consistency: ConsistencyParams,
+        absence: bool = False,
     ) -> None:
         self.pipeline = pipeline
         self.objective = pipeline.objective()
         self.weights = losses
         self.consistency = consistency
+        self.absence = absence
 
     @property
     def neighbour_levels(self) -> int:
@@ -75,7 +91,8 @@ class Criterion:
     def count(self, targets: list[Targets], flow: ClipFlow | None) -> Counts:
         """Count what the losses of one (micro-)batch are divided by."""
         pairs = float(flow.valid.sum()) if flow is not None else 0.0
-        return {**self.objective.count(targets), "flow_pairs": pairs}
+        frames = {"all_frames": float(sum(len(t.visible) for t in targets))} if self.absence else {}
+        return {**self.objective.count(targets), "flow_pairs": pairs, **frames}
 
     def __call__(
         self,
@@ -95,8 +112,8 @@ class Criterion:
         Returns:
             Scalars, not weighted: the pipeline's losses (both streams added) and `intersection` of
             the last decoder layer; the same with `_0`, `_1`, ... of the earlier layers
-            (`auxiliary`); `consistency`; the pipeline's losses of its encoder; and `total`, the
-            weighted sum.
+            (`auxiliary`); `consistency`; `absent`; the pipeline's losses of its encoder; and
+            `total`, the weighted sum.
         """
         counts = counts or self.count(targets, flow)
         values: dict[str, Tensor] = {}
@@ -154,7 +171,25 @@ class Criterion:
         if self.weights.consistency and flow is not None:
             apart = consistency_loss(output.video, output.annotated, flow, self.consistency)
             losses["consistency"] = Loss(apart, "flow_pairs", self.weights.consistency)
+        if self.absence:
+            losses["absent"] = Loss(self._false_masks(output, targets), "all_frames", 1.0)
         return losses
+
+    def _false_masks(self, output: LoShOutput, targets: list[Targets]) -> Tensor:
+        """Sum the cross-entropy of "no pixel is the object" over the clips that never show it.
+
+        Ours. The bases' losses lower all queries' scores there, but inference takes the best query
+        whatever its score. So that query's mask must be empty. A frame's logit is the soft maximum
+        of its pixels: the Dice loss of an empty target has hardly any gradient.
+        """
+        pred, absent = output.long[-1], [e for e, t in enumerate(targets) if not t.visible.any()]
+        if not absent:
+            return pred.masks.new_zeros((), dtype=torch.float32)
+        pipeline = self.pipeline if output.pipeline is None else output.pipeline
+        rows = torch.tensor(absent).to(pred.masks.device, non_blocking=True)
+        best = pipeline.referred_prob(pred).mean(1).argmax(1)[rows]
+        logits = pipeline.refine(pred, rows, best, output.selected).float()  # [P, K, h, w]
+        return softplus(logits.logsumexp((2, 3))).sum()
 
     def prepare(self, targets: list[Targets], size: tuple[int, int]) -> StreamTargets:
         """Prepare the targets of each stream; `size` is that of the padded network input."""

@@ -19,7 +19,8 @@ from losh.core.runtime.files import (
     sha256_of,
     write_json,
 )
-from losh.data.clips.samples import Sample, build_samples, read_expressions
+from losh.data.clips.samples import Sample, build_samples, protocol_of, read_expressions
+from losh.data.train_data import TrainingPart
 from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
@@ -29,6 +30,7 @@ from losh.networks.losh.checkpoint import (
     METADATA,
     read_model_file,
 )
+from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.header import GIVEN_MASKS, require_base
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import SentenceFeatures
@@ -90,7 +92,7 @@ def load_validation(params: Params, samples: list[Sample], root: Path) -> list[S
         videos = held_out_videos(name, table, params, store.index, subjects)
         found += [s for s in samples if s.dataset == name and s.video in videos]
         valid = table[table["video"].isin(videos) & (table["split"] == VALID)]
-        found += build_samples(store, valid, train=False)[0]
+        found += build_samples(store, valid, False, protocol=protocol_of(store.index, VALID))[0]
     return found
 
 
@@ -126,8 +128,8 @@ def without_held_out(samples: list[Sample], held_out: set[tuple[str, str]]) -> l
 
 def folds_text(model: LoSh, datasets: list[str], root: Path) -> bool:
     """Whether a training on these datasets lower-cases its sentences."""
-    protocols = [FrameStore(root / "frames" / name).index["protocol"] for name in datasets]
-    return all(model.base.folds_text(protocol, training=True) for protocol in protocols)
+    indices = (FrameStore(root / "frames" / name).index for name in datasets)
+    return all(model.base.folds_text(protocol_of(one, "train"), training=True) for one in indices)
 
 
 def text_cache(
@@ -149,9 +151,14 @@ def read_sentences(
     process encodes a share. The file in `work` is mapped into memory: the processes of one machine
     hold it once.
     """
-    texts = text_cache(model, params, root, processes.device)
+    texts, names = text_cache(model, params, root, processes.device), params.train.datasets
     if not texts.frozen:
         return texts
+    if isinstance(encoder := model.text_encoder, FrozenText):
+        # A cached feature may be rounded otherwise, so test sentences must not decide which are.
+        validates = params.train.validation_fraction > 0
+        own = set().union(*(TrainingPart.of(n, root, validates).sentences for n in names))
+        encoder.known = {text: x for text, x in encoder.known.items() if text in own}
     path = work / "text_features.pt"
     if not processes.main_sees(path):
         sentences = {text for sample in samples for text in (sample.long, sample.short)}

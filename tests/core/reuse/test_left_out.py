@@ -69,8 +69,9 @@ def project(tmp_path, monkeypatch):
     write("params.yaml", WHOLE_PARAMS.read_text())
     write("dvc.yaml", (ROOT / "dvc.yaml").read_text())
     write(".dvcignore", ".DS_Store")
-    write(f"data/short_text/{NAME}.csv", "")
-    index = {"videos": {"a b": {"pairs": [[0, 1]]}}, "scenes": {"scenes.json.gz": ""}}
+    write(f"data/short_text/{NAME}.csv", "video,split,text,short_text\n")
+    videos = {"a b": {"pairs": [[0, 1]], "split": "train"}}
+    index = {"videos": videos, "protocol": "a2d", "scenes": {"scenes.json.gz": ""}}
     for kind, files in OURS.items():
         write_json(Path("data", kind, NAME, "index.json"), {} if kind == "candidates" else index)
         for file in files:
@@ -93,12 +94,14 @@ def test_a_changed_file_gives_another_key(stage, place, project, monkeypatch):
     monkeypatch.setattr(sys, "argv", [f"stages/{stage}.py", NAME])
     monkeypatch.setenv("LOSH_MINE", "named_by_a_variable")
     path = Path(place.replace("*", "mine"))
-    write(file := path if path.suffix and place[-1] != "/" else path / ".deep/a.h5", "X = 1")
+    file = path if path.suffix and place[-1] != "/" else path / ".deep/a.h5"
+    start = "video,split,text\na b,train," * (path.suffix == ".csv")  # only such rows count
+    write(file, f"{start}X = 1")
     loaded_files.listen()
     with running_stage():
         file.read_text()
     before = key_of(stage)
-    write(file, "X = 2")
+    write(file, f"{start}X = 2")
     assert key_of(stage) != before, f"digest {place}, watch it, or name it in reuse.md"
 
 

@@ -76,7 +76,10 @@ _PER_ITEM = {
 _OF_DATASETS = ("data/raw", "data/frames", "data/short_text", "data/features", "data/candidates")
 """Of these it adds only its own dataset's part."""
 _ONLY_RECORDED = {
-    "train_data": ("train.datasets", "datasets", "frames", "flow", "short_text", "zero_shot"),
+    "train_data": (
+        *("train.datasets", "train.validation_fraction"),
+        *("datasets", "frames", "flow", "short_text", "zero_shot"),
+    ),
     "train": ("short_text.mode",),
 }
 """Params that a stage only writes down, so that the code of their sections does not count."""

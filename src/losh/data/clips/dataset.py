@@ -159,8 +159,7 @@ class ClipDataset(Dataset):
             for name in ({sample.instance for sample in group} if with_boxes else ())
         }
         visible |= {name: (box[:, 2] > 0).tolist() for name, box in boxes.items()}
-        # Instances without a pixel in the annotated frames are not targets, but of dense samples.
-        wanted = {sample.instance for sample in group if sample.dense}
+        wanted = {sample.instance for sample in group if _is_target_anyway(sample, targets)}
         for name in wanted - masks.keys():
             masks[name] = np.zeros((len(targets), *transform.size), bool)
             visible[name] = [False] * len(targets)
@@ -226,6 +225,15 @@ class ClipDataset(Dataset):
                     fields[way][k, side] = transform.flow(field, FLOW_STRIDE)
                 neighbour[k, side], valid[k, side] = other, True
         return {**fields, "neighbour": neighbour, "valid": valid}
+
+
+def _is_target_anyway(sample: Sample, targets: list[dict[str, np.ndarray]]) -> bool:
+    """Whether a sample's instance is a target even without a pixel in the clip.
+
+    One that only a crop has lost is not: the sentence may still fit what is left of the scene.
+    """
+    shown = (target[sample.instance].any() for target in targets if sample.instance in target)
+    return sample.dense or (sample.may_be_absent and not any(shown))
 
 
 def _neighbour_position(window: Sequence[int], position: int, offset: int) -> int | None:

@@ -11,6 +11,7 @@ from urllib.parse import unquote
 
 from losh.core.media.stores import FrameStore
 from losh.core.media.windows import consecutive_windows, window_around
+from losh.core.runtime.spreadsheets import unescaped
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -50,6 +51,9 @@ class Sample:
     instance, together with each pixel's weight."""
     tile: int = 0
     """Which tile of its frames `TiledClips` has drawn."""
+    may_be_absent: bool = False
+    """Whether its frames may lack the instance, as in a user's folder. The right mask is then
+    empty."""
 
 
 def fold_text(sentence: str) -> str:
@@ -62,12 +66,20 @@ def read_expressions(path: Path) -> pd.DataFrame:
     import pandas as pd  # 0.6 s that `losh predict` does not need
 
     try:
-        table = pd.read_csv(path, dtype=str, keep_default_na=False)
+        table = pd.read_csv(path, dtype=str, keep_default_na=False).map(unescaped)
         return table.assign(alike=table.get("alike", ""))  # formats 1 and 2 lack it
     except FileNotFoundError:
         raise UserError(
             f"{path} is missing", f"Make it with `dvc repro parse_text@{path.stem}`"
         ) from None
+
+
+def protocol_of(index: Mapping[str, Any], split: str) -> str:
+    """Return the protocol by which a training reads a split, from the index of the frames.
+
+    It is not that of the scores if only videos that the training never reads lack masks.
+    """
+    return index.get("protocols", {}).get(split, index["protocol"])
 
 
 def build_samples(
@@ -76,6 +88,7 @@ def build_samples(
     train: bool,
     sparse: bool = False,
     dense: bool = False,
+    protocol: str | None = None,
 ) -> tuple[list[Sample], Counter]:
     """Return the samples of the training split (or the other), and counts of unused expressions.
 
@@ -88,8 +101,12 @@ def build_samples(
     every T-th frame of its video, including those without the instance.
 
     With `dense`, there is one per expression and annotated frame, with or without the instance.
+    A user's folder also has those samples of its protocol that lack the instance.
+
+    `protocol` is by default that of the split train, or else that of the scores.
     """
-    window, protocol = store.index["window"], store.index["protocol"]
+    window, may_be_absent = store.index["window"], store.index.get("kind") == "folder"
+    protocol = protocol or protocol_of(store.index, "train" if train else "test")
     protocol = "a2d" if dense and protocol != "refcoco" else protocol
     left_out: Counter = Counter()
     samples: list[Sample] = []
@@ -101,7 +118,7 @@ def build_samples(
         # Sparse windows are drawn later: the instance may be anywhere in the video.
         visible = video["instances"]
         anywhere = sparse and protocol != "a2d" and any(row.instance in x for x in visible.values())
-        anywhere |= dense
+        anywhere |= dense or may_be_absent
         found = [
             Sample(
                 _sample_id(protocol, row, start),
@@ -118,6 +135,7 @@ def build_samples(
                 tuple(map(unquote, row.alike.split())),
                 tuple(video.get("sources", ())),
                 dense,
+                may_be_absent=may_be_absent,
             )
             for start, frames, positions in _windows(protocol, video, window, train, sparse)
             if anywhere or any(row.instance in visible.get(str(frames[p]), []) for p in positions)

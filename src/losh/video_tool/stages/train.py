@@ -40,7 +40,8 @@ class OwnClipsTraining(ClipTraining):
                 frame_scales.add((row["height"], row["width"], scales[name].get(video)))
         # Of two datasets with frames of one size, the finer one leads.
         self.config[SCALES] = sorted(frame_scales, key=lambda one: (*one[:2], -(one[2] or 0)))
-        if any(scales.values()) or any(map(is_crowded, self.comparison.stores.values())):
+        is_tiled = any(scale for *_, scale in frame_scales)  # not by a test video
+        if is_tiled or any(map(is_crowded, self.comparison.stores.values())):
             ambiguous = params.train.losses.ambiguous_short
             self.make_clips = partial(TiledClips, scales=scales, ambiguous_short=ambiguous)
 

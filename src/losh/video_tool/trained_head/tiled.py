@@ -26,10 +26,11 @@ CROWDED = 20e6
 
 
 def is_crowded(store: FrameStore) -> bool:
-    """Whether a dataset needs `TiledClips` even if each frame is one tile."""
+    """Whether a dataset's training videos need `TiledClips` even if each frame is one tile."""
     return any(
         row["height"] * row["width"] * len(shown) > CROWDED
         for row in store.videos.values()
+        if row["split"] == "train"
         for shown in row["instances"].values()
     )
 

@@ -61,7 +61,8 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
     store = FrameStore(root / "frames" / name)
     table = read_expressions(root / "short_text" / f"{name}.csv")
     table = table[table["video"].isin(store.videos)]
-    seen = table[table["split"].isin(["train", VALID])]
+    splits = ["train", VALID] if params.train.validation_fraction > 0 else ["train"]
+    seen = table[table["split"].isin(splits)]
     subjects = kinds_of(((row.video, row.instance), row.text) for row in seen.itertuples())
     table = table.assign(subject=[subjects.get(text) or kind_of(text) for text in table["text"]])
     held_out = table["video"].isin(held_out_videos(name, table, params, store.index, subjects))
@@ -72,7 +73,9 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
     covered = {*table["subject"][held_out & (table["instance"] != NOTHING)]}
     if name in params.train.datasets:
         tried |= _probes(store, table[~is_whole], covered, subjects)
-        costs = (_cost(store, *item, params.zero_shot) for item in (searches | tried).items())
+        # Training clips stand in for the test's, on which no training may depend.
+        like_tests = _sample(table[~is_whole], params.train.fallback_clips or ENOUGH)
+        costs = (_cost(store, *x, params.zero_shot) for x in (*like_tests.items(), *tried.items()))
         tried |= _single_frames(store, table[~is_whole], tried, int(SPARE * sum(costs)))
     find_candidates(name, params.fallback_model, params.zero_shot, root, scratch, searches | tried)
     clips = {video: _scores(store, out, video, search) for video, search in tried.items()}

@@ -19,7 +19,7 @@ from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
-from losh.data.clips.samples import Sample, build_samples, read_expressions
+from losh.data.clips.samples import Sample, build_samples, protocol_of, read_expressions
 from losh.data.validation import held_out_videos
 from losh.inference.cached import open_features
 from losh.inference.predictor import Predictor
@@ -70,7 +70,10 @@ class Validation:
             videos = held_out_videos(name, table, params, store.index, subjects)
             rows = table[~table["video"].isin(videos)]
             training += build_samples(store, rows, True, dense=True)[0]
-            self.held_out |= {(name, v): table[table["video"] == v] for v in sorted(videos)}
+            self.held_out |= {
+                (name, video): table[table["video"] == video].reset_index(drop=True)
+                for video in sorted(videos)
+            }
         self.targets = TrainingTargets(training, self.kinds, self.stores)
 
     def run(self, predictor: Predictor) -> tuple[dict[str, Any], dict[str, float]]:
@@ -122,10 +125,11 @@ class Validation:
             store, index = self.stores[name], self.stores[name].videos[video]
             is_cached = index["split"] != "train" or index["stored"] == index["annotated"]
             features = caches.get(name) if is_cached else None
+            protocol = protocol_of(store.index, index["split"])
             model = TrainedFirst(
                 ZeroShotParams(**self.baselines[name].zero_shot),
                 predictor.texts.device,
-                network=WholeVideoTracker(predictor, store.index["protocol"], CHUNK, features),
+                network=WholeVideoTracker(predictor, protocol, CHUNK, features),
                 record=_record(subjects),
                 stored=self.root / "candidates" / name,
             )
