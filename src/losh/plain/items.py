@@ -64,7 +64,7 @@ class ClipSource:
         self._size: InputSize = input_size(params.train)
         if split != "train":
             self._size = Options.of(params.evaluate).input_size(config_of_network(network))
-        self._format = network.base.input_format(training=True)
+        self._format = network.base.padded(network.base.input_format(training=True))
         # Tokens, so that a loader's workers never run the network. SigLIP's tower is no part of it.
         encoder = network.text_encoder
         if isinstance(shared := encoder, FrozenText):  # `score` may move that tower to a GPU

@@ -20,7 +20,7 @@ class ClipTask(Task):
 
     def __init__(self, model: LoSh, texts: TextCache, params: TrainParams) -> None:
         self.model, self.texts = model, texts
-        self.input_format = model.base.input_format(training=True)
+        self.input_format = model.base.padded(model.base.input_format(training=True))
         self.criterion = Criterion(model.base, params.losses, params.consistency)
         self.step = TrainingStep(model, self.criterion)
 

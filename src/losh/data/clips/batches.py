@@ -291,7 +291,7 @@ def pad_frames(
 
     Padding is zero after the normalisation, at the bottom and right. All clips have the same T.
     """
-    largest = [max(clip.shape[axis] for clip in frames) for axis in (1, 2)]
+    largest = [max(input_format.min_side, *(x.shape[axis] for x in frames)) for axis in (1, 2)]
     height, width = (-(-side // input_format.multiple) * input_format.multiple for side in largest)
     shape = len(frames), frames[0].shape[0]
     batch = torch.zeros(*shape, 3, height, width, device=device)

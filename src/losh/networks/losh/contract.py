@@ -9,7 +9,9 @@ wraps an existing network.
 
 from __future__ import annotations
 
+import math
 from abc import ABC, abstractmethod
+from dataclasses import replace
 from typing import Any, ClassVar, Self, cast
 
 import torch.nn.functional as F
@@ -25,6 +27,7 @@ from losh.networks.losh.layers import recompute
 from losh.networks.losh.losses import Loss as Loss
 from losh.networks.losh.losses import resized
 from losh.networks.losh.objective import Objective as Objective
+from losh.networks.losh.own_encoders import OwnBackbone
 from losh.networks.losh.structures import (
     IMAGENET,
     FrameSizes,
@@ -60,7 +63,7 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
     stable_queries: ClassVar[bool] = True
     """True if a query follows the same object in separate chunks of a video."""
     min_side: int = 1
-    """The smallest side of an input that it takes, in pixels."""
+    """The smallest side of an input that it takes, in pixels. Narrower frames are padded."""
     recomputed_attributes: tuple[str, ...] = ()
     """Attributes of its layers or loss that no checkpoint needs, such as a stored input size."""
 
@@ -133,6 +136,15 @@ class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
     def window_format(self) -> InputFormat:
         """Return the same for windows that are scored in batches; by default that of inference."""
         return self.input_format(training=False)
+
+    def padded(self, input_format: InputFormat) -> InputFormat:
+        """Return one of its formats, with the padding that narrow frames and an own backbone need.
+
+        A map that drops or overhangs part of a cell would stretch the masks.
+        """
+        strides = self.backbone.strides if isinstance(self.backbone, OwnBackbone) else []
+        multiple = math.lcm(input_format.multiple, max([1, *map(int, strides)]))
+        return replace(input_format, multiple=multiple, min_side=self.min_side)
 
     @staticmethod
     def folds_text(protocol: str, training: bool) -> bool:

@@ -68,6 +68,8 @@ class InputFormat:
     """Their standard deviation: divides afterwards."""
     multiple: int = 1
     """Pixels: the sides of a padded batch are multiples of it."""
+    min_side: int = 1
+    """Pixels: a shorter side is padded to it."""
 
 
 IMAGENET = InputFormat()
