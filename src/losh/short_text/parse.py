@@ -14,7 +14,8 @@ import pandas as pd
 
 from losh.core.params import ShortTextParams
 from losh.core.runtime.files import atomic_write, resolve_in_repo
-from losh.core.runtime.spreadsheets import write_table
+from losh.core.runtime.limits import excerpt
+from losh.core.runtime.spreadsheets import escaped, write_table
 from losh.core.runtime.tagger import NoTagger
 from losh.core.tables import Table, read_typed_table, tidy
 from losh.errors import UserError, reason
@@ -84,8 +85,9 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     rows.loc[own.index[is_other], ALIKE] = ""
     rows.loc[own.index, "short_text"], rows.loc[own.index, "step"] = own, "override"
     rows[ALIKE] = add_alike(rows)
+    written = rows[[*COLUMNS, "step", ALIKE, *rows.columns.intersection(["made_by"])]]
     with _writing(out_csv), atomic_write(out_csv) as part:
-        rows[[*COLUMNS, "step", ALIKE]].to_csv(part, index=False, lineterminator="\n")
+        written.map(escaped).to_csv(part, index=False, lineterminator="\n")
     steps, skipped = dict(sorted(Counter(rows["step"]).items())), int(empty.sum())
     shortened = int((rows["text"] != rows["short_text"]).sum())
     note = f"; {skipped} empty ones skipped" if skipped else ""
@@ -171,7 +173,7 @@ def read_overrides(path: Path) -> dict[str, str]:
         long, short = folded(cells["long"]), cells["short"]
         if overrides.setdefault(long, short) != short:
             raise UserError(
-                f"{path}, line {line}: {long!r} has another short text above",
+                f"{path}, line {line}: {excerpt(long)} has another short text above",
                 "Keep one of the two rows",
             )
     return overrides
@@ -197,7 +199,7 @@ def _matched(overrides: dict[str, str], texts: list[str]) -> dict[str, str]:
     fitting = fitting_overrides(overrides, texts)
     if unused := sorted(overrides.keys() - fitting.values()):
         more = f" and {len(unused) - SHOWN} more" if len(unused) > SHOWN else ""
-        names = ", ".join(map(repr, unused[:SHOWN]))
+        names = ", ".join(map(excerpt, unused[:SHOWN]))
         print(f"note: overrides that fit no sentence: {names}{more}", file=sys.stderr)
     return {text: overrides[long] for text, long in fitting.items()}
 

@@ -8,6 +8,7 @@ import pandas as pd
 
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import DATA_METRICS
+from losh.core.runtime.spreadsheets import unescaped
 from losh.short_text.shorten import Mode, folded, shorten
 
 _MOST_COMPARED = 200
@@ -20,6 +21,7 @@ def write_text_metrics(
     """Write `out`/<name>/short_text.json from the stage's input and output."""
     paths = root / "raw" / name / "expressions.csv", root / "short_text" / f"{name}.csv"
     given, used = (pd.read_csv(path, dtype=str, keep_default_na=False) for path in paths)
+    used = used.map(unescaped)
     found: dict[str, float] = {"expressions": len(used)}
     if len(used):
         found["shortened"] = fmean(used["text"].map(folded) != used["short_text"].map(folded))

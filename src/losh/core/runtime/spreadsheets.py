@@ -20,7 +20,7 @@ def escaped(cell: str) -> str:
 
 def unescaped(cell: str) -> str:
     """Undo `escaped`; any other cell stays as it is."""
-    return cell[1:] if escaped(cell[1:]) == cell else cell
+    return cell[1:] if cell.startswith("'") and escaped(cell[1:]) == cell else cell
 
 
 def write_table(
