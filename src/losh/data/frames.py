@@ -125,6 +125,9 @@ def _extract(
         "skipped": _notes(reader, "skipped", skipped),
         "clamped": _notes(reader, "clamped", clamped),
     }
+    of_splits = {split: reader.protocol_of(split) for split in ("train", "valid")}
+    if others := {split: one for split, one in of_splits.items() if one != reader.protocol}:
+        index["protocols"] = others  # of a folder whose test videos have fewer masks
     if missing := read_json(raw / "dataset.json", f"dvc repro download@{reader.name}").get(MISSING):
         index[MISSING] = missing  # for the mark on the scores
     for table in ("objects", "scenes"):
@@ -181,7 +184,7 @@ def _pack_or_explain(
             raise UserError(video.lacking, video.advice)
         # An experiment's copy reaches the same files by another path.
         root = f"{reader.root}/"
-        mark = fingerprint(reader.protocol, str(video).replace(root, ""), version)
+        mark = fingerprint(reader.protocol_of(video.split), str(video).replace(root, ""), version)
         target = items / f"{quoted(video.video)}.{settings}.{mark}.zip"
         if not (target.exists() and _row_of(target).exists()):
             row = pack_video(reader, video, params, target) | {"scratch": target.name}
@@ -215,7 +218,8 @@ def pack_video(
     """
     # Where few frames are annotated, only those that a window reads are stored. Sparse clips, for
     # training only, need the others too.
-    whole = reader.protocol != "a2d" or (params.keep == "all" and video.split == "train")
+    protocol = reader.protocol_of(video.split)
+    whole = protocol != "a2d" or (params.keep == "all" and video.split == "train")
     encoded, size, count = _encode_frames(reader, video, params, whole)
     usable = count if video.masked is None else min(count, video.masked)
     if not usable and video.annotated:
@@ -232,7 +236,7 @@ def pack_video(
             add_to_zip(archive, f"frames/{t:06d}{suffix}", encoded[t])
         for t, source in sorted(sources.items()):
             masks = reader.mask_codes(video, source)
-            if reader.protocol in ("a2d", "refcoco"):
+            if protocol in ("a2d", "refcoco"):
                 # An absent object is not listed at all there, so an empty mask is a fault.
                 without_pixels += [
                     f"{video.masks_at(source)}: the mask of instance {name} has no pixel"

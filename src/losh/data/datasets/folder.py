@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Iterator
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -52,6 +52,17 @@ class Reader(DatasetReader):
     def protocol(self) -> str:
         """a2d, or youtube_vos where every frame has its mask."""
         return self.record["protocol"]
+
+    def protocol_of(self, split: str) -> str:
+        """See DatasetReader. No test video decides for `valid`, and neither does for `train`."""
+        return self._protocols.get(split, self.protocol)
+
+    @cached_property
+    def _protocols(self) -> dict[str, str]:
+        rows = self.record["videos"].values()
+        sparse = {row["split"] for row in rows if len(row["masks"]) < row["num_frames"]}
+        deciding = {"train": {"train"}, "valid": {"train", "valid"}}
+        return {split: SPARSE if sparse & of else DENSE for split, of in deciding.items()}
 
     def videos(self) -> list[Video]:
         """Return the videos that rows name, sorted by (split, video)."""
@@ -109,7 +120,7 @@ class Reader(DatasetReader):
         empty = encode_mask(np.zeros(size, bool))
         for name, members in row.get("groups", {}).items():
             shown[name] = union([empty, *(shown[one] for one in members if one in shown)])
-        if self.protocol != DENSE:
+        if self.protocol_of(video.split) != DENSE:
             return {name: code for name, code in shown.items() if area(code)}
         return dict.fromkeys(row["objects"], empty) | shown
 

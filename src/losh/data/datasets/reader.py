@@ -105,6 +105,8 @@ class Expression:
     """Other instances that the short text fits too, separated by spaces, where annotations tell."""
     alike_subject: str = ""
     """The same for the short text without its position (short_text.mode: subject)."""
+    made_by: str = ""
+    """The model that made its masks; empty where a person did."""
 
 
 @dataclass(frozen=True)
@@ -183,6 +185,10 @@ class DatasetReader(ABC):
     @abstractmethod
     def protocol(self) -> str:
         """The protocol of its scores: a2d, youtube_vos, davis, refcoco or mevis."""
+
+    def protocol_of(self, split: str) -> str:
+        """Return the protocol by which a split's videos are stored, trained on and validated."""
+        return self.protocol
 
     @property
     def counts(self) -> Mapping[str, int]:
