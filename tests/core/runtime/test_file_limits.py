@@ -25,6 +25,11 @@ from losh.data.datasets.folder import read_runs
 from losh.errors import UserError
 
 
+@pytest.fixture(autouse=True)
+def _own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
 def refusal(read, path):
     with pytest.raises(UserError) as caught:
         read(path)

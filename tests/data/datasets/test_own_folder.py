@@ -81,7 +81,6 @@ FAULTS = [
     (with_row("walk,12 ?!,1,train,"), "expressions.csv:6: has an expression without a letter"),
     (with_row("walk,a disc,1,train,-"), "expressions.csv:6: has an expression without a letter"),
     (with_row("walk,a disc,1,vaild,"), "expressions.csv:6: has an unknown split 'vaild'"),
-    (with_row("walk,the green disc,2,train,"), "expressions.csv:6: says the same as line 3"),
     (with_row("walk.mp4,the disc,2,test,"), "expressions.csv:6: puts the video 'walk' in test"),
     (with_row("wlak,the disc,1,train,"), "expressions.csv:6: names the video 'wlak'"),
     (with_row("walk,the disc,7,train,"), "expressions.csv:6: means object '7'"),
@@ -269,7 +268,6 @@ def test_a_sentence_means_several_objects_or_none(tmp_path, monkeypatch, every, 
     masks = reader.masks(video, 2)
     assert (masks["1+2"] == (clip_of("walk").objects[2] > 0)).all()
     assert not masks["none"].any() if every == 1 else "none" not in masks
-    assert ("1 unused sentence" in (raw / "report.txt").read_text()) == (every == 2)
 
 
 @pytest.mark.parametrize("quality", [50, 95, 100, None])

@@ -1,15 +1,21 @@
-"""`losh check-data` names footage that is in two splits."""
+"""`losh check-data` refuses footage that is surely in two splits, and notes what may be."""
 
 import shutil
+from itertools import combinations
+from pathlib import Path
 
 import cv2
 import numpy as np
 import pytest
 from fixtures.dataset_fixtures import write_video
 from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_rows
+from fixtures.tiny_training import SHARED
+from PIL import Image
 
-from losh.data.download.check_folder import check_folder
-from losh.data.download.doubles import doubles, thumbnail
+from losh.core.media.decoding import decode_video
+from losh.data.download import doubles as search
+from losh.data.download.check_folder import check_folder, splits_of
+from losh.data.download.doubles import doubles, has_same_motion, kept_together, thumbnail
 
 ROOM = cv2.resize(
     np.random.default_rng(0).integers(256, size=(9, 12, 3), dtype=np.uint8), (160, 120)
@@ -56,7 +62,7 @@ def test_one_scene_or_blank_frames_make_no_copy():
 
 
 @pytest.mark.parametrize("how", ["copied", "encoded again and cut"])
-def test_the_note_names_both_clips(how, tmp_path, monkeypatch):
+def test_the_fault_names_both_clips(how, tmp_path, monkeypatch):
     monkeypatch.setenv("LOSH_WORKERS", "1")
     root = make_own_folder(tmp_path)
     assert not check_folder(root).notes
@@ -66,6 +72,95 @@ def test_the_note_names_both_clips(how, tmp_path, monkeypatch):
         write_video(root / "videos/stroll.mp4", clip_of("walk").frames[:3])
         (root / "masks/stroll/00003.png").unlink()
     write_rows(root, *ROWS, "stroll,a red square,1,test,")
-    note, summary = check_folder(root).lines()
-    assert "stroll.mp4: (test) shows the same footage as videos/walk.mp4 (train)" in note
-    assert summary.endswith("0 faults")
+    fault, summary = check_folder(root).lines()
+    assert "stroll.mp4: (test) shows the same footage as videos/walk.mp4 (train)" in fault
+    assert summary.endswith("1 fault")
+
+
+def small(frames):
+    return np.array([thumbnail(frame) for frame in frames])
+
+
+def test_only_matching_motion_is_surely_a_copy():
+    clip = walk(30)
+    for copy in (compressed(clip), compressed(clip[17:21]), clip[::3], [*walk(70), *clip[20:]]):
+        assert has_same_motion(small(clip), small(copy))
+    # Each of these shows some of its frames.
+    for other in (clip[[5] * 4], clip[[5] * 4 + [30] * 4], clip[::-1]):
+        assert found(clip, other) and not has_same_motion(small(clip), small(other))
+
+
+@pytest.mark.parametrize(
+    ("video", "length"),
+    [
+        (Path(__file__).parents[3] / "examples/people.mp4", 3),
+        (SHARED / "open_clips/car-detection.mp4", 15),
+    ],
+)
+def test_separate_pieces_from_a_fixed_camera_are_no_sure_copies(video, length):
+    if not video.is_file():
+        pytest.skip("needs open_clips in LOSH_SHARED_DIR")
+    whole = small(decode_video(video))
+    pieces = [whole[start : start + length] for start in range(0, len(whole), length)]
+    assert not any(has_same_motion(*pair) for pair in combinations(pieces, 2))
+    assert any(has_same_motion(whole, piece) for piece in pieces)
+
+
+def folder_of(root, videos, *rows):
+    """Write folders of frames, each with one mask; without rows, a class.txt."""
+    for name, frames in videos.items():
+        for kind, pictures in (("videos", frames), ("masks", [np.ones((120, 160), np.uint8)])):
+            (root / kind / name).mkdir(parents=True)
+            for t, picture in enumerate(pictures):
+                Image.fromarray(picture).save(root / kind / name / f"{t}.png", compress_level=0)
+    if rows:
+        write_rows(root, "video,expression,split", *rows)
+    else:
+        (root / "class.txt").write_text("room")
+    return check_folder(root)
+
+
+def test_an_equal_still_is_a_fault_and_a_similar_one_a_note(tmp_path):
+    stills = {"a": [ROOM], "b": [ROOM], "c": [ROOM ^ 1], "dark": [ROOM * 0], "night": [ROOM * 0]}
+    rows = (f"{name},a room,{'train' if name in ('a', 'dark') else 'test'}" for name in stills)
+    fault, note, _ = folder_of(tmp_path, stills, *rows).lines()
+    assert fault.startswith("videos/a: (train) shows the same footage as videos/b (test)")
+    assert note.startswith("note: videos/a: (train) may show the same footage as videos/c (test)")
+
+
+def test_copies_go_on_one_side_of_a_drawn_split(tmp_path):
+    names = [f"well_{n}" for n in range(15)]
+    drawn = splits_of(names)
+    train, test = ([name for name in names if drawn[name] == split] for split in ("train", "test"))
+    videos = {name: [np.roll(ROOM, 9 * n + 9, 1)] for n, name in enumerate(names)}
+    clip = walk(30, 12)
+    # The second test video shares frames with the first alone.
+    videos |= {train[0]: clip[:6], test[0]: clip[2:10], test[1]: clip[6:]}
+    checked = folder_of(tmp_path, videos)
+    assert not checked.faults
+    assert checked.splits == drawn | dict.fromkeys(test[:2], "train")
+    assert {one.video: one.split for one in checked.expressions} == checked.splits
+
+
+def test_copies_follow_the_users_split_and_leave_something_to_score():
+    splits = {"a": "train", "b": "test", "c": "train"}
+    assert kept_together([("a", "b")], splits, splits) == splits | {"a": "test"}
+    assert kept_together([("a", "b")], splits, ["b", "c"]) == splits | {"b": "train"}
+    assert kept_together([("a", "b")], splits, []) == splits
+
+
+@pytest.mark.parametrize("is_one_camera", [False, True])
+def test_many_videos_are_compared_with_few_and_their_copies_are_found(is_one_camera, monkeypatch):
+    random, videos = np.random.default_rng(0), {}
+    for n in range(200):
+        frames = np.repeat(np.roll(ROOM, 0 if is_one_camera else 997 * n)[None], 6, 0)
+        for t, (y, x) in enumerate(random.integers(100, size=(6, 2))):
+            frames[t, y : y + 20, x : x + 20] = 255
+        videos[f"v{n}"] = small(frames)
+        if n % 40 == 0:
+            videos[f"copy{n}"] = small(compressed(frames[1:5]))
+    splits = {name: "test" if name[0] == "c" or int(name[1:]) % 2 else "train" for name in videos}
+    compared, nearest = [], search._nearest
+    monkeypatch.setattr(search, "_nearest", lambda a, b: compared.append(len(a)) or nearest(a, b))
+    assert {(f"copy{n}", f"v{n}") for n in range(0, 200, 40)} <= {*doubles(videos, splits)}
+    assert sum(compared) <= len(videos) * 6 * search.LIKELY

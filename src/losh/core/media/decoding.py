@@ -72,6 +72,8 @@ _MERGED_NOTE = (
     "joins recordings that number their tracks differently: the last picture before each such join "
     "is left out"
 )
+_OF_TEXT = ("ansi", "bintext", "xbin", "idf")
+"""Codecs by which FFmpeg draws a text file as a video."""
 PLANES = "yuv444p16le"
 """Holds the values of any video without loss."""
 DEFAULT_RATE = Fraction(25)
@@ -243,6 +245,8 @@ class VideoDecoder:
         with self.open() as stream:
             check_pixels(path, stream.height, stream.width)
             self.codec = stream.codec_context.codec.canonical_name
+            if self.codec in _OF_TEXT:
+                raise UserError(f"{path} is a text, not a video", advice)
             self.container = stream.container.format.name
             self.rate = Fraction(stream.average_rate or stream.guessed_rate or DEFAULT_RATE)
             usual = Fraction(stream.guessed_rate or 0)  # of uneven times, a multiple of the rate

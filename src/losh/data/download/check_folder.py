@@ -6,22 +6,17 @@ import zlib
 from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, field, replace
-from functools import partial
 from pathlib import Path
 from typing import Any
 
-import numpy as np
-
-from losh.core.media.decoding import NOTHING, VOID, video_notes
-from losh.core.media.pictures import is_raw, picture_notes
+from losh.core.media.decoding import NOTHING, VOID
 from losh.core.runtime.limits import MAX_CHARACTERS, excerpt
-from losh.core.runtime.parallel import map_items
-from losh.core.runtime.progress import Progress
 from losh.core.tables import Table, read_text, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, VIDEOS, object_name
 from losh.data.datasets.reader import Expression
-from losh.data.download.doubles import doubles, thumbnail
-from losh.data.download.folder_media import Fault, Inspected, inspect, label_files, visible
+from losh.data.download.doubles import Pair, doubles, equal_videos, has_same_motion, kept_together
+from losh.data.download.folder_media import Fault, Inspected, label_files, visible
+from losh.data.download.folder_scan import Scanned, scan_videos
 from losh.errors import UserError
 
 TABLE = "expressions.csv"
@@ -54,7 +49,9 @@ _JUMP_NOTE = (
     "objects. Give each object one id through its video, or only use the object `all`"
 )
 _LISTED = 12
-"""Objects that a message names."""
+"""Objects that a message names; also rows with a wrong video, and pairs of similar videos."""
+_HINTED = 5
+"""Wrong names of videos for which the closest is looked up, among all the folder's names."""
 
 
 @dataclass(frozen=True)
@@ -71,6 +68,8 @@ class Row:
     short: str = ""
     made_by: str = ""
     expression_set: str = ""
+    is_drawn: bool = False
+    """Whether we chose the split, and not the user."""
 
 
 @dataclass
@@ -118,8 +117,11 @@ class Checked:
         }
 
 
-def check_folder(root: Path) -> Checked:
+def check_folder(root: Path, kept: Path | None = None) -> Checked:
     """Look through a whole folder; every video and every mask is decoded, on all cores.
+
+    Args:
+        kept: see `scan_videos`.
 
     Raises:
         UserError: `root` is not a folder. What is wrong within it is in the result's `faults`.
@@ -145,18 +147,16 @@ def check_folder(root: Path) -> Checked:
         what = f"is missing. If all masks show one class, it is enough to name that in {CLASS}"
         checked.faults.append(Fault(TABLE, 0, f"{what}: `echo nucleus > {CLASS}`"))
     named = _find_videos(rows, media, checked)
-    jobs = [(video, f"{VIDEOS}/{media[video][0]}") for video in checked.splits]
-    broken, thumbnails = set(), {}
-    with map_items(partial(_inspect, root), jobs) as results:
-        bar = Progress(results, total=len(jobs), desc=f"check {root.name}", unit="video")
-        for (video, _), (inspected, faults, small) in zip(jobs, bar, strict=True):
-            checked.videos[video], thumbnails[video] = inspected, small
-            checked.faults += faults
-            broken |= {video} if faults else set()
-    _find_objects([(row, video) for row, video in named if video not in broken], checked)
+    paths = {video: f"{VIDEOS}/{media[video][0]}" for video in checked.splits}
+    scanned = scan_videos(root, paths, kept)
+    for video, one in scanned.items():
+        checked.videos[video] = one.inspected
+        checked.faults += one.faults
     if not checked.faults:
-        checked.notes += _in_two_splits(thumbnails, checked)
-        checked.notes += [*_notes(root, media, checked), *_model_made(rows)]
+        _find_copies(scanned, {video for row, video in named if row.is_drawn}, checked)
+    _find_objects([(row, video) for row, video in named if not scanned[video].faults], checked)
+    if not checked.faults:
+        checked.notes += [*_notes(root, media, scanned, checked), *_model_made(rows)]
     if not has_table and rows:  # what is said of a row is then about the class
         checked.faults, checked.notes = (
             [replace(one, file=CLASS) if one.file == TABLE else one for one in some]
@@ -166,20 +166,40 @@ def check_folder(root: Path) -> Checked:
     return checked
 
 
-def _inspect(root: Path, video: tuple[str, str]) -> tuple[Inspected, list[Fault], np.ndarray]:
-    """Return what `inspect` does, and the thumbnails of the frames."""
-    small: list[np.ndarray] = []
-    inspected, faults = inspect(root, video, lambda frame: small.append(thumbnail(frame)))
-    return inspected, faults, np.array(small)
+def _find_copies(scanned: dict[str, Scanned], drawn: set[str], checked: Checked) -> None:
+    """Put the copies of a video into its split where that is `drawn`; report the others."""
+    thumbnails = {video: one.thumbnails for video, one in scanned.items()}
+    digests = {video: one.digest for video, one in scanned.items()}
+    first, copies = checked.splits, set[Pair]()
+    while True:  # a video that moves may leave further copies behind
+        similar = doubles(thumbnails, checked.splits)
+        sure = {*equal_videos(digests, checked.splits)}
+        sure |= {
+            (one, other)
+            for one, other in similar
+            if (digests[one] and digests[one] == digests[other])
+            or has_same_motion(thumbnails[one], thumbnails[other])
+        }
+        copies |= sure
+        if (splits := kept_together(copies, first, drawn)) == checked.splits:
+            break
+        checked.splits = splits
+    for video in (video for video in splits if splits[video] != first[video]):
+        what = f"is put into {splits[video]}, where another video shows the same footage"
+        checked.notes.append(Fault(checked.videos[video].media, 0, what))
 
+    def named(pair: Pair, verb: str, advice: str) -> Fault:
+        one, other = (checked.videos[video].media for video in pair)
+        what = f"({splits[pair[0]]}) {verb} the same footage as {other} ({splits[pair[1]]})"
+        return Fault(one, 0, f"{what}; {advice}")
 
-def _in_two_splits(thumbnails: dict[str, np.ndarray], checked: Checked) -> Iterator[Fault]:
-    for one, other in doubles(thumbnails, checked.splits):
-        what = (
-            f"({checked.splits[one]}) shows the same footage as {checked.videos[other].media} "
-            f"({checked.splits[other]}), so scores will be too good; put both in one split"
-        )
-        yield Fault(checked.videos[one].media, 0, what)
+    advice = "put both in one split, or remove one"
+    checked.faults += [named(pair, "shows", advice) for pair in sorted(sure)]
+    unsure = [pair for pair in similar if pair not in sure]
+    checked.notes += [named(pair, "may show", f"if so, {advice}") for pair in unsure[:_LISTED]]
+    if len(unsure) > _LISTED:
+        what = f"has {_number(len(unsure) - _LISTED, 'more such pair')}, as a fixed camera gives"
+        checked.notes.append(Fault(VIDEOS, 0, what))
 
 
 def read_table(root: Path) -> tuple[list[Row], list[Fault]]:
@@ -247,7 +267,8 @@ def _rows_of_class(root: Path, media: Collection[str], checked: Checked) -> list
     splits, sentence = splits_of(names), sentence_for(lines[0])
     what = f'gives {_number(len(names), "video")} the sentence "{sentence}"; {SPLIT_RULE}'
     checked.notes += [Fault(CLASS, *note) for note in (*table.notes, (0, what))]
-    return [Row(0, tidy(name), sentence, splits[name], ALL) for name in names]
+    is_drawn = not _named_splits(names)
+    return [Row(0, tidy(name), sentence, splits[name], ALL, is_drawn=is_drawn) for name in names]
 
 
 def sentence_for(name: str) -> str:
@@ -255,11 +276,18 @@ def sentence_for(name: str) -> str:
     return name if _EVERY.match(name) else f"every {re.sub(r'(?i)^(the|an?) ', '', name)}"
 
 
-def splits_of(names: Collection[str]) -> dict[str, str]:
-    """Return each video's split by SPLIT_RULE. Added videos move few of the others."""
+def _named_splits(names: Collection[str]) -> dict[str, str]:
+    """Return each video's split by its name; nothing if the names do not give two splits."""
     named = {name: SPLIT_NAMES.get(re.split(r"[\W_\d]", name.lower())[0]) for name in names}
     if {*named.values()} - {None, "train"} and {*named.values()} & {None, "train"}:
         return {name: split or "train" for name, split in named.items()}
+    return {}
+
+
+def splits_of(names: Collection[str]) -> dict[str, str]:
+    """Return each video's split by SPLIT_RULE. Added videos move few of the others."""
+    if named := _named_splits(names):
+        return named
     drawn = sorted(names, key=lambda name: zlib.crc32(ascii(tidy(name)).encode()))
     tested = {*drawn[: round(_TESTED * len(drawn))]}
     return {name: "test" if name in tested else "train" for name in names}
@@ -279,17 +307,20 @@ def _find_videos(
     """Return the rows with the videos that they name; assign each video its first row's split."""
     # macOS writes names of files with letters and accents apart.
     names = {tidy(name): video for video, files in media.items() for name in (*files, video)}
-    hints = {
-        name: "".join(f" ({close}?)" for close in difflib.get_close_matches(name, names, n=1))
-        for name in {row.video for row in rows} - names.keys()
-    }
+    wrong = [row for row in rows if row.video not in names]
+    for n, row in enumerate(wrong[:_LISTED]):
+        close = difflib.get_close_matches(row.video, names, n=1) if n < _HINTED else []
+        what = f"names the video {excerpt(row.video)}, not in {VIDEOS}/"
+        checked.faults.append(Fault(TABLE, row.line, f"{what} ({close[0]}?)" if close else what))
+    if rest := wrong[_LISTED:]:
+        what = f"is the first of {_number(len(rest), 'more row')} with a video not in {VIDEOS}/"
+        checked.faults.append(Fault(TABLE, rest[0].line, what))
     first: dict[str, Row] = {}
     named = []
     for row in rows:
-        video = names.get(row.video, "")
-        if not video:
-            fault = f"names the video {excerpt(row.video)}, not in {VIDEOS}/{hints[row.video]}"
-        elif len(media[video]) > 1:
+        if not (video := names.get(row.video)):
+            continue
+        if len(media[video]) > 1:
             fault = f"may mean {' or '.join(media[video])}; rename one of them"
         elif (other := first.setdefault(video, row)).split != row.split:
             splits = f"in {row.split}, but line {other.line} in {other.split}"
@@ -305,8 +336,9 @@ def _find_videos(
 def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
     """Find each expression's object among its video's masks."""
     counted: Counter[str] = Counter()
-    first: dict[tuple[str, str, str], int] = {}
+    first: dict[tuple[str, ...], int] = {}
     blank: list[int] = []
+    repeats: list[tuple[int, int]] = []
     for row, video in named:
         objects, fault = checked.videos[video].objects, ""
         cell = row.object
@@ -315,7 +347,6 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
         members = members_of(cell, objects)
         is_all = cell.lower() == ALL and len(members) > 1
         instance = ALL if is_all else "+".join(members) or NOTHING
-        line = first.setdefault((video, instance, row.expression), row.line)
         if not checked.videos[video].masks:
             fault = f"has a video without masks: no {MASKS}/{video}/, .png, .tif or .json"
         elif unknown := sorted({*members} - {*objects}):
@@ -323,20 +354,23 @@ def _find_objects(named: list[tuple[Row, str]], checked: Checked) -> None:
             shown = ", ".join(objects[:_LISTED]) + ", ..." * (len(objects) > _LISTED)
             fault = f"{what}; the masks of {video!r} show {shown or 'none'}"
             fault += f" ({ALL} names every one)" * (len(objects) > 1)
-        elif line != row.line:
-            fault = f"says the same as line {line}"
         if fault:
             checked.faults.append(Fault(TABLE, row.line, fault))
             continue
+        line = first.setdefault((video, instance, row.expression, row.expression_set), row.line)
+        repeats += [(row.line, line)] if line != row.line else []
         split, number = checked.splits[video], str(counted[video])
+        texts = row.expression, row.short, row.expression_set
         checked.expressions.append(
-            Expression(
-                split, video, number, instance, row.expression, row.short, row.expression_set
-            )
+            Expression(split, video, number, instance, *texts, made_by=row.made_by)
         )
         counted[video] += 1
         if len(members) != 1:
             checked.videos[video].groups[instance] = members
+    if repeats:
+        what = f"repeats line {repeats[0][1]} ({_number(len(repeats), 'such row')})"
+        what += ". Each counts as a sentence of its own; delete one that is a slip"
+        checked.notes.append(Fault(TABLE, repeats[0][0], what))
     if blank:
         what = f"names no object, so all are taken ({_number(len(blank), 'such row')})"
         checked.notes.append(Fault(TABLE, blank[0], what))
@@ -362,7 +396,9 @@ def members_of(cell: str, objects: list[str]) -> list[str]:
     return [cell]
 
 
-def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterator[Fault]:
+def _notes(
+    root: Path, media: dict[str, list[str]], scanned: dict[str, Scanned], checked: Checked
+) -> Iterator[Fault]:
     """Yield what no row names, and what keeps a dataset from being one of whole videos."""
     unused = "has no masks, and is not used" if (root / CLASS).exists() else "is named by no row"
     for name in sorted(media.keys() - checked.videos.keys()):
@@ -372,24 +408,14 @@ def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterato
             yield Fault(f"{MASKS}/{path.name}", 0, "belongs to no video")
     if {*checked.splits.values()} == {"train"}:
         yield Fault(TABLE, 0, "has no row of valid or test: nothing will be scored")
-    for video in checked.videos.values():
-        for note in (
-            () if video.frames or is_raw(root / video.media) else video_notes(root / video.media)
-        ):
-            yield Fault(video.media, 0, note)
+    for one in scanned.values():
+        yield from (Fault(one.inspected.media, 0, note) for note in one.video_notes)
     sparse = {name: v for name, v in checked.videos.items() if len(v.masks) < v.num_frames}
-    empty = [e for e in checked.expressions if checked.videos[e.video].groups.get(e.instance) == []]
-    if taught := sum(e.split == "train" for e in empty):
-        what = f"has {_number(taught, 'training sentence')} without an object"
-        yield Fault(TABLE, 0, f"{what}: my_videos learns from these, other recipes do not")
-    if sparse and len(empty) > taught:
-        what = f"has {_number(len(empty) - taught, 'unused sentence')} without an object"
-        yield Fault(TABLE, 0, f"{what}: these are scored only where all frames have masks")
     for name, video in checked.videos.items():
         if video.thin:
             what = f"has values that are only specks or lines ({', '.join(video.thin[:10])})"
             yield Fault(f"{MASKS}/{name}", 0, f"{what}: stray greys of scaled or compressed masks?")
-    yield from _reading_notes(root, checked)
+    yield from _reading_notes(scanned)
     if 0 < len(sparse) < len(checked.videos):
         name, video = next(iter(sparse.items()))
         what = f"covers {len(video.masks)} of {video.num_frames} frames of {name!r}"
@@ -397,12 +423,13 @@ def _notes(root: Path, media: dict[str, list[str]], checked: Checked) -> Iterato
         yield Fault(MASKS, 0, what)
 
 
-def _reading_notes(root: Path, checked: Checked) -> Iterator[Fault]:
+def _reading_notes(scanned: dict[str, Scanned]) -> Iterator[Fault]:
     """Yield how pictures and label images are read: each note once, with its first file."""
     files: dict[str, list[str]] = {}
-    for video in checked.videos.values():
+    for one in scanned.values():
+        video = one.inspected
         first = "/".join([video.media, *video.frames[:1]])
-        found = [(first, note) for note in picture_notes(root / first)]
+        found = [(first, note) for note in one.picture_notes]
         for file, note in (*found, (video.void, _VOID_NOTE), (video.jump, _JUMP_NOTE)):
             if file:
                 files.setdefault(note, []).append(file)

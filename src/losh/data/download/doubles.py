@@ -4,10 +4,13 @@ Some frames of each video are looked for among all frames of the other splits, a
 copy that was cropped, mirrored or recoloured is not found.
 """
 
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import islice
 
 import cv2
 import numpy as np
+from numpy.lib.stride_tricks import sliding_window_view
 
 SIDE = 16
 """Of a thumbnail. Its cells average away the noise of compression."""
@@ -17,6 +20,19 @@ ALIKE = 16
 """Levels of 255 by which no cell of a frame's copy differs (ours)."""
 SAME = 4
 """The same for a clip in which little moves; also the deviation within a blank frame."""
+ALL_PAIRS = 64
+"""Videos of the other splits up to which each is compared with every video of a split."""
+LIKELY = 16
+"""Videos of a split that one of more is compared with, so that time grows linearly."""
+_FOLLOWED = 48
+"""Frames of a video, evenly spaced, whose motion is compared."""
+_OFF_IF_WHOLE, _OFF_IF_PART = 1 / 4, 1 / 6
+"""The share of a change by which that of a sure copy is off, if all or some frames are found.
+
+Separate pieces from seven fixed cameras were off by 0.53 or more, and JHMDB's clips of one athlete
+who repeats a swing by 0.19 or more.
+"""
+Pair = tuple[str, str]
 
 
 def thumbnail(frame: np.ndarray) -> np.ndarray:
@@ -26,53 +42,96 @@ def thumbnail(frame: np.ndarray) -> np.ndarray:
     return (small / (1, 2, 2)).astype(np.uint8).ravel()  # codecs keep colours far less exactly
 
 
-def doubles(
-    thumbnails: Mapping[str, np.ndarray], splits: Mapping[str, str]
-) -> list[tuple[str, str]]:
-    """Return the pairs of videos of different splits that share footage, sorted.
+def doubles(thumbnails: Mapping[str, np.ndarray], splits: Mapping[str, str]) -> list[Pair]:
+    """Return the pairs of videos of different splits that may share footage, sorted.
 
     Args:
         thumbnails: video -> the `thumbnail` of each of its frames, [T, cells].
         splits: video -> its split.
     """
+    if len({*splits.values()}) < 2:
+        return []
     pairs = set()
-    probes = {video: _probes(frames) for video, frames in thumbnails.items()}
-    for split in set(splits.values()):
-        others = [video for video in probes if splits[video] != split and len(probes[video])]
-        if not others:
-            continue
-        sought = np.concatenate([probes[video] for video in others]).astype(np.float32)
-        owners = np.repeat(others, [len(probes[video]) for video in others])
-        for video in (video for video in thumbnails if splits[video] == split):
-            errors = _errors(sought, thumbnails[video])
-            for other in set(owners[errors <= ALIKE].tolist()):
-                if _is_copy(probes[other], errors[owners == other]):
+    times = {video: _probe_times(frames) for video, frames in thumbnails.items()}
+    for split in {*splits.values()}:
+        own = [video for video in thumbnails if splits[video] == split]
+        others = {v: times[v] for v in thumbnails if splits[v] != split and len(times[v])}
+        for video, likely in _likely(thumbnails, own, others).items():
+            probes = [thumbnails[other][others[other]] for other in likely]
+            errors = _nearest(np.concatenate(probes), thumbnails[video])[1]
+            parts = np.split(errors, np.cumsum([len(some) for some in probes[:-1]], dtype=int))
+            for other, some, part in zip(likely, probes, parts, strict=True):
+                if part.min() <= ALIKE and _may_be_copy(some, part):
                     pairs.add((min(video, other), max(video, other)))
     return sorted(pairs)
 
 
-def _probes(frames: np.ndarray) -> np.ndarray:
+def _probe_times(frames: np.ndarray) -> np.ndarray:
     """Choose frames to look for; blank ones, as of a fade, are alike in all videos."""
-    shown = frames[frames.reshape(len(frames), -1, 3).std(axis=1).max(axis=1) > SAME]
-    return shown[np.linspace(0, len(shown) - 1, min(PROBES, len(shown))).round().astype(int)]
+    shown = np.flatnonzero(frames.reshape(len(frames), -1, 3).std(axis=1).max(axis=1) > SAME)
+    return shown[_evenly(len(shown), PROBES)]
 
 
-def _errors(sought: np.ndarray, frames: np.ndarray) -> np.ndarray:
-    """Return the largest difference in a cell between each sought thumbnail and its nearest."""
+def _evenly(length: int, count: int) -> np.ndarray:
+    return np.linspace(0, length - 1, min(count, length)).round().astype(int)
 
-    def of_parts() -> Iterator[np.ndarray]:
-        for start in range(0, len(frames), 1024):
-            part = frames[start : start + 1024].astype(np.float32)
-            part -= (mean := part.mean(axis=0))  # float32 must tell neighbouring frames apart
-            centred = sought - mean
+
+def _likely(
+    thumbnails: Mapping[str, np.ndarray], own: list[str], others: Mapping[str, np.ndarray]
+) -> dict[str, list[str]]:
+    """Return each of `own` videos -> those of `others` to look for in it, if there are any.
+
+    Many are narrowed down by an approximate search for each probe's nearest frames.
+
+    Args:
+        others: video -> the times of its probes.
+    """
+    if len(others) <= ALL_PAIRS or len(own) <= LIKELY:
+        return {video: [*others] for video in own if others}
+    ends = np.cumsum([len(thumbnails[video]) for video in own])
+    points = np.empty((ends[-1], _coarse(thumbnails[own[0]][:1]).size), np.float32)
+    for video, part in zip(own, np.split(points, ends[:-1]), strict=True):
+        part[:] = _coarse(thumbnails[video])
+    cv2.setRNGSeed(0)  # the trees are random
+    index = cv2.flann.Index(points, {"algorithm": 1, "trees": 4})
+    likely = defaultdict(list)
+    for other, times in others.items():
+        found, distances = index.knnSearch(
+            _coarse(thumbnails[other][times]), LIKELY, params={"checks": 128}
+        )
+        nearest_first = found.T[points.shape[1] * ALIKE**2 >= distances.T]
+        for n in islice(dict.fromkeys(np.searchsorted(ends, nearest_first, "right")), LIKELY):
+            likely[own[n]].append(other)
+    return likely
+
+
+def _coarse(frames: np.ndarray) -> np.ndarray:
+    """Return thumbnails with half the side, and a quarter for the colours: float32 [T, 96]."""
+    tall = frames.reshape(-1, SIDE, 3).astype(np.float32)
+    half, quarter = (
+        cv2.resize(tall, (SIDE // n, len(tall) // n), interpolation=cv2.INTER_AREA) for n in (2, 4)
+    )
+    return np.hstack([part.reshape(len(frames), -1) for part in (half[..., 0], quarter[..., 1:])])
+
+
+def _nearest(sought: np.ndarray, frames: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Return each sought thumbnail's nearest frame, and their largest difference in a cell."""
+    times, errors = np.zeros(len(sought), int), np.full(len(sought), np.inf)
+    for start in range(0, len(frames), 1024):
+        part = frames[start : start + 1024].astype(np.float32)
+        part -= (mean := part.mean(axis=0))  # float32 must tell neighbouring frames apart
+        for first in range(0, len(sought), 1024):
+            some = slice(first, first + 1024)
+            centred = sought[some] - mean
             nearest = ((part**2).sum(axis=1) - 2 * centred @ part.T).argmin(axis=1)
-            yield np.abs(centred - part[nearest]).max(axis=1)
+            off = np.abs(centred - part[nearest]).max(axis=1)
+            times[some] = np.where(off < errors[some], start + nearest, times[some])
+            errors[some] = np.minimum(off, errors[some])
+    return times, errors
 
-    return np.min(list(of_parts()), axis=0)
 
-
-def _is_copy(probes: np.ndarray, errors: np.ndarray) -> bool:
-    """Whether the other video shows this one's motion, and not only its scene.
+def _may_be_copy(probes: np.ndarray, errors: np.ndarray) -> bool:
+    """Whether the other video seems to show this one's frames, and not only its scene.
 
     Clips of one fixed camera resemble each other as much as their own frames do. So two probes must
     be found that differ from each other far more than from what was found.
@@ -82,3 +141,62 @@ def _is_copy(probes: np.ndarray, errors: np.ndarray) -> bool:
         return True
     worse = np.maximum.outer(errors, errors)
     return bool(((worse <= ALIKE) & (motion > 3 * worse + SAME)).any())
+
+
+def has_same_motion(one: np.ndarray, other: np.ndarray) -> bool:
+    """Whether two videos' thumbnails [T, cells] surely share footage."""
+    return _follows(one, other) or _follows(other, one)
+
+
+def _follows(video: np.ndarray, other: np.ndarray) -> bool:
+    """Whether the other video has two of this one's changes: in a row, at a steady speed."""
+    times = _evenly(len(video), _FOLLOWED)
+    found, errors = _nearest(video[times], other)
+    frames = video[times].astype(np.int16)
+    residues = frames - other[found]  # their differences are free of a shift in colour
+    share = _OFF_IF_WHOLE if errors.max() <= ALIKE else _OFF_IF_PART
+    for gap in (gap for gap in (1, 2, 4, 8, 16) if 2 * gap < len(times)):
+        change, off = (np.abs(x[gap:] - x[:-gap]).max(axis=1) for x in (frames, residues))
+        here, there = (x[gap:] - x[:-gap] for x in (times, found))
+        is_found = sliding_window_view(errors <= ALIKE, gap + 1).all(axis=1)
+        fits = is_found & (change > SAME) & (off <= share * change) & (there > 0)
+        drift = np.abs(there[gap:] * here[:-gap] - there[:-gap] * here[gap:])
+        if (fits[gap:] & fits[:-gap] & (drift <= np.maximum(here[gap:], here[:-gap]))).any():
+            return True
+    return False
+
+
+def equal_videos(digests: Mapping[str, str], splits: Mapping[str, str]) -> Iterator[Pair]:
+    """Pair each video with the first equal one of every other split; an empty digest has none."""
+    first: dict[str, dict[str, str]] = defaultdict(dict)
+    for video, digest in digests.items():
+        first[digest].setdefault(splits[video], video)
+    for video, digest in digests.items():
+        for split, other in first[digest].items() if digest else ():
+            if split != splits[video]:
+                yield min(video, other), max(video, other)
+
+
+def kept_together(
+    copies: Iterable[Pair], splits: Mapping[str, str], drawn: Collection[str]
+) -> dict[str, str]:
+    """Return the splits with each group of copies in one, as far as `drawn` videos allow.
+
+    A group goes where the user has put one of its videos. Else it goes to train, unless the split
+    test would then be empty.
+    """
+    groups: dict[str, set[str]] = {}
+    for pair in copies:
+        small, large = sorted((groups.setdefault(video, {video}) for video in pair), key=len)
+        if small is not large:
+            large |= small
+            groups |= dict.fromkeys(small, large)
+    moved = dict(splits)
+    alone = {split for video, split in splits.items() if video not in groups}
+    for group in sorted({id(one): one for one in groups.values()}.values(), key=min):
+        free = {video for video in group if video in drawn}
+        side = "test" if "train" in alone and "test" not in alone else "train"
+        side = min((splits[video] for video in group - free), default=side)
+        moved |= dict.fromkeys(free, side)
+        alone.add(side)
+    return moved

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import fields, replace
@@ -17,6 +18,7 @@ from losh.core.params import (
     PublishedParams,
 )
 from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, write_csv, write_json
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import locked
 from losh.data.datasets.archives import form_of, unusable
 from losh.data.datasets.folder import CLASS, MASKS, VIDEOS
@@ -38,7 +40,7 @@ from losh.data.datasets.sources import (
 from losh.data.datasets.survey import Survey, dead_link, survey
 from losh.data.download.access import require_readable, require_writable
 from losh.data.download.assemble import assemble
-from losh.data.download.check_folder import Checked, check_folder
+from losh.data.download.check_folder import MADE_BY, Checked, check_folder
 from losh.data.download.copies import COPIES, fetch_copies, takes_copies_first
 from losh.data.download.fetch import fetch, fetch_repository
 from losh.data.download.folder_media import visible
@@ -47,8 +49,8 @@ from losh.data.download.validate import SHOWN, missing_by_split, validate
 from losh.data.download.versions import SEEN, Version, WithFiles, files_of, version_of
 from losh.errors import UserError, first_line
 
-COLUMNS = tuple(field.name for field in fields(Expression))
-"""Of expressions.csv."""
+COLUMNS = tuple(field.name for field in fields(Expression) if field.name != MADE_BY)
+"""Of expressions.csv. MADE_BY follows where a row has it."""
 
 
 def download(
@@ -261,19 +263,19 @@ def _generate(
     return _write(out, reader, [video for video, _ in report.videos], dataset, report.text(), trial)
 
 
-def require_faultless(source: Path) -> Checked:
-    """Check a user's folder.
+def require_faultless(source: Path, kept: Path | None = None) -> Checked:
+    """Check a user's folder, as `check_folder` does.
 
     Raises:
         UserError: it has faults, which are printed first.
     """
-    checked = check_folder(source)
+    checked = check_folder(source, kept)
     if checked.faults:
         for fault in checked.faults[:SHOWN]:
             print(fault.text(str(source)))
         raise UserError(
             f"{source} has {len(checked.faults)} fault(s), the first: {checked.faults[0].text()}",
-            f"`losh check-data {source}` lists them all",
+            f"`losh check-data {shlex.quote(str(source))}` lists them all",
         )
     return checked
 
@@ -299,7 +301,7 @@ def _take_folder(
         if VIDEOS not in found.parts():
             raise UserError(what, "docs/reference/own_data.md says what the folder holds")
         print(f"note: {what}")  # the check of the folder has the advice
-    checked = require_faultless(source)
+    checked = require_faultless(source, SCRATCH / "download" / name)
     reader = FolderReader(name, "folder", source, checked.record())
     text = "\n".join(checked.lines()) + "\n"
     print(f"{name}: {text}", end="")
@@ -366,10 +368,11 @@ def _write(
     write_csv(out / "videos.csv", rows, ("split", "video", "version", "files"))
     names = {video.video for video in videos}
     expressions = [e for e in expressions if e.video in names or reader.keeps_missing]
+    columns = (*COLUMNS, MADE_BY) if any(e.made_by for e in expressions) else COLUMNS
     write_csv(
         out / "expressions.csv",
-        ([getattr(expression, column) for column in COLUMNS] for expression in expressions),
-        COLUMNS,
+        ([getattr(expression, column) for column in columns] for expression in expressions),
+        columns,
     )
     if (boxes := reader.boxes()) is not None:
         with atomic_write(out / "boxes.json") as part:
