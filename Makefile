@@ -112,6 +112,7 @@ moved:
 $(VENV)/.installed: requirements.lock pyproject.toml $(MOVED)
 	@command -v $(PYTHON) >/dev/null || { echo "error: $(PYTHON) is not installed. Install Python 3.11 to 3.13, or name one: make PYTHON=python3.12" >&2; exit 1; }
 	@$(PYTHON) -c 'import sys; sys.exit(None if (3, 11) <= sys.version_info < (3, 14) else "error: Python 3.11 to 3.13 is needed, not " + sys.version.split()[0])'
+	@echo "installing the packages into $(VENV); the first time, this downloads about 3 GB"
 	$(PYTHON) -m venv $(VENV)
 	@rm -f $@ $(VENV)/.without-uv
 	$(VENV)/bin/python -m pip install --quiet$(if $(MOVED), --force-reinstall) --upgrade pip

@@ -71,6 +71,7 @@ def _install_by_uv(arguments: list[str]) -> None:
     subprocess.run([*_PIP, "install", *pinned], check=True)
     options, variables = _uv_settings(_pip_settings())
     command = [sys.executable, "-m", "uv", "pip", "install", "--python", sys.executable]
+    command.append("--quiet")  # or it prints a line for each package, and two for a large one
     patience = {"UV_HTTP_RETRIES": "1"}  # pip is the next attempt
     subprocess.run(
         [*command, *options, *arguments], env=patience | os.environ | variables, check=True

@@ -42,7 +42,7 @@ def install(tmp_path, monkeypatch):
 def test_uv_looks_where_pip_does(install, monkeypatch):
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     code, [(command, variables)] = install()
-    assert code == 0 and command[0] == "uv" and "--compile-bytecode" in command
+    assert code == 0 and command[0] == "uv" and {"--compile-bytecode", "--quiet"} <= {*command}
     names = "UV_DEFAULT_INDEX", "HTTPS_PROXY", "SSL_CERT_FILE", "UV_FIND_LINKS"
     expected = ["https://me:secret@b.invalid", "http://proxy.invalid", "b.pem", "one,two"]
     assert [variables[name] for name in names] == expected and "secret" not in str(command)

@@ -89,8 +89,8 @@ def fetch(name: str, file: str) -> Path:
     from huggingface_hub import hf_hub_download
 
     repository, _, revision = name.partition("@")
-    with explained(name):
-        return Path(hf_hub_download(repository, file, revision=revision or None))
+    with explained(name), download_bar(repository) as bar:
+        return Path(hf_hub_download(repository, file, revision=revision or None, tqdm_class=bar))
 
 
 def snapshot(name: str) -> Path | None:
@@ -179,20 +179,17 @@ def complete_model(name: str, with_network: bool = True) -> bool:
     before = _files_of(name)
     with explained(name):
         patterns = FILES if with_network else SETTINGS
-        snapshot_download(
-            repository,
-            revision=commit,
-            allow_patterns=patterns,
-            ignore_patterns="*/*",
-            tqdm_class=download_bar(repository),
-        )
-        if rest := sorted({*(_listed(repository, commit, with_network) or ())} - _files_of(name)):
+        with download_bar(repository) as bar:
             snapshot_download(
                 repository,
                 revision=commit,
-                allow_patterns=rest,
-                tqdm_class=download_bar(repository),
+                allow_patterns=patterns,
+                ignore_patterns="*/*",
+                tqdm_class=bar,
             )
+        if rest := sorted({*(_listed(repository, commit, with_network) or ())} - _files_of(name)):
+            with download_bar(repository) as bar:
+                snapshot_download(repository, revision=commit, allow_patterns=rest, tqdm_class=bar)
     return _files_of(name) != before
 
 

@@ -4,6 +4,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar, copy_context
+from io import StringIO
 from time import monotonic
 from typing import Any, TextIO
 
@@ -11,6 +12,8 @@ from tqdm import tqdm
 
 SHORTEST_PAUSE, LONGEST_PAUSE = 30.0, 600.0
 """Seconds between two lines of a log. Within these, the pause is a tenth of the time so far."""
+SMALLEST_DOWNLOAD = 5_000_000
+"""Bytes from which a download gets a bar."""
 Listener = Callable[[float, str], object]
 """Takes the part of a bar that is done, and its title with the time left."""
 _LISTENER: ContextVar[Listener | None] = ContextVar("listener", default=None)
@@ -63,22 +66,51 @@ class Progress(tqdm):
         return super().display(msg, pos)
 
 
-def download_bar(name: str) -> Any:
-    """Return a `tqdm_class` for the hub's client that tells the listener; None without one."""
-    if (listener := _LISTENER.get()) is None:
-        return None
-    context, tell, most = copy_context(), listener, 0
+@contextmanager
+def download_bar(name: str) -> Iterator[Any]:
+    """Yield a `tqdm_class` that joins the bars of the hub's client into one line.
 
-    class Bar(tqdm):
+    A listener gets that line instead of the terminal. Small downloads print nothing.
+    """
+    from huggingface_hub import constants
+
+    context, listener, title = copy_context(), _LISTENER.get(), f"downloading {name}"
+    bars: list[tqdm] = []
+    line: Progress | None = None
+
+    def show() -> None:
+        nonlocal line
+        # Bytes received and bytes written have a bar each; the first may overstate its total.
+        counting = [bar for bar in bars if bar.unit == "B" and bar.total]
+        if not counting:
+            return
+        total = min(bar.total for bar in counting)
+        done = min(total, max(bar.n for bar in counting))
+        if listener is not None:
+            text = f"{title}: {done / 1e6:,.0f} of {total / 1e6:,.0f} MB"
+            context.copy().run(listener, done / total, text)  # the client calls from its threads
+        elif total >= SMALLEST_DOWNLOAD and not constants.HF_HUB_DISABLE_PROGRESS_BARS:
+            if line is None:
+                line = Progress(desc=title, total=total, unit="B", unit_scale=True, position=0)
+            line.total = total
+            line.update(done - line.n)
+
+    class Hidden(tqdm):
+        def __init__(self, *arguments: Any, **options: Any) -> None:
+            super().__init__(*arguments, **options | {"file": StringIO(), "disable": False})
+            bars.append(self)
+
         def display(self, msg: str | None = None, pos: int | None = None) -> Any:
-            nonlocal most
-            if self.unit == "B" and self.total:  # there are two such bars, moved by other threads
-                most = max(most, self.n)
-                line = f"downloading {name}: {most / 1e6:,.0f} of {self.total / 1e6:,.0f} MB"
-                context.copy().run(tell, min(1.0, most / self.total), line)
-            return super().display(msg, pos)
+            show()
 
-    return Bar
+    try:
+        yield Hidden
+    finally:
+        for bar in bars:  # the client leaves them open
+            bar.close()
+        show()
+        if line is not None:
+            line.close()
 
 
 def say_waiting(what: str) -> None:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from losh.core.runtime.files import resolve_in_repo, sha256_of
 from losh.core.runtime.hub import explained
+from losh.core.runtime.progress import download_bar
 from losh.errors import UserError, first_line, friendly
 
 if TYPE_CHECKING:
@@ -113,8 +114,10 @@ def _from_hub(cached: bool) -> Path:
     from huggingface_hub import hf_hub_download
 
     # File by file, so that an interrupted download does not pass for a model.
-    with explained(HUB):
-        paths = [hf_hub_download(HUB, name, local_files_only=cached) for name in FILES]
+    paths = []
+    for name in FILES:
+        with explained(HUB), download_bar(HUB) as bar:
+            paths.append(hf_hub_download(HUB, name, local_files_only=cached, tqdm_class=bar))
     return Path(paths[0]).parent
 
 
