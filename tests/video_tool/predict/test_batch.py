@@ -81,7 +81,7 @@ def test_only_what_changed_or_is_missing_is_done_again(command, scripted):
     assert done() == ["walk"]
     assert done("--threshold 0.4") == ["walk", "ride"]
     texts = [row.expression for row in read_table(Path("d"))[0]]
-    assert len(texts) == 4 and "a ring" in texts
+    assert len(texts) == 5 and {"a ring", "the ring"} < {*texts}
 
 
 def test_corrected_masks_and_rows_are_kept(command):
@@ -128,7 +128,8 @@ def test_a_dataset_can_be_filled_in_place_and_clip_by_clip(command, scripted):
     assert len(scripted.clips) == 2
     command("d/videos/ride 'a box' --dataset d")
     rows = [(row.expression, row.split) for row in read_table(Path("d"))[0] if row.video == "ride"]
-    assert rows == [("a box", "valid")] and not check_folder(Path("d")).faults
+    assert rows == [("two pieces", "valid"), ("a box", "valid")]
+    assert not check_folder(Path("d")).faults
     write_clip(Path("walk.mp4"), [picture(*SIZE, 5)])
     assert "another video" in command("walk.mp4 ring --dataset d", 1).err
 
@@ -181,16 +182,10 @@ def test_a_part_replaces_only_its_own_frames_and_sentences(command, monkeypatch,
     np.testing.assert_equal(dataset_masks(Path(video).stem), wanted)
 
 
-def test_parts_add_up_and_a_note_names_frames_that_were_not_searched(command):
-    command("clips/walk.mp4 ring shy --start 1 --end 2 --dataset d")
-    assert "not searched" not in command("clips/walk.mp4 shy ring --start 2 --dataset d").err
-    said = command("clips/walk.mp4 pieces ring --end 1 --dataset d").err
-    assert '"shy" is not in the frames 0 ' in said and '"pieces" is not in the frames 1' in said
-    searched = {"ring": (0, 1, 2), "shy": (1, 2), "pieces": (0,)}
-    wanted = {
-        text: {t: known_mask(text if t in frames else "ghost", SIZE, t) for t in range(3)}
-        for text, frames in searched.items()
-    }
+def test_parts_add_up(command):
+    for words in ("ring shy --start 1 --end 2", "shy ring --start 2", "ring shy --end 1"):
+        command(f"clips/walk.mp4 {words} --dataset d")
+    wanted = {text: {t: known_mask(text, SIZE, t) for t in range(3)} for text in ("ring", "shy")}
     np.testing.assert_equal(dataset_masks(), wanted)
 
 

@@ -1,5 +1,6 @@
 """A batch skips a video only if it would write the same again, or the user has corrected it."""
 
+import json
 import shutil
 from dataclasses import fields
 from pathlib import Path
@@ -47,7 +48,7 @@ def test_a_lost_frame_and_equal_masks_of_another_sentence_are_noticed(command, i
         Path(lost).unlink()
         assert is_redone(options) and Path(lost).exists()
     command("clips/a.mp4 'another ring' --dataset d")
-    assert is_redone(options) and "another" not in Path("d/expressions.csv").read_text()
+    assert is_redone(options) and "another" in Path("d/expressions.csv").read_text()
 
 
 @pytest.mark.parametrize("option", ["--model", "--chooser"])
@@ -111,4 +112,5 @@ def test_a_correction_outlasts_the_batch_until_the_question_changes(monkeypatch,
     assert "are kept" in capsys.readouterr().out
     assert run("clips dog --overwrite") == first
     run("clips/a.mp4 dog --pick 2")
-    assert run("clips cat")[0] == first[0]
+    again, before = (json.loads(one[1])["annotations"] for one in (run("clips cat"), first))
+    assert again == [row | {"expressions": ["cat"]} for row in before]

@@ -1,5 +1,6 @@
 """The video tool's commands; each imports what it runs."""
 
+import shlex
 import sys
 from dataclasses import replace
 from functools import partial
@@ -15,6 +16,7 @@ from losh.video_tool.predict.settings import Settings, check_model_file
 
 app = typer.Typer()
 DEFAULTS = Settings()
+OVERWRITE = "also replace edited outputs, and files of other programs"
 Outputs, Input, Correct, Network = (
     partial(typer.Option, rich_help_panel=group)
     for group in ("Outputs", "Input", "Corrections", "Model")
@@ -79,9 +81,7 @@ def predict(
     ] = None,
     rle: Annotated[Path | None, Outputs(help="masks as COCO run lengths, .json")] = None,
     scores: Annotated[Path | None, Outputs(help="scores per frame, .json")] = None,
-    overwrite: Annotated[
-        bool, Outputs("--overwrite", help="also replace files of other programs")
-    ] = False,
+    overwrite: Annotated[bool, Outputs("--overwrite", help=OVERWRITE)] = False,
     table: Annotated[
         Path | None,
         Input(
@@ -246,8 +246,7 @@ def demo(
     no_browser: Annotated[
         bool, typer.Option("--no-browser", help="only print the address")
     ] = False,
-    # The page shows both streams, so its default reads both.
-    rule: Rule = "mean",
+    rule: Rule = DEFAULTS.rule,
     threshold: Threshold = DEFAULTS.threshold,
     chunk: Chunk = DEFAULTS.chunk,
     mode: ModelsMode = None,
@@ -307,19 +306,20 @@ def import_masks(
         "to look at it" if is_ready else "turn the labels in expressions.csv into sentences, then"
     )
     print(f"wrote {folder}: {todo}")
-    print(f"  losh check-data {folder} --sheet sheet.png")
+    print(f"  losh check-data {shlex.quote(str(folder))} --sheet sheet.png")
 
 
 @app.command()
 def flow(
     clip: Annotated[Path, typer.Argument(help="a video file, or a folder of images")],
     out: Annotated[Path, typer.Option("--out", "-o")],
+    overwrite: Annotated[bool, typer.Option("--overwrite", help=OVERWRITE)] = False,
 ) -> None:
     """Show a clip's optical flow (by flow.model) as a video."""
     from losh.core.configuration import load_params
     from losh.video_tool.commands.flow import show_flow
 
-    show_flow(clip, out, load_params().flow)
+    show_flow(clip, out, load_params().flow, overwrite)
 
 
 @app.command()

@@ -16,16 +16,19 @@ from losh.video_tool.predict.outputs import OutputPaths
 from losh.video_tool.predict.video import video_writer
 
 
-def show_flow(path: Path, out: Path, params: FlowParams) -> None:
+def show_flow(path: Path, out: Path, params: FlowParams, overwrite: bool = False) -> None:
     """Draw the flow from each frame of a clip to the next as colours, next to the frames.
 
     Hue is the direction, saturation the speed. The video has the clip's times and sound. Prints the
     number of pairs, the size at which the method ran, and the mean length in its pixels.
 
+    Args:
+        overwrite: also replace a video that was edited, or that another program wrote.
+
     Raises:
         UserError: the clip cannot be read, has one frame alone, or `out` cannot be written.
     """
-    OutputPaths(out, overwrite=True).check(path)
+    OutputPaths(out, overwrite=overwrite).check(path)
     clip = open_clip(path)
     if clip.count < 2:
         raise UserError(f"{path} has one frame", "Flow needs two")

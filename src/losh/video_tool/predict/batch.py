@@ -17,7 +17,7 @@ from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.gathering import ENTRIES, gathered
 from losh.video_tool.predict.objects import join_tracks
 from losh.video_tool.predict.outputs import KINDS, OutputPaths
-from losh.video_tool.predict.ownership import is_own
+from losh.video_tool.predict.ownership import is_marked
 from losh.video_tool.predict.predict import Request, Session, Summary
 from losh.video_tool.predict.ranges import Range
 from losh.video_tool.predict.receipts import Receipts
@@ -49,12 +49,16 @@ def videos_in(folder: Path, stills: bool = False) -> list[Path]:
     """
     paths = visible(folder)
     files = {path for path in paths if (stills and _is_image(path)) or _is_video(path)}
-    files = {path for path in files if not is_own(path)}
+    files = {path for path in files if not is_marked(path)}
     if not stills and sum(map(_is_image, {*paths} - files)) > len(files):
         return []
     if stills:
         return [path for path in paths if path in files]
-    return [p for p in paths if p in files or (any(map(_is_image, visible(p))) and not is_own(p))]
+    return [p for p in paths if p in files or _is_folder_of_frames(p)]
+
+
+def _is_folder_of_frames(path: Path) -> bool:
+    return any(map(_is_image, visible(path))) and not is_marked(path)
 
 
 def _is_video(path: Path) -> bool:

@@ -32,6 +32,7 @@ from losh.core.media.decoding import (
     one_size_advice,
     video_notes,
 )
+from losh.core.media.images import open_image
 from losh.core.media.pictures import Pictures, frame_count, is_raw, picture_notes
 from losh.core.media.resizing import resize_frame
 from losh.core.media.tiffs import is_tiff, open_tiff
@@ -129,6 +130,10 @@ class Clip(ABC):
         """See `losh.core.media.videos.measures_of`."""
         return {}
 
+    def frame_name(self, t: int) -> str:
+        """Return `Frame.name` of the whole clip's frame `t`."""
+        return ""
+
     @abstractmethod
     def frames(self, start: int = 0) -> Iterator[Frame]:
         """Yield the frames in order, but for the first `start`; each call begins anew."""
@@ -199,16 +204,13 @@ class PictureFile(Clip):
         """See Clip."""
         try:
             for t, image in enumerate(self._pictures.read(range(start, self.count)), start):
-                yield Frame(image, t, 1, self._frame_name(t))
+                yield Frame(image, t, 1, self.frame_name(t))
         except UserError as error:  # whose advice, if it has any, is for published files
             raise UserError(error.what, FIX * (str(error) != error.what)) from None
 
     def unclipped(self, start: int = 0) -> Iterator[np.ndarray]:
         """See `losh.core.media.videos.unclipped_frames`."""
         return self._pictures.unclipped(range(start, self.count))
-
-    def _frame_name(self, t: int) -> str:
-        return ""
 
     def times(self) -> Iterable[int]:
         """See Clip."""
@@ -260,7 +262,8 @@ class ImageFolder(PictureFile):
             notes.append(f"the names in {path} are ordered as decimal numbers: {first}, ...")
         self.notes = notes
 
-    def _frame_name(self, t: int) -> str:
+    def frame_name(self, t: int) -> str:
+        """See Clip."""
         return self.files[t].stem if self.has_names else ""
 
 
@@ -344,11 +347,8 @@ def _profile(file: Path) -> bytes:
 def _opened(file: Path) -> Iterator[Image.Image]:
     """Open an image; Pillow's errors, also those in the block, become UserErrors."""
     try:
-        with Image.open(file) as image:
+        with open_image(file) as image:
             yield image
-    except Image.DecompressionBombError:
-        limit = 2 * (Image.MAX_IMAGE_PIXELS or 0) // 10**6
-        raise UserError(f"{file} has more than {limit} megapixels", "Shrink it first") from None
     except (OSError, SyntaxError, ValueError):
         raise UserError(f"{file} does not open as an image", FIX) from None
 
@@ -528,6 +528,10 @@ class ClipPart(Clip):
     def clock(self) -> Clock:
         """See Clip."""
         return self.whole.clock
+
+    def frame_name(self, t: int) -> str:
+        """See Clip."""
+        return self.whole.frame_name(t)
 
     def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
         """See Clip."""

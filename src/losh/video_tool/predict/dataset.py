@@ -5,7 +5,7 @@ import os
 import shutil
 import tempfile
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -13,20 +13,20 @@ from typing import Any
 
 from pycocotools import mask as coco_mask
 
-from losh.core.media.decoding import NOTHING, natural
+from losh.core.media.decoding import NOTHING, VOID, natural
 from losh.core.media.masks import Rle
 from losh.core.runtime.files import atomic_write, content_digest, copy_file
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import Table, read_typed_table, tidy
-from losh.data.datasets.folder import MASKS, VIDEOS, object_name, read_runs
+from losh.data.datasets.folder import ALL, MASKS, VIDEOS, object_name, read_runs
 from losh.data.datasets.formats import checked_code
 from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
 from losh.data.download.folder_media import inspect, label_files, visible
 from losh.errors import UserError
-from losh.video_tool.predict.clips import IMAGES, spans
+from losh.video_tool.predict.clips import IMAGES, Clip, spans
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import MaskedFrame
-from losh.video_tool.predict.outputs import OutputPaths
+from losh.video_tool.predict.outputs import FORCE, OutputPaths
 from losh.video_tool.predict.ownership import is_own, seal_of
 
 COLUMNS = ("video", "expression", "object", "split", MADE_BY)
@@ -47,8 +47,10 @@ def masks_of(folder: Path, video: Path) -> Path:
     return folder / MASKS / f"{name_of(video)}.json"
 
 
-def check_entry(files: OutputPaths, video: Path) -> None:
-    """Refuse a video that training cannot read, or whose place in the dataset is taken.
+def check_entry(
+    files: OutputPaths, video: Path, sentences: Sequence[str], clip: Clip, is_part: bool
+) -> None:
+    """Refuse a video that training cannot read, or that would spoil what the dataset has.
 
     Raises:
         UserError: names the file and the reason.
@@ -59,13 +61,16 @@ def check_entry(files: OutputPaths, video: Path) -> None:
         raise UserError(f"{video} is hidden, and a dataset ignores such files", "Rename it")
     if name != name.encode(errors="replace").decode():
         raise UserError(f"the name {name!a} is not UTF-8, as a dataset's table is", "Rename it")
-    _read_table(folder)
+    earlier = _rows_of(_read_table(folder), video)[1]
     masks = masks_of(folder, video)
     for drawn in (folder / MASKS / name, *label_files(folder, name)):
         if drawn.exists():
             raise UserError(f"{drawn} holds masks of this video", "Move them away")
-    if masks.exists():
+    said, asked = _meant(earlier), {*map(tidy, sentences)}
+    if masks.exists() and (asked & said.keys() or not said):  # else the masks are only added to
         files.check_replaceable("--dataset", masks)
+        if (edited := asked & _edited_rows(masks, earlier)) and not files.overwrite:
+            raise UserError(f'the object of "{min(edited)}" in {folder / TABLE} was edited', FORCE)
     for other in visible(folder / VIDEOS):
         if name_of(other) != name or other.samefile(video):
             continue
@@ -78,6 +83,42 @@ def check_entry(files: OutputPaths, video: Path) -> None:
         raise UserError(
             f"{video} has frames that are neither JPEG nor PNG, nor all TIFF", "Convert them"
         )
+    searched = {clip.frame_name(t) or str(t) for t in range(clip.first, clip.first + clip.count)}
+    is_kept = masks.exists() and (is_part or said.keys() - asked)
+    stored = _read_frames(masks, video).keys() if is_kept else set[str]()
+    # A frame of the masks that lacks a sentence's object says that the object is not there.
+    for texts, frames, advice in (
+        (said.keys() - asked, searched - stored, f"Give it too, or delete its row in {TABLE}"),
+        (asked - said.keys(), stored - searched, "Mask these frames too: widen --start and --end"),
+    ):
+        if texts and frames:
+            is_numbered = all(map(str.isdecimal, frames))
+            where = spans(sorted(map(int, frames))) if is_numbered else f"such as {min(frames)}"
+            what = f'{folder} would say that "{min(texts)}" is absent from frames {where} of {name}'
+            raise UserError(f"{what}, which were not searched for it", advice)
+
+
+def _meant(rows: list[Row]) -> dict[str, str]:
+    """Return each sentence's cell `object`."""
+    return {tidy(row["expression"]): tidy(row.get("object", "")) for row in rows}
+
+
+def _edited_rows(masks: Path, rows: list[Row]) -> set[str]:
+    """Return the sentences that mean other objects than the seal's second line says."""
+    try:
+        written = dict(json.loads(seal_of(masks).read_text().partition("\n")[2]))
+    except (OSError, ValueError, TypeError):  # releases up to 0.17.0 wrote no such line
+        return set()
+    return {text for text, cell in _meant(rows).items() if written.get(text, cell) != cell}
+
+
+def _read_frames(masks: Path, video: Path) -> _Frames:
+    """Return a copy of a video's stored masks, by the keys that `write_runs` gives."""
+    is_numbered = video.is_file()
+    return {
+        str(int(key)) if is_numbered and key.isdecimal() else key: dict(codes)
+        for key, codes in read_runs(masks).items()
+    }
 
 
 @contextmanager
@@ -101,8 +142,8 @@ def write_runs(path: Path, job: Job) -> Iterator[Write]:
 def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
     """Yield the file for `write_runs`. At the end it appears, with the video and its rows.
 
-    Other videos' rows, and columns that the user added, stay. A whole video replaces its earlier
-    masks and rows; a part replaces only the masks of its own frames and sentences.
+    Only the masks of the job's frames and sentences are replaced. Other rows, and columns that
+    the user added, stay.
     """
     assert job.source is not None
     video, masks = Path(os.path.abspath(job.source)), masks_of(folder, job.source)
@@ -118,10 +159,12 @@ def dataset_entry(folder: Path, job: Job) -> Iterator[Path]:
         yield part
         old = _read_table(folder)
         others, earlier = _rows_of(old, video)
-        is_added = job.is_part and masks.exists()
+        has_others = _meant(earlier).keys() - {*map(tidy, job.sentences)}
+        is_added = masks.exists() and (job.is_part or has_others)
         rows = _add_part(part, masks, earlier, job) if is_added else _new_rows(part, earlier, job)
-        # What a person drew in the other frames stays protected.
-        seal.write_text("" if is_added and not is_own(masks) else content_digest(part))
+        # What a person changed in the other frames and sentences stays protected.
+        has_edits = is_added and (not is_own(masks) or _edited_rows(masks, earlier))
+        seal.write_text("" if has_edits else f"{content_digest(part)}\n{json.dumps(_meant(rows))}")
         split = job.split or next((row.get("split") for row in earlier), "") or "train"
         rows = [row | {"video": name_of(video), "split": split} for row in rows]
         added = [column for column in COLUMNS if column not in old.columns]
@@ -184,7 +227,7 @@ def _drop_doubles(part: Path) -> dict[str, str]:
     frames, masks = json.loads(part.read_bytes()), defaultdict(list)
     for key, codes in frames.items():
         for name, code in codes.items():
-            masks[name].append((key, code["counts"]))
+            masks[name].append((key, str(code["counts"])))
     first: dict[tuple[Any, ...], str] = {}
     same = {name: first.setdefault(tuple(some), name) for name, some in masks.items()}
     kept = {key: {n: c for n, c in codes.items() if same[n] == n} for key, codes in frames.items()}
@@ -193,34 +236,21 @@ def _drop_doubles(part: Path) -> dict[str, str]:
 
 
 def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row]:
-    """Add a video's earlier masks to the file of a part's, and return all rows of the video.
+    """Add a video's earlier masks to the file of the job's, and return all rows of the video.
 
     A sentence keeps the objects that it has in the table, whatever its place in the command.
     """
     assert job.source is not None
     new = json.loads(part.read_bytes())
-    is_numbered = job.source.is_file()
-    frames = {
-        str(int(key)) if is_numbered and key.isdecimal() else key: dict(codes)
-        for key, codes in read_runs(whole).items()
-    }
-    objects = sorted({name for codes in frames.values() for name in codes}, key=natural)
-    rows = [(row, members_of(tidy(row.get("object", "")), objects)) for row in earlier]
+    frames = {key: {} for key in new} | _read_frames(whole, job.source)
+    objects = sorted({n for codes in frames.values() for n in codes} - {str(VOID)}, key=natural)
+    rows = [(row, members_of(tidy(row.get("object", "")) or ALL, objects)) for row in earlier]
     free = (name for name in map(object_name, count(1)) if name not in objects)
     asked = {tidy(sentence): (n, sentence) for n, sentence in enumerate(job.sentences)}
     said = {tidy(row["expression"]) for row in earlier}
     rows += [({"expression": text}, []) for key, (_, text) in asked.items() if key not in said]
-    outside, fresh = frames.keys() - new.keys(), new.keys() - frames.keys()
-    frames |= {key: {} for key in fresh}
     for row, members in rows:
-        text = tidy(row["expression"])
-        if unseen := fresh if text not in asked else outside if text not in said else None:
-            where = spans(sorted(map(int, unseen))) if is_numbered else f"({len(unseen)})"
-            job.notes.append(
-                f'the dataset now says that "{text}" is not in the frames {where} of '
-                f"{whole.stem}, which were not searched for it: mask them too"
-            )
-        if text not in asked:
+        if (text := tidy(row["expression"])) not in asked:
             continue
         tracks = _objects_of(job, asked[text][0])
         is_one = len(members) == 1 and len(tracks) <= 1
@@ -243,11 +273,12 @@ def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row
             for name in members:
                 frames[key].pop(name, None)
             frames[key] |= {name: codes[track] for track, name in names.items() if track in codes}
-        members[:] = dict.fromkeys([*members, *names.values()])
+        shown = {name for codes in frames.values() for name in codes}
+        members[:] = [name for name in dict.fromkeys([*members, *names.values()]) if name in shown]
     _write_frames(part, frames)
-    shown = {name for codes in frames.values() for name in codes}
+    same = _drop_doubles(part) if any(len(members) > 1 for _, members in rows) else {}
     return [
-        row | {"object": "+".join(name for name in members if name in shown) or NOTHING}
+        row | {"object": "+".join(dict.fromkeys(same.get(n, n) for n in members)) or NOTHING}
         for row, members in rows
     ]
 

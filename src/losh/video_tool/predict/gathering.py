@@ -12,15 +12,16 @@ import tempfile
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-import yaml
-
-from losh.core.runtime.files import atomic_write
+from losh.core.configuration import read_yaml
+from losh.core.runtime.files import atomic_write, content_digest
+from losh.core.runtime.limits import MAX_TEXT_BYTES
+from losh.core.runtime.user_files import read_limited, read_limited_json
 from losh.errors import UserError, first_line
 from losh.video_tool.exports.export import MALFORMED
 from losh.video_tool.predict.clips import IMAGES, Clip
@@ -34,13 +35,13 @@ from losh.video_tool.predict.labels import (
     describe_yolo,
     place_of,
 )
-from losh.video_tool.predict.outputs import OutputPaths, json_lists
+from losh.video_tool.predict.outputs import FORCE, OutputPaths, json_lists
 from losh.video_tool.predict.ownership import GATHERED, VIDEO_LIST, is_gathered, seal_of
 
 Row = dict[str, Any]
 CLASS = re.compile(r"^\d+", re.MULTILINE)
 """In a file of YOLO labels."""
-FORCE = "Name another place, or add --overwrite"
+_LISTS = ("videos", "images", "annotations")
 
 
 @dataclass(frozen=True)
@@ -50,12 +51,28 @@ class Gathered:
     path: Path
     classes: list[str]
     entries: dict[str, Row]
-    """A video's name -> what `_entry` says of it, its `seal`, and in YOLO its frames' `stems`."""
+    """A video's name -> what `_entry` says of it, its `seal` and `details`, and in YOLO its frames'
+    `stems`."""
     images: dict[str, list[Row]]
     """Of COCO: a video's name -> its images, each with its `annotations`."""
+    head: Row = field(default_factory=dict)
+    """Of COCO: all but its videos, images and annotations."""
+
+    def is_edited(self, name: str) -> bool:
+        """Whether a video has labels, and they differ from those that were written."""
+        if not (digest := self.digest(name)):
+            return False
+        entry = self.entries[name]
+        # Entries of releases up to 0.17.0 have no `details`.
+        return digest != entry["seal"] or entry.get("details") not in (None, self._details(name))
+
+    def _details(self, name: str) -> str:
+        if self.path.is_dir():
+            return _details_of_files(self.path, self.entries[name], self.classes)
+        return _details_of_images(self.images[name])
 
     def digest(self, name: str) -> str:
-        """Digest a video's labels, whatever numbers they have; empty if there are none."""
+        """Digest a video's classes and shapes, whatever their numbers; empty if it has none."""
         if name not in self.entries:
             return ""
         if not self.path.is_dir():
@@ -85,13 +102,14 @@ def gathered(path: Path) -> Gathered:
 @lru_cache(maxsize=2)
 def _read(path: Path, *stamp: int) -> Gathered:
     """Read once for all the videos that a batch skips."""
-    data = json.loads((path / VIDEO_LIST if path.is_dir() else path).read_bytes())
+    data = read_limited_json(path / VIDEO_LIST if path.is_dir() else path)
     entries = {row["name"]: row for row in data["videos"]}
     if path.is_dir():
         return Gathered(path, data["classes"], entries, {})
     found = _images_by_video(data)
     images = {name: found[row["id"]] for name, row in entries.items()}
-    return Gathered(path, [row["name"] for row in data["categories"]], entries, images)
+    head = {key: value for key, value in data.items() if key not in _LISTS}
+    return Gathered(path, [row["name"] for row in data["categories"]], entries, images, head)
 
 
 def check_gathering(files: OutputPaths, source: Path, clip: Clip, is_part: bool) -> None:
@@ -110,11 +128,11 @@ def check_gathering(files: OutputPaths, source: Path, clip: Clip, is_part: bool)
             dict(enumerate(old.classes)),
         ):
             raise UserError(f"the classes in {path / 'data.yaml'} were edited", FORCE)
-        if not (digest := old.digest(name)):
+        if not old.digest(name):
             continue
         entry, where = old.entries[name], f"{option} {path}"
         other, (first, last) = _folder_of(path) / entry["file_name"], entry["frames"]
-        if digest != entry["seal"]:
+        if old.is_edited(name):
             raise UserError(f"the labels of {name} in {where} were edited", FORCE)
         if other.exists() and not other.samefile(source):
             raise UserError(f"{where} holds another video called {name}", "Rename one of them")
@@ -177,14 +195,15 @@ def coco_entry(path: Path, job: Job) -> Iterator[Path]:
     with atomic_write(path) as part:
         yield part
         old, own = gathered(path), _images_by_video(json.loads(part.read_bytes()))[1]
-        entry = _entry(job, _folder_of(path)) | {"seal": _digest_of_images(own)}
+        entry = _entry(job, _folder_of(path))
+        entry |= {"seal": _digest_of_images(own), "details": _details_of_images(own)}
         for image in own:  # `frame_name` is for `import-masks`
             image |= {"frame_name": image["file_name"], "split": entry["split"]}
             image["file_name"] = _prefix(job) + image["file_name"]
         entries, images = old.entries | {entry["name"]: entry}, old.images | {entry["name"]: own}
         others = (one["file_name"] for some in images.values() if some is not own for one in some)
         _refuse_taken(path, (one["file_name"] for one in own), others)
-        _write_coco(part, old.classes, entries, images)
+        _write_coco(part, old, entries, images)
 
 
 def _images_by_video(data: Row) -> dict[int, list[Row]]:
@@ -203,21 +222,47 @@ def _digest_of_images(images: list[Row]) -> str:
     return _digest([[[*map(row.get, keys)] for row in one["annotations"]] for one in images])
 
 
+def _details_of_images(images: list[Row]) -> str:
+    """Digest the annotations' tracks and other fields, whatever ids the file gives them."""
+    tracks: dict[str, int] = defaultdict(count(1).__next__)
+
+    def counted(row: Row) -> Row:
+        return row | {"track_id": tracks[str(row.get("track_id"))]}
+
+    rows = [
+        counted(row) | {"id": 0, "image_id": 0, "attributes": counted(row.get("attributes") or {})}
+        for image in images
+        for row in image["annotations"]
+    ]
+    return _digest([sorted(row.items()) for row in rows])
+
+
+def _details_of_files(folder: Path, entry: Row, classes: list[str]) -> str:
+    """Digest a video's tracks and pictures in a YOLO folder."""
+    tracks, pictures = (
+        [file for file in _yolo_files(folder, entry, kind) if file.exists()]
+        for kind in ("tracks", "images")
+    )
+    texts = [_renumbered(file, map(ascii, classes)) for file in tracks]
+    return _digest([texts, [*map(content_digest, pictures)]])
+
+
 def _write_coco(
-    path: Path, earlier: list[str], entries: dict[str, Row], images: dict[str, list[Row]]
+    path: Path, old: Gathered, entries: dict[str, Row], images: dict[str, list[Row]]
 ) -> None:
     """Write all videos, with ids of images, annotations and tracks that are unique in the file."""
     rows = (row for some in images.values() for one in some for row in one["annotations"])
     used = [*map(category_of, _classes_of(entries)), *{row["category_id"] for row in rows}]
-    classes = _in_order(earlier, used)
-    head = {
-        "info": {"description": GATHERED, "made_by": _models_of(entries)},
-        "licenses": [],
-        "categories": categories(classes),
-    }
+    classes = _in_order(old.classes, used)
+    known = {row["name"]: row for row in old.head.get("categories", ())}
+    head = {"info": {"description": GATHERED}, "licenses": []} | old.head
+    head["info"] = head["info"] | {"made_by": _models_of(entries)}
+    head["categories"] = [
+        known.get(row["name"], row) | {"id": row["id"]} for row in categories(classes)
+    ]
     image_ids, row_ids = count(1), count(1)
     tracks: dict[tuple[int, int], int] = defaultdict(count(1).__next__)
-    with json_lists(path, head, "videos", "images", "annotations") as add:
+    with json_lists(path, head, *_LISTS) as add:
         for video, (name, entry) in enumerate(entries.items(), 1):
             add("videos", entry | {"id": video})
             for image in images[name]:
@@ -251,7 +296,7 @@ def _add_yolo(part: Path, folder: Path, job: Job) -> None:
     taken = (stem for other in entries.values() if other is not entry for stem in other["stems"])
     _refuse_taken(folder, entry["stems"], taken)
     texts = (_renumbered(file, map(ascii, mine)) for file in _yolo_files(part, own, "labels"))
-    entry["seal"] = _digest([*texts])
+    entry |= {"seal": _digest([*texts]), "details": _details_of_files(part, own, mine)}
     earlier = old.entries.get(entry["name"])
     gone = {file for kind in YOLO_FILES if earlier for file in _yolo_files(folder, earlier, kind)}
     # All is written before the first file is moved, so a full disk changes nothing.
@@ -290,7 +335,7 @@ def _renumber_others(
     if {*old.classes} <= {*used}:
         return _in_order(old.classes, used), {}
     files = {file for kind in ("labels", "tracks") for file in old.path.glob(f"{kind}/**/*.txt")}
-    numbers = {int(n) for file in files - gone for n in CLASS.findall(file.read_text())}
+    numbers = {int(n) for file in files - gone for n in CLASS.findall(_text(file))}
     classes = _in_order(old.classes, used + [c for n, c in enumerate(old.classes) if n in numbers])
     new = [classes.index(name) if name in classes else None for name in old.classes]
     moves = {part / f"{n}.txt": file for n, file in enumerate(files - gone)}
@@ -307,14 +352,18 @@ def _yolo_files(folder: Path, entry: Row, kind: str) -> list[Path]:
 def _renumbered(file: Path, classes: Iterable[Any]) -> str:
     """Return a file of YOLO labels, with each class's number replaced by that item of `classes`."""
     new = {str(number): str(value) for number, value in enumerate(classes)}
-    return CLASS.sub(lambda found: new.get(found[0], found[0]), file.read_text(errors="replace"))
+    return CLASS.sub(lambda found: new.get(found[0], found[0]), _text(file))
+
+
+def _text(file: Path) -> str:
+    return read_limited(file, MAX_TEXT_BYTES).decode(errors="replace").replace("\r\n", "\n")
 
 
 def _described(folder: Path) -> Row:
-    """Return a YOLO folder's data.yaml; nothing if it has none that can be read."""
+    """Return a YOLO folder's data.yaml; nothing if it has none, or one that is no mapping."""
     try:
-        return dict(yaml.safe_load((folder / "data.yaml").read_bytes()))
-    except (*MALFORMED, yaml.YAMLError):
+        return dict(read_yaml(file)) if (file := folder / "data.yaml").exists() else {}
+    except MALFORMED:
         return {}
 
 

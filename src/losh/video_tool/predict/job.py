@@ -8,6 +8,7 @@ from typing import Any
 
 from losh.video_tool.predict.clips import Clip, Frame
 from losh.video_tool.predict.masked import MaskedFrame
+from losh.video_tool.predict.ownership import UNSEALED
 from losh.video_tool.predict.settings import Expression
 
 Write = Callable[[int, MaskedFrame], None]
@@ -53,7 +54,8 @@ class Job:
         """Return the first items of each JSON file; they also mark it as ours."""
         said = [{"sentence": long, "short": short} for long, short in self.expressions]
         rate = float(self.clip.rate)
-        return {"clip": self.clip.name, "frames_per_second": rate, "expressions": said}
+        head = {"clip": self.clip.name, "frames_per_second": rate, "expressions": said}
+        return head | {"seal": UNSEALED}
 
     def seconds(self, frame: Frame) -> float:
         """Return when a frame is shown."""

@@ -14,12 +14,11 @@ import numpy as np
 import yaml
 
 from losh.core.media.masks import areas_of, iou, mask_iou
-from losh.core.runtime.files import content_digest
 from losh.video_tool.predict.clips import IMAGES, Frame
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import Boxed, MaskedFrame
 from losh.video_tool.predict.outputs import json_lists
-from losh.video_tool.predict.ownership import MARK, marked_jpeg, seal_of
+from losh.video_tool.predict.ownership import MARK, marked_jpeg, seal, seal_beside
 from losh.video_tool.predict.polygons import coco_polygon, polygon_of
 
 LONGEST_LABEL = 64
@@ -129,6 +128,7 @@ def write_coco(path: Path, job: Job) -> Iterator[Write]:
 
     with json_lists(path, head, "images", "annotations") as add:
         yield write
+    seal(path)
 
 
 def _polygon(one: Boxed) -> list[float]:
@@ -169,7 +169,7 @@ def write_yolo(folder: Path, job: Job) -> Iterator[Write]:
 
     yield write
     describe_yolo(folder / "data.yaml", {split}, classes, {"made_by": job.made_by})
-    seal_of(folder).write_text(content_digest(folder))
+    seal_beside(folder)
     if inexact:
         job.notes.append(
             f"YOLO has one polygon per object, so thin lines join the pieces of {inexact} mask(s) "

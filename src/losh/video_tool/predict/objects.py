@@ -16,7 +16,14 @@ from losh.errors import UserError
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import MaskedFrame
-from losh.video_tool.predict.ownership import MARK, TRACKS_HEADER, marked_png
+from losh.video_tool.predict.ownership import (
+    MARK,
+    TRACKS_HEADER,
+    UNSEALED,
+    marked_png,
+    seal,
+    seal_beside,
+)
 
 _MOST = 2**16 - 1
 """Track ids that 16 bits hold."""
@@ -39,7 +46,8 @@ def write_label_images(path: Path, job: Job) -> Iterator[Write]:
             labels[one.patch.box][one.patch.pixels] = one.track
         overlaps += bool(np.count_nonzero(labels) < sum(areas.values()))
         if is_stack:
-            stack.write(labels, compression="zlib", software=MARK, metadata=None)
+            mark = UNSEALED if t == job.clip.first else MARK
+            stack.write(labels, compression="zlib", software=mark, metadata=None)
         else:
             file = path / f"{masked.frame.name or f'{t:05d}'}.png" if path.is_dir() else path
             file.write_bytes(marked_png(labels))
@@ -49,6 +57,8 @@ def write_label_images(path: Path, job: Job) -> Iterator[Write]:
             is_big = job.clip.count * job.clip.size[0] * job.clip.size[1] > 2**33
             stack = files.enter_context(tifffile.TiffWriter(path, bigtiff=is_big, ome=False))
         yield write
+    if is_stack:
+        seal(path)
     if overlaps:
         job.notes.append(
             f"objects overlap in {overlaps} frame(s): --label-images gives such pixels to the "
@@ -85,3 +95,4 @@ def join_tracks(parts: Iterable[Path], path: Path) -> None:
             with one.open("rb") as rows:
                 rows.readline()
                 shutil.copyfileobj(rows, file)
+    seal_beside(path)

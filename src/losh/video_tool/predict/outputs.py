@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
-from PIL import Image
 
+from losh.core.media.images import open_image
 from losh.errors import UserError, reason
-from losh.video_tool.predict.ownership import is_gathered, is_own, marked_png, seal_of
+from losh.video_tool.predict.ownership import is_gathered, is_marked, marked_png, seal_of, why_kept
 from losh.video_tool.predict.video import CUTOUTS, MATTES
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
@@ -27,6 +27,7 @@ YOLO = re.compile(
 YOLO_NAMES = ("data.yaml", "images", "labels", "tracks")
 STILLS = (".png", ".jpg", ".jpeg")
 ELSEWHERE = "Name another place"
+FORCE = f"{ELSEWHERE}, move it away, or add --overwrite"
 SENTENCE = "{sentence}"
 """In the path of a matte or a cut-out: one for each sentence, named after it."""
 
@@ -75,7 +76,7 @@ class OutputPaths:
     scores: Path | None = None
     """Scores per frame, .json."""
     overwrite: bool = False
-    """Also replace files of other programs; never the clip, nor a folder of more than masks."""
+    """Also replace edited and others' files; never the clip, nor a folder of more than masks."""
     candidates: Path | None = None
     """The picture of the numbered candidates, .png."""
     matte: Path | None = None
@@ -186,12 +187,8 @@ class OutputPaths:
 
     def check_replaceable(self, option: str, path: Path) -> None:
         """Refuse to replace, without `overwrite`, what somebody else wrote or edited."""
-        if not (self.overwrite or is_own(path)):
-            why = "is not marked as an output of `losh predict`"
-            raise UserError(
-                f"{option} {path} exists, and {'was edited' if seal_of(path).exists() else why}",
-                "Name another place, or add --overwrite",
-            )
+        if not self.overwrite and (why := why_kept(path)):
+            raise UserError(f"{option} {path} exists, and {why}", FORCE)
 
 
 def _file_names(sentences: Sequence[str]) -> list[str]:
@@ -222,7 +219,7 @@ def _refuse_other_files(folder: Path, option: str) -> None:
         if is_yolo:
             fits = bool(YOLO.fullmatch(name)) and seal_of(folder).is_file()
         else:
-            fits = bool(MASK.fullmatch(name)) and (is_own(file) or _is_mask(file))
+            fits = bool(MASK.fullmatch(name)) and (is_marked(file) or _is_mask(file))
         if not (fits or file.is_dir()):
             what = "predicted labels" if is_yolo else "masks"
             raise UserError(
@@ -233,10 +230,10 @@ def _refuse_other_files(folder: Path, option: str) -> None:
 def _is_mask(file: Path) -> bool:
     """Whether a PNG is black and white."""
     try:
-        with Image.open(file) as image:  # OpenCV would print a warning of its own
+        with open_image(file) as image:  # OpenCV would print a warning of its own
             values = np.unique(np.asarray(image.convert("L"))).tolist()
             return image.mode in ("1", "L") and {*values} <= {0, 255}
-    except (OSError, SyntaxError, ValueError, Image.DecompressionBombError):
+    except (OSError, SyntaxError, ValueError, UserError):
         return False
 
 

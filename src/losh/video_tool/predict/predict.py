@@ -178,9 +178,10 @@ class Session:
         meter.leave_with(clip)
         request.files.check_count(clip.count)
         check_sizes(clip, request.sentences, request.files)
+        is_part = _is_part(request, clip)
         if request.files.dataset:
-            check_entry(request.files, request.path)
-        check_gathering(request.files, request.path, clip, _is_part(request, clip))
+            check_entry(request.files, request.path, request.sentences, clip, is_part)
+        check_gathering(request.files, request.path, clip, is_part)
         held = min(clip.count, self.settings.chunk or clip.count)
         check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
         return clip

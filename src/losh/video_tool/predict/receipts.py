@@ -1,7 +1,6 @@
 """A batch's receipts: hidden files that say of what each output was made, and what it held."""
 
 import hashlib
-import json
 import os
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -20,7 +19,7 @@ from losh.errors import UserError
 from losh.video_tool.predict.dataset import masks_of, name_of
 from losh.video_tool.predict.gathering import gathered
 from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.ownership import is_own, seal_of
+from losh.video_tool.predict.ownership import is_own, read_receipt, receipt_of
 from losh.video_tool.predict.predict import Request, Session
 
 WEIGHTS = {"chooser", *(key for keys in MODELS.values() for key in keys)}
@@ -43,14 +42,7 @@ class Output:
         """The hidden file."""
         if self.entry and self.option == "--yolo":
             return self.path / f".{self.entry}.done"
-        return self.path.with_name(f".{self.path.name}{self.entry and f'.{self.entry}'}.done")
-
-    def recorded(self) -> dict[str, str]:
-        """Return what the receipt says; nothing if there is none that can be read."""
-        try:
-            return dict(json.loads(self.receipt.read_bytes()))
-        except (OSError, ValueError, TypeError):
-            return {}
+        return receipt_of(self.path, self.entry)
 
     def digest(self) -> str:
         """Digest what it holds now; empty if it is missing."""
@@ -59,10 +51,8 @@ class Output:
         return content_digest(self.path) if self.path.exists() else ""
 
     def is_edited(self) -> bool:
-        """Whether it is of a kind that people correct in place, and no longer as it was written."""
-        if self.entry:
-            return self.digest() not in ("", gathered(self.path).entries[self.entry]["seal"])
-        return seal_of(self.path).is_file() and not is_own(self.path)
+        """Whether what it holds differs from what was written."""
+        return gathered(self.path).is_edited(self.entry) if self.entry else not is_own(self.path)
 
 
 def outputs_of(request: Request) -> list[Output]:
@@ -89,7 +79,7 @@ class Receipts:
         """Return the outputs that are yet to be made; say which are kept as the user left them."""
         asked, stale = _asked(request), set()
         for output in outputs_of(request):
-            recorded, digest = output.recorded(), output.digest()
+            recorded, digest = read_receipt(output.receipt), output.digest()
             model, is_same = recorded.get("model"), recorded.get("output") == digest
             if not digest or recorded.get("asked") != asked:
                 stale.add(output.option)
@@ -135,10 +125,12 @@ def amend_receipts(request: Request) -> None:
     """After a run on one clip, have a batch keep what corrects its masks, and redo all else."""
     is_part = request.start is not None or request.end is not None
     for output in outputs_of(request):
-        if not (recorded := output.recorded()):
+        if not (recorded := read_receipt(output.receipt)):
             continue
         is_chosen = any(request.corrections) and recorded.get("subject") == _subject(request)
-        if is_chosen or (is_part and output.option == "--dataset"):
+        # A dataset keeps the masks of the sentences and frames that this run has left out.
+        has_corrections = is_part or any(request.corrections) or recorded.get("model") == CORRECTED
+        if is_chosen or (has_corrections and output.option == "--dataset"):
             write_json(output.receipt, recorded | {"model": CORRECTED, "output": output.digest()})
         else:
             output.receipt.unlink()

@@ -24,6 +24,7 @@ from losh.core.media.decoding import HDR, Colours
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, reason
 from losh.video_tool.predict.clips import Clip, Frame
+from losh.video_tool.predict.ownership import UNSEALED, seal
 from losh.video_tool.predict.sound import PCM, SoundTrack
 from losh.video_tool.predict.timecodes import TRACK_RATES, whole_rate
 
@@ -259,9 +260,10 @@ class VideoWriter:
 def encoded(
     path: Path, clip: Clip, encoding: Encoding, is_part: bool = False
 ) -> Iterator[VideoWriter]:
-    """Yield a writer into `path` itself, which is whole when the block ends well."""
+    """Yield a writer into `path` itself, which is whole and sealed when the block ends well."""
     options = MUXER if encoding.container == "mp4" else {}
     file = av.open(str(path.absolute()), "w", format=encoding.container, options=options)
+    file.metadata["comment"] = UNSEALED
     try:
         with closing(VideoWriter(file, clip, encoding, is_part)) as writer:
             yield writer
@@ -274,6 +276,7 @@ def encoded(
     file.close()
     if has_room:
         _shape_pixels(path, clip)
+    seal(path)
 
 
 def rehearse(what: str, clip: Clip, encoding: Encoding) -> None:

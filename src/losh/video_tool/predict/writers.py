@@ -29,7 +29,7 @@ from losh.video_tool.predict.outputs import (
     mask_folder,
     write_masks,
 )
-from losh.video_tool.predict.ownership import VIDEO_MARK, marked_jpeg, marked_png
+from losh.video_tool.predict.ownership import marked_jpeg, marked_png, seal, seal_beside
 from losh.video_tool.predict.video import (
     COLOURS,
     CUTOUTS,
@@ -101,6 +101,8 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
                 own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
                 for option, place, write in writes:
                     write(t, masked if option in SQUARE else _alone(own, place))
+        if files.tracks:
+            seal_beside(files.tracks)
     except MemoryError:  # PyAV's is an FFmpegError too
         raise
     except (OSError, av.error.FFmpegError) as error:
@@ -146,7 +148,6 @@ def _pictures(
         yield write_still
         return
     with encoded(path, job.clip, videos[path.suffix.lower()], job.is_part) as video:
-        video.container.metadata.update(VIDEO_MARK)
         yield write_frame
     job.notes.extend(video.notes)
 
@@ -206,6 +207,7 @@ def _frame_rows(
     head["said"] = head["expressions"]  # the key of earlier releases
     with json_lists(path, head | about, "frames") as add:
         yield write
+    seal(path)
 
 
 def _scores(masked: MaskedFrame) -> dict[str, Any]:
