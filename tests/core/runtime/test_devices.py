@@ -91,22 +91,6 @@ def test_mps_is_used_where_asked_by_one_process(equip, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("flag", "kernels", "native"),
-    [
-        ("avx512_bf16", True, True),
-        ("amx_bf16", True, True),
-        ("avx512_f", True, False),
-        ("bf16", False, False),  # Apple's
-    ],
-)
-def test_which_cpus_compute_bfloat16(monkeypatch, flag, kernels, native):
-    capabilities = {"avx512_bf16": False, flag: True}
-    monkeypatch.setattr("torch.cpu.get_capabilities", lambda: capabilities, raising=False)
-    monkeypatch.setattr("torch.backends.mkldnn.is_available", lambda: kernels)
-    assert machine.cpu_has_bfloat16() is native
-
-
-@pytest.mark.parametrize(
     ("driver", "sm", "said", "unsaid"),
     [
         ("535.183.01", "7.0", "2.9.1", "580"),

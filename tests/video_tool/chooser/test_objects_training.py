@@ -186,11 +186,14 @@ def test_quality_detects_again_and_tracking_does_not(prepared, tmp_path):
     assert searched_again(prepared, data, zero_shot__quality="best")
 
 
-def test_auto_takes_bfloat16_only_where_it_is_native_and_says_so(prepared, tmp_path, monkeypatch):
-    for native, taken in ((True, "bf16"), (False, "fp32")):
+def test_auto_takes_the_devices_precision_and_says_so(prepared, tmp_path, monkeypatch):
+    types = {"bf16": torch.bfloat16, "fp32": torch.float32}
+    for taken in types:
         data = tmp_path / taken / "data"
         shutil.copytree(prepared[1], data)
-        monkeypatch.setattr(computing, "cpu_has_bfloat16", lambda native=native: native)
+        monkeypatch.setattr(
+            computing, "pick_precision", lambda name, _, auto=types[taken]: types.get(name, auto)
+        )
         assert searched_again(prepared, data, train__cache_precision="auto")
         index = json.loads((data / "features/refcoco/index.json").read_text())
         assert index["cache_precision"] == index["recipes"]["scenes"]["looks"]["precision"] == taken

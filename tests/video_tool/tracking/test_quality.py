@@ -60,12 +60,12 @@ def test_objects_that_touch_are_tracked_at_the_larger_side(params, monkeypatch):
     assert sides == [96, 128]
 
 
-@pytest.mark.parametrize("is_native", [False, True])
-def test_auto_takes_bfloat16_only_where_it_is_native(monkeypatch, is_native):
-    monkeypatch.setattr(computing, "cpu_has_bfloat16", lambda: is_native)
+def test_auto_is_float32_even_on_a_cpu_with_bfloat16(monkeypatch):
+    capabilities = {"avx512_bf16": True, "amx_bf16": True}
+    monkeypatch.setattr("torch.cpu.get_capabilities", lambda: capabilities, raising=False)
     names = None, "fp32", "bf16", "auto"
     types = [computing.precision_of(ZeroShotParams(precision=name), CPU) for name in names]
-    assert [one == torch.bfloat16 for one in types] == [False, False, True, is_native]
+    assert [one == torch.bfloat16 for one in types] == [False, False, True, False]
 
 
 def test_all_networks_compute_in_bfloat16_and_the_caller_does_not(params, tmp_path):

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import httpx
 import pytest
+import torch
 import yaml
 from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import tiny_params
@@ -81,8 +82,8 @@ def test_machines_that_take_another_precision_share_no_video(copied_data, tmp_pa
     taken = []
     monkeypatch.setattr(find, "find_weights", lambda name: Weights(name, None, "1"))
     monkeypatch.setattr(find, "find_in_video", lambda _, p, *__: taken.append(p.precision) or {})
-    for native in (True, True, False):
-        monkeypatch.setattr(computing, "cpu_has_bfloat16", lambda native=native: native)
+    for dtype in (torch.bfloat16, torch.bfloat16, torch.float32):  # as GPUs differ
+        monkeypatch.setattr(computing, "pick_precision", lambda *_, dtype=dtype: dtype)
         params = ZeroShotParams(precision="auto")
         find.find_candidates("tiny", "losh_sam2", params, copied_data, tmp_path / "scratch")
     assert taken == ["bf16"] * 2 + ["fp32"] * 2

@@ -13,7 +13,6 @@ import os
 import re
 import subprocess
 import sys
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from losh.core.runtime.cgroups import core_quota, memory_quota
@@ -46,19 +45,6 @@ def limit_threads(count: int) -> None:
     """Set the threads of torch, which reads them on import, unless the user has set them."""
     if os.environ.get("OMP_NUM_THREADS") in (None, os.environ.get(_DEFAULT_THREADS)):
         os.environ["OMP_NUM_THREADS"] = os.environ[_DEFAULT_THREADS] = str(max(1, count))
-
-
-def cpu_has_bfloat16() -> bool:
-    """Return True if the CPU computes bfloat16 natively; emulated, it is slower than float32."""
-    import torch
-
-    names = ("avx512_bf16", "amx_bf16", "bf16")
-    if hasattr(torch.cpu, "get_capabilities"):
-        native = any(map(torch.cpu.get_capabilities().get, names))
-    else:  # earlier versions of torch; Linux has the same names
-        flags = Path("/proc/cpuinfo")
-        native = flags.is_file() and not {*flags.read_text().split()}.isdisjoint(names)
-    return native and torch.backends.mkldnn.is_available()  # oneDNN has the kernels
 
 
 def opencv_problem() -> str | None:

@@ -5,7 +5,6 @@ from contextlib import AbstractContextManager, nullcontext
 import torch
 
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.machine import cpu_has_bfloat16
 from losh.core.runtime.precision import pick_precision
 
 
@@ -16,11 +15,7 @@ def is_best(params: ZeroShotParams, device: torch.device) -> bool:
 
 def precision_of(params: ZeroShotParams, device: torch.device) -> torch.dtype:
     """Return bfloat16 or float32. Never float16: it does not mix with SAM 2's bfloat16 memory."""
-    is_half = params.precision == "bf16"
-    if params.precision == "auto" and device.type == "cpu":
-        is_half = cpu_has_bfloat16()
-    elif params.precision == "auto":
-        is_half = pick_precision("auto", device) == torch.bfloat16
+    is_half = pick_precision(params.precision or "fp32", device) == torch.bfloat16
     return torch.bfloat16 if is_half else torch.float32
 
 
