@@ -49,6 +49,7 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
     tracker = WholeVideoTracker(predictor, options.protocol, CHUNK, features, options.scale)
     record = network.config[FALLBACK]
     model = TrainedFirst(options.zero_shot(), device, network=tracker, record=record, stored=stored)
+    model = replace(model, is_scored=options.stored is not None)
     return refined(Segmenter(model, model.description), device, options)
 
 

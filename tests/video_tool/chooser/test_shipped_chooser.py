@@ -15,6 +15,7 @@ from PIL import Image
 
 import losh
 from losh.core.media.masks import box_of
+from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
 from losh.video_tool.candidates.candidate import ONE_OF_ALL
 from losh.video_tool.candidates.trained import EMBEDDED
@@ -24,7 +25,7 @@ from losh.video_tool.chooser.inputs import Question
 from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.predict.clips import open_clip
-from losh.video_tool.predict.predict import Session, warnings_about
+from losh.video_tool.predict.predict import Session
 from losh.video_tool.words.wording import places_of
 
 pytestmark = [pytest.mark.integration, pytest.mark.weekly]
@@ -89,11 +90,11 @@ def test_mirroring_sentence_and_scene_keeps_the_answer(shipped, text):
     np.testing.assert_allclose(first.probabilities, second.probabilities, atol=1e-4)
 
 
-def test_a_sentence_that_it_cuts_gets_a_note():
+def test_a_sentence_that_it_would_cut_is_refused():
     fits, cut = ("the man " + "walking " * count for count in (38, 39))
     model = losh.load("losh_sam2", device="cpu")
-    (note,) = warnings_about([fits, cut], model)
-    assert "too long" in note
+    with pytest.raises(UserError, match="only the beginning"):
+        model.check_wording([fits, cut])
     assert model.is_cut(cut) and not model.is_cut(fits)
 
 

@@ -8,11 +8,12 @@ import cv2
 import numpy as np
 import pytest
 import torch
-from PIL import ExifTags, Image
+from PIL import ExifTags, Image, ImageOps
 
 import losh
 from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError
+from losh.video_tool.predict.model import clip_of
 
 
 @pytest.fixture(scope="module")
@@ -59,6 +60,35 @@ def test_an_opened_photo_gives_the_masks_of_its_path(model, frames, orientation,
         assert np.array_equal(model.segment(photo, "the red car"), by_path) and by_path.any()
 
 
+def photo(frame, path, has_size):
+    """Save an upright frame as a phone does: turned, with a tag that turns it back."""
+    stored, exif = Image.fromarray(frame).rotate(90, expand=True), Image.Exif()
+    exif[ExifTags.Base.Orientation] = 6
+    if has_size:
+        tags = ExifTags.Base.ExifImageWidth, ExifTags.Base.ExifImageHeight
+        exif[ExifTags.IFD.Exif] = dict(zip(tags, stored.size, strict=True))
+    stored.save(path, exif=exif)
+    return Image.open(path)
+
+
+@pytest.mark.parametrize("has_size", [True, False])
+def test_a_photo_is_turned_exactly_once(frames, tmp_path, has_size):
+    with photo(frames[0], tmp_path / "photo.png", has_size) as opened:
+        derived = opened.convert("RGBA"), opened.rotate(-90, expand=True)
+        for given in (opened, [opened, opened], *derived, derived, ImageOps.exif_transpose(opened)):
+            assert (clip_of(given).array == frames[0]).all()
+        assert clip_of(opened.resize((21, 27))).size == (21, 27)
+
+
+def test_a_photo_that_may_have_been_turned_is_refused(frames, tmp_path):
+    cropped = photo(frames[0], tmp_path / "a.png", True).crop((0, 0, 20, 60))
+    square = photo(frames[0, :, :64], tmp_path / "b.png", True).convert("RGBA")
+    unknown = photo(frames[0], tmp_path / "c.png", False).convert("RGBA")
+    for given in (cropped, square, [unknown]):
+        with pytest.raises(UserError, match="exif_transpose"):
+            clip_of(given)
+
+
 def test_frames_of_other_kinds_are_refused(model, frames):
     deep, half = Image.new("I;16", (80, 64)), torch.zeros(2, 64, 80, 3, dtype=torch.bfloat16)
     for other in (
@@ -103,12 +133,16 @@ def test_attributes_of_earlier_releases(model):
     assert "MovingShapes" in model.knows and model.chunk == 4
 
 
-def test_without_a_tagger_the_whole_sentence_is_the_short_one(place, monkeypatch, capsys):
-    def refuse(*_):
+def test_without_a_tagger_the_short_expression_is_asked_for(place, monkeypatch):
+    asked = []
+
+    def refuse(*given):
+        asked.append(given)
         raise NoTagger("no model")
 
     monkeypatch.setattr("losh.short_text.shorten.shorten", refuse)
     model = losh.load(place / "model.safetensors", device="cpu")
     for sentence in ("a dog running", "a cat asleep"):
-        assert model.expressions(sentence) == [(sentence, sentence)]
-    assert capsys.readouterr().err.count("whole sentences") == 1
+        with pytest.raises(UserError, match="--short"):
+            model.expressions(sentence)
+    assert len(asked) == 1 and model.expressions("a dog running", "a dog")[0].short == "a dog"

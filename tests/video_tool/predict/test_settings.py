@@ -8,8 +8,8 @@ from fixtures.repository import WHOLE_PARAMS
 
 import losh
 from losh.core.params import ZeroShotParams
+from losh.core.params.zero_shot import FOR_OWN_VIDEO, UNLESS_TUNED
 from losh.errors import UserError
-from losh.video_tool.predict.settings import FOR_OWN_VIDEO, UNLESS_TUNED
 
 SECTION = "zero_shot:\n  sam2_step: 1\n"
 

@@ -1,6 +1,7 @@
 """Sentences about nine discs, which a stand-in head finds; see `fixtures.discs.NINE`."""
 
 import pytest
+from fixtures.dataset_fixtures import one_line_error
 from fixtures.discs import NINE, Disc, ask
 
 from losh.video_tool.candidates.candidate import Ranking
@@ -78,13 +79,32 @@ def test_colours_and_landmarks_need_no_note(sentence, meant):
         ("the disc behind the largest disc", '"behind the largest disc" is not understood'),
         ("the discs that get brighter", '"get brighter" is not understood'),
         ("the discs that blink", 'training has not seen "blink"'),
+        ("the shiny red disc", 'training has not seen "shiny"'),
+        ("the disc left of the red disc", 'training has not seen "red"'),
+        ("some discs", '"some" is taken as no restriction'),
+    ],
+)
+def test_a_word_without_effect_is_refused(sentence, said):
+    with one_line_error(said, "--model losh_sam2"):
+        ask(sentence)
+
+
+def test_motion_in_a_picture_is_refused_but_a_colour_is_left_to_the_chooser():
+    with one_line_error("one picture"):
+        ask("the moving discs", frames=1)
+    assert ask("the red disc") == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("sentence", "said"),
+    [
         ("the third disc", "no order is named"),
         ("the moving disc", "3 fit"),
         ("the tenth disc from the left", "only 9 fit"),
         ("the disc nearest to the needle", 'nothing fits "the needle"'),
     ],
 )
-def test_what_is_not_understood_or_not_clear_gets_a_note(sentence, said):
+def test_what_is_not_clear_gets_a_note(sentence, said):
     assert any(said in note for note in ask(sentence)[1])
 
 
@@ -106,7 +126,7 @@ def test_an_untrained_landmark_is_looked_for_by_losh_sam2():
 def test_another_noun_is_the_subject_only_as_an_alias(monkeypatch):
     monkeypatch.setattr(model, "synonym_of", lambda *_: "disc")
     chosen, [note] = ask("the two largest nuclei")
-    assert not chosen and '--alias "nucleus=disc"' in note
+    assert not chosen and "--alias nucleus=disc" in note
     aliases = {"nucleus": "disc", "white blood cell": "discs"}
     assert ask("the nuclei in the top row", aliases=aliases) == ([1, 2, 3], [])
     assert ask("the largest white blood cell", aliases=aliases) == ([3], [])

@@ -1,4 +1,4 @@
-"""A sentence that is not fully understood gets a note of what was computed, or is refused."""
+"""A sentence that is not fully understood is refused; only scoring answers its remainder."""
 
 import pytest
 from fixtures.discs import NINE, ask
@@ -10,25 +10,26 @@ ALL = [*range(1, 10)]
 
 
 @pytest.mark.parametrize(
-    ("sentence", "meant", "computed", "dropped"),
+    ("sentence", "meant", "dropped"),
     [
-        ("all discs, ignore the smallest one", ALL, "(take: all)", "ignore the smallest one"),
-        ("the discs that stop moving", ALL, "(take: all)", "that stop moving"),
-        ("the largest disc in each frame", [3], "order: largest", "in each frame"),
-        ("discs that grow and tilt to the left", [5], "only: growing;", "and tilt to the left"),
-        ("the discs moving left on the belt", [9], "only: moving left;", "belt"),
+        ("all discs, ignore the smallest one", ALL, "ignore the smallest one"),
+        ("the discs that stop moving", ALL, "that stop moving"),
+        ("the largest disc in each frame", [3], "in each frame"),
+        ("discs that grow and tilt to the left", [5], "and tilt to the left"),
+        ("the discs moving left on the belt", [9], "belt"),
     ],
 )
-def test_a_partly_read_clause_is_dropped_whole(sentence, meant, computed, dropped):
-    chosen, [note] = ask(sentence)
-    assert chosen == meant and computed in note and f'"{dropped}"' in note
-    assert "--tracks" not in note
+def test_a_partly_read_clause_is_refused_and_in_scoring_dropped_whole(sentence, meant, dropped):
+    with pytest.raises(UserError, match=f'"{dropped}"') as error:
+        ask(sentence)
+    assert "--tracks" not in str(error.value)
+    assert ask(sentence, is_scored=True)[0] == meant
 
 
 @pytest.mark.parametrize("clause", ["with area > 90", "wider than 2.5 mm", "with area above 300"])
 def test_a_threshold_points_to_the_table(clause):
-    chosen, [note] = ask(f"the discs {clause}")
-    assert chosen == ALL and "--tracks" in note
+    with pytest.raises(UserError, match="--tracks"):
+        ask(f"the discs {clause}")
 
 
 REFUSED = """

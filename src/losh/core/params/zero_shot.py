@@ -10,6 +10,11 @@ ChoiceRule = Literal["long_short", "best", "union", "long", "short", "no_text"]
 """The values of evaluate.candidates."""
 NEVER_ABSENT = -1000
 Sam2Side = Annotated[int, Field(ge=64, le=2048, multiple_of=32)]
+FOR_OWN_VIDEO = {"chooser": "embedded", "precision": "auto", "cuts": True}
+"""What null means outside the stages."""
+UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 320}
+"""The same, if the keys of `TUNING` have their defaults."""
+TUNING = {"sam2_side", "sam2_track_side", "sam2_memory", "sam2_step"}
 
 
 class ZeroShotParams(Section):
@@ -40,8 +45,8 @@ class ZeroShotParams(Section):
     """fast (the sam2_ settings below), best (SAM 2 at 1024 px in every frame) or auto (best on
     CUDA). null: fast in the stages; auto in losh predict unless a sam2_ key is changed."""
     precision: Literal["fp32", "bf16", "auto"] | None = None
-    """Precision of losh_sam2 and SAM 2. auto: bf16 where the GPU or CPU has it natively. null: fp32
-    in the stages, auto in losh predict."""
+    """Precision of losh_sam2 and SAM 2. auto: bf16 on a GPU that has it, fp32 on every CPU. null:
+    fp32 in the stages, auto in losh predict."""
     cuts: bool | None = None
     """Detect scene cuts, and re-identify objects by colour after a cut or an absence. Also keeps
     tracked objects apart. For losh_sam2, boxes and points. null: false in the stages, true in losh
@@ -86,3 +91,11 @@ class ZeroShotParams(Section):
     fixed_camera: bool = False
     """With train.fallback: measure motion in the frame, not against the background. Set it for a
     conveyor belt or flowing water."""
+
+    def for_own_video(self) -> "ZeroShotParams":
+        """Return a copy in which each null has the value that it has in `losh predict`."""
+        is_tuned = self.model_dump(include=TUNING, exclude_defaults=True)
+        defaults = FOR_OWN_VIDEO | ({} if is_tuned else UNLESS_TUNED)
+        return self.model_copy(
+            update={key: value for key, value in defaults.items() if getattr(self, key) is None}
+        )

@@ -13,7 +13,7 @@ import numpy as np
 from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.candidates.conditions import Group, Judge, Unknown
 from losh.video_tool.candidates.measures import Measures, Pictures
-from losh.video_tool.sentences.meaning import Order, Phrase, Spot
+from losh.video_tool.sentences.meaning import IGNORED, Order, Phrase, Spot
 
 Find = Callable[[Phrase], Sequence[Candidate] | None]
 """Returns all objects of a phrase's kind and describing words; None if it cannot look for them."""
@@ -127,7 +127,7 @@ class _Selector(Judge):
             try:
                 holds, values = self.test(condition, own, fits)
             except Unknown as why:
-                self.guesses.append(f'{why}, so "{condition}" is ignored')
+                self.guesses.append(f'{why}, so "{condition}" {IGNORED}')
             else:
                 fits, strength = fits & holds, strength if values is None else values
         is_late = bool(phrase.order) and phrase.count > 1  # "the three largest but the leftmost"
@@ -159,7 +159,7 @@ class _Selector(Judge):
                 if group := self.landmark(one):
                     excepted |= self.are_same(own, group).any(1)
             except Unknown as why:
-                self.guesses.append(f"{why}, so the exception is ignored")
+                self.guesses.append(f"{why}, so the exception {IGNORED}")
         return excepted
 
     def _taken(
@@ -179,7 +179,7 @@ class _Selector(Judge):
             try:
                 values, tie, fits = self._ordered(phrase, order, own, fits)
             except Unknown as why:
-                self.guesses.append(f'{why}, so "{order}" is ignored')
+                self.guesses.append(f'{why}, so "{order}" {IGNORED}')
                 order = None
         if phrase is self.subject:
             self.nearness = (values.argsort().argsort() + 1) / len(values) * (1 + fits) / 2

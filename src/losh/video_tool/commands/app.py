@@ -12,7 +12,7 @@ import typer
 from losh.errors import UserError
 from losh.video_tool.commands.grouped_help import GroupedHelp, show_all
 from losh.video_tool.predict import settings
-from losh.video_tool.predict.settings import Settings, check_model_file
+from losh.video_tool.predict.settings import Settings
 
 app = typer.Typer()
 DEFAULTS = Settings()
@@ -30,8 +30,8 @@ ModelsMode = Annotated[
 Model = Annotated[
     Path | None,
     typer.Option(
-        help="file, hf://owner/name, losh_sam2, clipseg, grounded_sam2 or sam3 (default: the model "
-        "trained here, else losh_sam2)"
+        help="file, experiment, hf://owner/name, losh_sam2, clipseg, grounded_sam2 or sam3 "
+        "(default: the model trained here, else losh_sam2)"
     ),
 ]
 Refine = Annotated[
@@ -70,7 +70,7 @@ def predict(
         str | None, typer.Option(metavar="WHEN", help="first frame or time that is left out")
     ] = None,
     model: Annotated[
-        Path | None, typer.Option(help="a file, hf://owner/name, losh_sam2, sam3, ...")
+        Path | None, typer.Option(help="a file, an experiment, losh_sam2, sam3, ...")
     ] = None,
     coco: Annotated[
         Path | None, Outputs(help="COCO instances with boxes and tracks, .json")
@@ -167,7 +167,7 @@ def predict(
     strict: Annotated[
         bool,
         Network(
-            "--strict", help="for models of my_videos: fail if a word would be ignored or guessed"
+            "--strict", help="for models of my_videos: also fail if a meaning would be guessed"
         ),
     ] = False,
     fixed_camera: Annotated[
@@ -260,8 +260,7 @@ def demo(
 ) -> None:
     """Try a model in the browser: a clip, a sentence, masks."""
     chosen = Settings(rule, threshold, chunk, mode or DEFAULTS.mode, refine, quality=quality)
-    model = model or settings.default_model()
-    check_model_file(model)
+    settings.find_model(model)  # a wrong name is refused before the slow imports
     from losh.video_tool.demo.server import serve
 
     serve(model, chosen, host, port, not no_browser, max_megabytes, max_seconds, max_side)

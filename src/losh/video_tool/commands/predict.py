@@ -1,5 +1,6 @@
 """`losh predict`: run it on one clip or on a folder of videos, and print what happened."""
 
+import shlex
 import sys
 from dataclasses import replace
 from functools import partial
@@ -29,7 +30,9 @@ def run_predict(
     if table is None:
         for text in request.sentences:
             if text.lower().endswith((".csv", ".tsv")):
-                raise UserError(f"the sentence {text!r} names a table", f"Give --table {text}")
+                raise UserError(
+                    f"the sentence {text!r} names a table", f"Give --table {shlex.quote(text)}"
+                )
         check_sentences(request.sentences, request.shorts)
     if request.invert and files.dataset:
         raise UserError("a dataset has no --invert", 'Write the sentence "everything except ..."')
@@ -62,7 +65,8 @@ def run_predict(
     print(f"videos: {len(outcome.masked)} masked, {len(outcome.skipped)} done before", end="")
     print(f", {len(outcome.failed)} failed: {', '.join(outcome.failed)}" if outcome.failed else "")
     if files.dataset and (outcome.masked or outcome.skipped):
-        print(f"look at the masks: losh check-data {files.dataset} --sheet sheet.png")
+        folder = shlex.quote(str(files.dataset))
+        print(f"look at the masks: losh check-data {folder} --sheet sheet.png")
     return not outcome.failed
 
 

@@ -8,12 +8,12 @@ import tempfile
 import threading
 import webbrowser
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from importlib import metadata
 from pathlib import Path
 
-from losh.core.runtime.layout import DEFAULT_MODEL
+from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
 from losh.video_tool.demo.page import SENTENCE, build_page
 from losh.video_tool.predict.model import load
@@ -28,7 +28,7 @@ MAX_QUEUE = 16
 
 
 def serve(
-    model: Path,
+    model: Path | None,
     settings: Settings,
     host: str,
     port: int | None,
@@ -42,6 +42,7 @@ def serve(
     All uploads and results are in one temporary folder, which goes with the command.
 
     Args:
+        model: as in `losh.load`.
         port: None: the first free one from 7860.
 
     Raises:
@@ -49,9 +50,10 @@ def serve(
     """
     _require_gradio()
     loaded = load(model, settings=settings)
-    loaded.expressions(SENTENCE)  # loads the text parser: seconds that no visitor waits
+    with suppress(NoTagger):  # the page has a field for the short text
+        loaded.expressions(SENTENCE)  # loads the text parser: seconds that no visitor waits
     introduce(loaded, partial(print, flush=True))
-    if model == DEFAULT_MODEL:
+    if model is None and loaded.segmenter.network:
         print(f"this is the model trained here; for any video: losh demo --model {READY_MODEL}")
     # A browser in the terminal would cover the command's own output.
     display = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
@@ -60,13 +62,13 @@ def serve(
         os.environ["GRADIO_ANALYTICS_ENABLED"] = "False"
         os.environ["GRADIO_TEMP_DIR"] = f"{folder}/uploads"
         results = Path(folder) / "results"
-        page = build_page(loaded, results, max_megabytes, max_seconds, max_side, model.name)
+        page = build_page(loaded, results, max_megabytes, max_seconds, max_side, loaded.name)
         try:
             with _starting(host, port):
                 _, url, _ = page.queue(max_size=MAX_QUEUE).launch(
                     server_name=host,
                     server_port=port,
-                    max_file_size=round(max_megabytes * 1_000_000),
+                    max_file_size=round(max_megabytes * 2**20),
                     # Nothing leaves the machine.
                     share=False,
                     enable_monitoring=False,

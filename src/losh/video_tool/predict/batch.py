@@ -1,6 +1,7 @@
 """`losh predict` for many videos: one model, no work done twice, no stop at a broken video."""
 
 import difflib
+import shlex
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -21,7 +22,7 @@ from losh.video_tool.predict.ownership import is_marked
 from losh.video_tool.predict.predict import Request, Session, Summary
 from losh.video_tool.predict.ranges import Range
 from losh.video_tool.predict.receipts import Receipts
-from losh.video_tool.predict.settings import check_model_file, check_sentences
+from losh.video_tool.predict.settings import check_sentences
 from losh.video_tool.predict.writers import Unwritable
 
 NAME = "{video}"
@@ -108,7 +109,6 @@ def predict_folder(
     for_video(request.files, NAME).check_names()
     if shared:
         request.files.only(shared).check(request.path)
-    check_model_file(session.model)
     Range.parse(request.start, request.end)
     wanted: list[tuple[str, Request | UserError]]
     if table is None:
@@ -143,6 +143,7 @@ def predict_folder(
         except Unwritable:
             raise
         except (UserError, OSError) as error:
+            session.check_wording(request.sentences)  # which would fail for every video
             outcome.failed.append(label)
             report(UserError(f"{label}: {error}"))
         else:
@@ -183,7 +184,8 @@ def for_video(files: OutputPaths, name: str) -> OutputPaths:
         if NAME not in str(path) and not KINDS[option].is_folder(path):
             example = path.with_suffix("") / f"{NAME}{path.suffix}"
             raise UserError(
-                f"{option} {path} is one file for several videos", f"Give {option} '{example}'"
+                f"{option} {path} is one file for several videos",
+                f"Give {shlex.join([option, str(example)])}",
             )
         pattern = path if NAME in str(path) else path / NAME
         # A dot in the last folder's name would be taken for a file's ending.

@@ -82,6 +82,8 @@ class Subjects:
         """Return an expression for each mask that `apply` gives."""
         if self.invert:
             text = f"everything except {' and '.join(self.sentences)}"
+            if len(self.sentences) == len(self.inverted) == 1:
+                text = self.searched[0]
             return [Expression(text, text)]
         shorts = {place: one.short for place, one in zip(self.places, searched, strict=True)}
         return [

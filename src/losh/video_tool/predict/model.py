@@ -9,9 +9,10 @@ from typing import Any, cast, overload
 
 import numpy as np
 import torch
-from PIL import Image, ImageOps
+from PIL import Image
 
 from losh.core.media.masks import Rle, union
+from losh.core.runtime.limits import excerpt
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
@@ -22,13 +23,9 @@ from losh.video_tool.candidates.candidate import FoundObject, Ranking, Target
 from losh.video_tool.predict.clips import ArrayClip, Clip, Frame, open_clip
 from losh.video_tool.predict.inverse import FOREGROUND, Subjects, rank
 from losh.video_tool.predict.masked import MaskedFrame, Parts
-from losh.video_tool.predict.settings import (
-    Expression,
-    Settings,
-    check_model_file,
-    check_sentences,
-    default_model,
-)
+from losh.video_tool.predict.photos import upright
+from losh.video_tool.predict.settings import Expression, Settings, check_sentences, find_model
+from losh.video_tool.predict.vocabulary import require_trained_subject, trained_words
 from losh.video_tool.zero_shot.model import CandidateModel
 
 _Pictures = Sequence[np.ndarray] | Sequence[Image.Image] | Image.Image
@@ -40,6 +37,7 @@ class Model:
     """A trained or zero-shot model, ready for frames.
 
     Attributes:
+        name: its file's, its experiment's, or a zero-shot model's.
         device: where it runs.
         window: frames that it saw at once in training (LoSh).
         trained_on: one line about what its weights were trained on.
@@ -47,10 +45,14 @@ class Model:
         tracker: what follows objects through a clip; another `Tracker` may take its place.
     """
 
-    _has_tagger = True
+    _no_tagger: NoTagger | None = None
+    _trained_words: set[str] | None = None
+    """Of a network that nobody named; it refuses other subjects."""
 
-    def __init__(self, path: str, device: torch.device, settings: Settings) -> None:
+    def __init__(self, model: str | Path | None, device: torch.device, settings: Settings) -> None:
         """Load; see `load`."""
+        path = find_model(model)
+        self.name = Path(model or path).name
         options = Options(
             rule=settings.rule,
             threshold=settings.threshold,
@@ -64,7 +66,7 @@ class Model:
         self.tracker = self.segmenter.tracker
         if (settings.strict or settings.fixed_camera) and not hasattr(self.tracker, "strict"):
             option = "--strict" if settings.strict else "--fixed-camera"
-            what = f"{option} is for models of the recipe my_videos, not for {path}"
+            what = f"{option} is for models of the recipe my_videos, not for {model or path}"
             raise UserError(what, "Leave it out")
         if settings.strict:
             self.tracker = replace(cast(Any, self.tracker), strict=True)
@@ -75,6 +77,7 @@ class Model:
             self.predictor, self.config = network.predictor, network.config
             self.window: int = network.config["window"]
             self.chunk = settings.chunk
+            self._trained_words = trained_words(network.config) if model is None else None
         elif not getattr(self.tracker, "network", None):  # a model with a fallback has one
             # The other settings are a network's.
             self.settings = Settings(
@@ -167,6 +170,7 @@ class Model:
         sentences = [sentence] if isinstance(sentence, str) else list(sentence)
         shorts = [short] if isinstance(short, str) else short
         check_sentences(sentences, shorts)
+        self.check_wording(sentences)
         subjects = Subjects.of(sentences, False, self.segmenter.network is None)
         for line in subjects.lines:
             print(f"note: {line}", file=sys.stderr)
@@ -257,26 +261,45 @@ class Model:
             short: one per sentence; None: the workflow's rule makes them if the model reads them.
 
         Raises:
-            UserError: see `check_sentences`.
+            UserError: see `check_sentences`; a short expression is too long for the model, or
+                there is no tagger to make it.
         """
         sentences = [sentence] if isinstance(sentence, str) else list(sentence)
         shorts = [short] if isinstance(short, str) else short
         check_sentences(sentences, shorts)
-        if shorts is None and self.reads_short and self._has_tagger:
-            from losh.short_text.shorten import shorten  # spaCy takes a second
+        if not self.reads_short:
+            return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
+        shorts = shorts or self._shortened(sentences)
+        for text in filter(getattr(self.tracker, "is_prompt_cut", self.is_cut), shorts):
+            raise _too_long("short expression", text)
+        return [Expression(*pair) for pair in zip(sentences, shorts, strict=True)]
 
+    def _shortened(self, sentences: list[str]) -> list[str]:
+        from losh.short_text.shorten import shorten  # spaCy takes a second
+
+        if self._no_tagger is None:  # the demo asks at each key press, and the hub is asked once
             try:
-                shorts = [text.text for text in shorten(sentences, self.settings.mode)]
+                return [text.text for text in shorten(sentences, self.settings.mode)]
             except NoTagger as error:
-                self._has_tagger = False  # the demo asks at each key press
-                note = "whole sentences are used as short expressions (--short gives others)"
-                print(f"note: {note}: {error}", file=sys.stderr)
-        return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
+                advice = "Or give each sentence's short expression: --short, in Python short="
+                self._no_tagger = NoTagger(str(error), advice)
+        raise self._no_tagger
 
     def check_wording(self, sentences: Sequence[str]) -> None:
-        """In strict mode, raise a UserError for a sentence that is not fully understood."""
+        """Refuse the sentences that the model cannot answer in any video.
+
+        Raises:
+            UserError: it would read only a sentence's beginning; nobody named it, and it has never
+                seen the subject; or strict mode would refuse a word.
+        """
+        searched = Subjects.of(sentences, False, False).searched
+        for sentence in searched:
+            if self.is_cut(sentence):
+                raise _too_long("sentence", sentence)
+            if self._trained_words is not None:
+                require_trained_subject(sentence, self._trained_words)
         if self.settings.strict:
-            cast(Any, self.tracker).check_wording(Subjects.of(sentences, False, False).searched)
+            cast(Any, self.tracker).check_wording(searched)
 
     def unknown_words(self, sentences: Sequence[str]) -> list[str]:
         """Return the words that the weights never saw, in their order, if the model can tell."""
@@ -285,6 +308,11 @@ class Model:
     def is_cut(self, sentence: str) -> bool:
         """Return True if the text encoder reads only the beginning of the sentence."""
         return self.segmenter.is_cut(sentence)
+
+
+def _too_long(kind: str, text: str) -> UserError:
+    what = f"the model would read only the beginning of the {kind} {excerpt(text, 40)}"
+    return UserError(what, "Shorten it")
 
 
 def _code_of(part: FoundObject) -> tuple[Rle | None, float]:
@@ -300,7 +328,7 @@ def clip_of(frames: Frames | Clip) -> Clip:
     if isinstance(frames, str | Path):
         return open_clip(Path(frames))
     if isinstance(frames, Image.Image):
-        frames = [ImageOps.exif_transpose(frames)]  # upright, as by its path
+        frames = [frames]
     if isinstance(frames, Sequence):
         arrays = [_as_array(frame) for frame in frames]
         if len({frame.shape for frame in arrays}) != 1:
@@ -314,6 +342,8 @@ def clip_of(frames: Frames | Clip) -> Clip:
 
 
 def _as_array(pixels: Any) -> np.ndarray:
+    if isinstance(pixels, Image.Image):
+        pixels = upright(pixels)
     # `convert` would clip the values of deeper pictures; `ArrayClip` refuses those.
     if isinstance(pixels, Image.Image) and not pixels.mode.startswith(("I", "F")):
         pixels = pixels.convert("RGB")
@@ -335,17 +365,16 @@ def load(
 
     Args:
         model: a .safetensors file that `make run` or `losh import-checkpoint` wrote, hf://owner/name,
-            or losh_sam2, clipseg, grounded_sam2 or sam3; None: data/model/model.safetensors if
-            `make run` has made it, else losh_sam2.
+            losh_sam2, clipseg, grounded_sam2, sam3, or the name of a DVC experiment. None:
+            data/model/model.safetensors if `make run` has made it, else losh_sam2. That file then
+            refuses a subject that it has never seen.
         device: such as `cpu` or `cuda:1`; None: a GPU where there is one.
         settings: how masks are made; None: the defaults.
 
     Raises:
         UserError: the file or the device does not exist, or the file is not a model file.
     """
-    path = default_model() if model is None else Path(model)
-    check_model_file(path)
-    return Model(str(path), _device(device), settings or Settings())
+    return Model(model, _device(device), settings or Settings())
 
 
 def _device(device: str | torch.device | None) -> torch.device:

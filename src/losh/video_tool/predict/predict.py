@@ -35,9 +35,8 @@ from losh.video_tool.predict.settings import (
     READY_MODEL,
     Expression,
     Settings,
-    check_model_file,
     check_sentences,
-    default_model,
+    find_model,
 )
 from losh.video_tool.predict.writers import check_sizes, write_outputs
 from losh.video_tool.pretrained.prompts import Prompt
@@ -105,13 +104,17 @@ class Session:
         """Choose the model.
 
         Args:
-            model: its file or name. None: the model trained here; losh_sam2 if there is none, or
+            model: as in `losh.load`. None: the model trained here; losh_sam2 if there is none, or
                 where `is_corrected` and that one takes no corrections.
             say: receives lines to show before the work begins.
+
+        Raises:
+            UserError: there is no such model.
         """
-        self.model = model or default_model()
-        if model is None and is_corrected and not is_zero_shot_file(self.model):
-            self.model = READY_MODEL
+        if model is None and is_corrected and not is_zero_shot_file(find_model(None)):
+            model = READY_MODEL
+        self.named, self.model = model, find_model(model)
+        self.name = (model or self.model).name
         self.settings, self.say = settings or Settings(), say
         self.is_zero_shot = str(self.model) in MODELS or is_zero_shot_file(Path(self.model))
         self.loaded: Model | None = None
@@ -146,7 +149,9 @@ class Session:
             if isinstance(one, Prompt):
                 in_part(one, clip)
         search = bool(files.candidates) or any(map(needs_search, corrections))
-        model = self._load(request.is_corrected, search, request.sentences if search else ())
+        model = self._load(request.is_corrected, search)
+        pairs = zip(subjects.searched, corrections, strict=True)
+        model.check_wording([text for text, one in pairs if files.candidates or needs_search(one)])
         expressions = self._expressions(model, subjects, request.shorts)
         targets = None
         if model.correctable:
@@ -161,7 +166,7 @@ class Session:
                     return Summary(clip.count, [], [*clip.notes])
             targets = [choice.target_in(clip) for choice in choices]
         named, is_part = subjects.named(expressions), _is_part(request, clip)
-        job = Job(clip, named, self.model.name, request.path, request.split, is_part)
+        job = Job(clip, named, self.name, request.path, request.split, is_part)
         classes = () if request.invert else request.classes  # all but the dog is no dog
         job = replace(job, classes=classes, polygons=request.polygons)
         stream = model.track(clip, targets) if targets else model.mask(clip, expressions)
@@ -171,7 +176,6 @@ class Session:
         """Check all that needs no network, and open the clip."""
         check_sentences(request.sentences)
         request.files.check(request.path, request.sentences)
-        check_model_file(self.model)
         meter = ChangeMeter()
         watch = meter.add if self.is_zero_shot else None  # which spares the model one pass
         clip = open_clip(request.path, request.rate, request.start, request.end, watch)
@@ -187,19 +191,17 @@ class Session:
         return clip
 
     def check_wording(self, sentences: Sequence[str]) -> None:
-        """In strict mode, load the model and refuse sentences once, before any clip is read."""
-        if self.settings.strict:
-            self._load(False, True, sentences)
+        """Refuse what `Model.check_wording` does; only strict mode loads the model for that."""
+        if self.loaded or self.settings.strict:
+            self._load(False, True).check_wording(sentences)
 
-    def _load(self, is_corrected: bool, search: bool, sentences: Sequence[str]) -> Model:
+    def _load(self, is_corrected: bool, search: bool) -> Model:
         if self.loaded is None:
             from losh.video_tool.predict.model import load
 
-            model = load(self.model, settings=self.settings)
+            model = load(self.named, settings=self.settings)
             if is_corrected:
                 model.corrector()
-            if self.settings.strict:
-                model.check_wording(sentences)
             introduce(model, self.say, search)
             if model.settings != self.settings:
                 self.say(
@@ -292,18 +294,11 @@ def introduce(model: Model, say: Callable[[str], None], search: bool = True) -> 
 
 
 def warnings_about(sentences: Sequence[str], model: Model) -> list[str]:
-    """Return a line about words that the weights never saw, and one per sentence that is cut."""
-    warnings = [
-        f'"{sentence[:40]}..." is too long: the model reads only its beginning'
-        for sentence in sentences
-        if model.is_cut(sentence)
-    ]
-    if words := model.unknown_words(sentences):
-        quoted = ", ".join(f'"{word}"' for word in words[:9])
-        warnings.append(
-            f"the weights have never seen {quoted}: do not rely on masks for these words"
-        )
-    return warnings
+    """Return a line about words that the weights never saw, if there are any."""
+    if not (words := model.unknown_words(sentences)):
+        return []
+    quoted = ", ".join(f'"{word}"' for word in words[:9])
+    return [f"the weights have never seen {quoted}: do not rely on masks for these words"]
 
 
 def write_stream(

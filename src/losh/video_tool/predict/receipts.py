@@ -13,7 +13,6 @@ from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import content_digest, write_json
 from losh.core.runtime.hub import model_identity
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.tagger import find_tagger
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import masks_of, name_of
@@ -83,10 +82,10 @@ class Receipts:
             model, is_same = recorded.get("model"), recorded.get("output") == digest
             if not digest or recorded.get("asked") != asked:
                 stale.add(output.option)
-            elif is_same and model == self._model():
+            elif is_same and model == self._model:
                 continue
             elif (
-                model in (CORRECTED, self._model())
+                model in (CORRECTED, self._model)
                 and (is_same or output.is_edited())
                 and not request.files.overwrite
             ):
@@ -98,16 +97,13 @@ class Receipts:
 
     def write(self, request: Request) -> None:
         """Record that a request's outputs are complete."""
-        facts = {"subject": _subject(request), "asked": _asked(request), "model": self._model()}
+        facts = {"subject": _subject(request), "asked": _asked(request), "model": self._model}
         for output in outputs_of(request):
             write_json(output.receipt, facts | {"output": output.digest()})
 
-    def _model(self) -> str:
-        # The first video may fetch the tagger, which makes the short expressions.
-        return _digest(self._weights_and_code, find_tagger() is None)
-
     @cached_property
-    def _weights_and_code(self) -> str:
+    def _model(self) -> str:
+        """Digest the weights, the settings and the code."""
         from losh.networks.pretrained.computing import settled
 
         model, settings, params = str(self.session.model), self.session.settings, {}
@@ -117,7 +113,7 @@ class Receipts:
             if key != "chooser" or params[key] not in (None, "embedded", "rules"):
                 with suppress(UserError):  # if the model needs these weights, it will say so
                     params[key] = params[key], model_identity(params[key])
-        weights = model if model in MODELS else (self.session.model.name, model_identity(model))
+        weights = model if model in MODELS else (self.session.name, model_identity(model))
         return _digest(weights, settings, params, content_digest(Path(losh.__file__).parent))
 
 

@@ -18,6 +18,7 @@ from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.hub import PREFIX
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.core.runtime.limits import check_length
+from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -30,11 +31,6 @@ WORD = re.compile(r"[^\W\d_]+")
 Rule = Literal["long", "product", "intersection", "mean"]
 Refine = Literal["sam2"]
 Quality = Literal["fast", "best"]
-FOR_OWN_VIDEO: dict[str, Any] = {"chooser": "embedded", "precision": "auto", "cuts": True}
-"""What null means in the section zero_shot, outside the stages."""
-UNLESS_TUNED = {"quality": "auto", "sam2_track_side": 320}
-"""The same, if the keys of `TUNING` have their defaults."""
-TUNING = {"sam2_side", "sam2_track_side", "sam2_memory", "sam2_step"}
 
 
 class _DefaultMode(str):
@@ -70,7 +66,7 @@ class Settings:
     the whole frame at once. None: chosen by the model.
     """
     strict: bool = False
-    """A model of my_videos: raise a UserError for a sentence with words that it would ignore."""
+    """A model of my_videos: also raise a UserError where it would guess a sentence's meaning."""
     fixed_camera: bool = False
     """A model of my_videos: True sets zero_shot.fixed_camera."""
 
@@ -115,19 +111,14 @@ class Settings:
 
         section = None
         # Another tool's params.yaml need not even parse. UTF-16 has a zero beside each letter.
-        if PARAMS.is_file() and b"zero_shot" in PARAMS.read_bytes().replace(b"\0", b""):
+        if PARAMS.is_file() and b"zero_shot" in read_limited(PARAMS).replace(b"\0", b""):
             values = read_yaml(PARAMS)
             section = values.get("zero_shot") if isinstance(values, dict) else None
         saved = _check_zero_shot({} if section is None else section, str(PARAMS))
         given = dict(self.zero_shot) | ({"quality": self.quality} if self.quality else {})
         if self.fixed_camera:
             given["fixed_camera"] = True
-        params = _check_zero_shot(saved.model_dump() | given, "settings")
-        is_tuned = params.model_dump(include=TUNING, exclude_defaults=True)
-        defaults = FOR_OWN_VIDEO | ({} if is_tuned else UNLESS_TUNED)
-        return params.model_copy(
-            update={key: value for key, value in defaults.items() if getattr(params, key) is None}
-        )
+        return _check_zero_shot(saved.model_dump() | given, "settings").for_own_video()
 
 
 def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:
@@ -144,30 +135,34 @@ def _check_zero_shot(section: Any, where: str) -> ZeroShotParams:
         raise UserError(f"{where}: {explain(error, 'zero_shot')}") from None
 
 
-def default_model() -> Path:
-    """Return the model that is used unless one is named: the one trained here, else losh_sam2."""
-    return DEFAULT_MODEL if DEFAULT_MODEL.is_file() else READY_MODEL
+def find_model(model: str | Path | None) -> Path:
+    """Return a model's file, or a name that its loader knows, before anything slow is imported.
 
-
-def check_model_file(path: Path) -> None:
-    """Refuse a missing model file before anything slow is imported or loaded.
+    Args:
+        model: as `losh.load` takes it.
 
     Raises:
-        UserError: names the path and how to get a model.
+        UserError: there is no such model; says how to get one.
     """
-    if str(path) in MODELS or str(path).startswith(PREFIX):
-        return
+    if model is None:
+        return DEFAULT_MODEL if DEFAULT_MODEL.is_file() else READY_MODEL
+    path = Path(model)
+    if str(path) in MODELS or str(path).startswith(PREFIX) or path.is_file():
+        return path
+    from losh.experiments.model_file import experiment_model
+
+    if file := experiment_model(str(path)):
+        return file
     if path.is_dir():
         raise UserError(
             f"{path} is a directory", f"Name the model file, such as {path / DEFAULT_MODEL.name}"
         )
-    if not path.is_file():
-        untrained = "no model has been trained here: " if path == DEFAULT_MODEL else ""
-        raise UserError(
-            f"{untrained}{path} is missing",
-            "Make it with `make run` in a clone of the repository, or name another: a file, "
-            f"{', '.join(MODELS)} (--model NAME, losh.load(NAME))",
-        )
+    untrained = "no model has been trained here: " if path == DEFAULT_MODEL else ""
+    raise UserError(
+        f"{untrained}{path} is missing",
+        "Make it with `make run` in a clone of the repository, or name another: a file, an "
+        f"experiment, {', '.join(MODELS)} (--model NAME, losh.load(NAME))",
+    )
 
 
 class Expression(NamedTuple):

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 
 from losh.short_text.colours import COLOURS
 from losh.video_tool.sentences.meaning import (
+    IGNORED,
     Both,
     Comparison,
     Condition,
@@ -199,7 +200,7 @@ class Draft:
         if count and order and ranks in ((1,), (-1,)):  # "the last two"
             order, ranks = replace(order, sign=order.sign * ranks[0]), ()
         elif count and ranks:
-            doubts += [f"the number {count} is ignored"] * (count != len(ranks))
+            doubts += [f"the number {count} {IGNORED}"] * (count != len(ranks))
             count = 0
         if order and not ranks and not count and several:  # "the largest cells"
             is_place = order.measure in ("x", "y")

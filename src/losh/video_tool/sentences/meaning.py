@@ -223,6 +223,10 @@ class Phrase:
         return "; ".join(f"{name}: {value}" for name, value in said.items() if value)
 
 
+IGNORED, UNRESTRICTED = "is ignored", "as no restriction"
+"""The ends of the doubts and notes that tell of words without effect."""
+
+
 @dataclass(frozen=True)
 class Sentence:
     """A sentence means the objects of all its phrases. `str` shows how it was read."""
@@ -234,6 +238,12 @@ class Sentence:
     """Which reading was taken where there are two."""
     guesses: tuple[str, ...] = ()
     """The doubts whose other reading is about as likely. Strict mode refuses them."""
+
+    @property
+    def ignored(self) -> tuple[str, ...]:
+        """Says which words have no effect."""
+        unread = [f'"{" ".join(self.unread)}" is not understood'] if self.unread else []
+        return (*unread, *(one for one in self.doubts if one.endswith((IGNORED, UNRESTRICTED))))
 
     @property
     def is_measurable(self) -> bool:

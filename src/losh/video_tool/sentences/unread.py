@@ -11,7 +11,7 @@ from dataclasses import replace
 from losh.short_text.negation import EXCEPT
 from losh.short_text.words import any_of
 from losh.video_tool.sentences.grammar import Reading, reading_of
-from losh.video_tool.sentences.meaning import Sentence
+from losh.video_tool.sentences.meaning import UNRESTRICTED, Sentence
 from losh.video_tool.sentences.tokens import ADJECTIVES
 
 # The patterns read plain tokens, each followed by a space. "?" stands for an unread one.
@@ -68,7 +68,7 @@ _AMBIGUOUS = {
     "to compare objects, not moments": (r"more \w+ (?:at|by|in) the (?:start|end|-?1th frame) ",),
     "for the most isolated": (r"most far (?:away )?from (?:each other|one another) ",),
     "for a position": (r"same height ",),
-    "as no restriction": (
+    UNRESTRICTED: (
         r"some |(?<!every )single (?!most )|not both |(?:in|on|by) $",
         r"only (?=(?:visible |present )?\w+ the (?:start|end|-?1th) )",
     ),

@@ -7,6 +7,7 @@ objects like any other.
 from __future__ import annotations
 
 import re
+import shlex
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -17,13 +18,15 @@ from typing import Any
 from losh.core.media.masks import decode, share_within
 from losh.core.media.videos import StoredVideo, Video, unclipped_frames
 from losh.core.runtime.files import read_json
+from losh.core.runtime.limits import excerpt
 from losh.errors import UserError
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.pretrained.weights import find_weights
+from losh.short_text.words import READ
 from losh.video_tool.candidates.candidate import Candidate, Expressions, Ranking
 from losh.video_tool.candidates.selection import select
 from losh.video_tool.candidates.trained import TrainedChooser
-from losh.video_tool.sentences.meaning import Phrase
+from losh.video_tool.sentences.meaning import IGNORED, Phrase
 from losh.video_tool.trained_head.choosing import choose
 from losh.video_tool.trained_head.detection import detect
 from losh.video_tool.trained_head.pieces import large_pieces
@@ -53,12 +56,14 @@ class TrainedFirst(LoshSam2):
         network: None leaves every sentence to losh_sam2.
         record: the model file's entry `fallback`.
         stored: data/candidates/D, where losh_sam2's answers for a dataset's videos wait.
-        strict: raise a UserError where a note would tell of ignored or guessed words.
+        is_scored: answer without the words that it cannot use. Else these raise a UserError.
+        strict: raise a UserError where a note would tell of a guess, or of losh_sam2's answer.
     """
 
     network: WholeVideoTracker | None = field(default=None, kw_only=True)
     record: dict[str, Any] = field(default_factory=dict, kw_only=True)
     stored: Path | None = field(default=None, kw_only=True)
+    is_scored: bool = field(default=False, kw_only=True)
     strict: bool = field(default=False, kw_only=True)
 
     @cached_property
@@ -86,14 +91,18 @@ class TrainedFirst(LoshSam2):
         return [own.get(long) or next(untrained) for long, _ in sentences]
 
     def readings(self, video: Video, sentences: Sequence[str]) -> dict[str, Request]:
-        """Return what the head is asked for those of the sentences that it answers in a video."""
+        """Return what the head is asked for those of the sentences that it answers in a video.
+
+        Raises:
+            UserError: it would ignore a word; see `is_scored` and `strict`.
+        """
         if self.strict:
             self.check_wording(sentences)
         if self.network is None or not any(one.uses_head for one in self.subjects.values()):
             return {}
         vocabulary, is_familiar, requests = Vocabulary(self.subjects), self.is_familiar(video), {}
         for sentence in dict.fromkeys(sentences):
-            text = with_aliases(sentence, self.params.aliases or {})
+            text = with_aliases(sentence, self._aliases)
             names = vocabulary.subjects_of(text)
             if not names and is_familiar and self.stored is None:
                 why = f"no training sentence has its subject{self._alias_for(text)}"
@@ -107,12 +116,28 @@ class TrainedFirst(LoshSam2):
                 self._note(f'{self.name} masks "{sentence}": the training clips look different')
                 continue
             requests[sentence] = request = vocabulary.request(text, names)
-            if request.ignored:
-                why = "; ".join(request.ignored)
-                self._note(f'"{sentence}" is read as {request.computed}: {why}{_advice(request)}')
+            self._refuse_ignored(sentence, request.ignored, _advice(request))
             for note in request.read.doubts:
                 self._note(f'"{sentence}": {note}')
         return requests
+
+    def _refuse_ignored(self, sentence: str, whys: Sequence[str], advice: str = "") -> None:
+        if whys and not (self.is_scored or self.stored):
+            raise UserError(
+                f"the model cannot use all of {excerpt(sentence)}: {'; '.join(whys)}",
+                f"Delete or reword these words, or give --model {self.name}{advice}",
+            )
+
+    def is_cut(self, sentence: str) -> bool:
+        """See CandidateModel. The head's subjects are read by the grammar, which takes more."""
+        names = Vocabulary(self.subjects).subjects_of(with_aliases(sentence, self._aliases))
+        if names and all(self.subjects[name].uses_head for name in names):
+            return len(sentence.split()) > READ
+        return super().is_cut(sentence)
+
+    @property
+    def _aliases(self) -> dict[str, str]:
+        return self.params.aliases or {}
 
     def check_wording(self, sentences: Sequence[str]) -> None:
         """Refuse what strict mode can refuse without a video.
@@ -124,7 +149,7 @@ class TrainedFirst(LoshSam2):
         learnt = [name for name, one in self.subjects.items() if one.uses_head]
         trained = f"trained subjects: {', '.join(learnt) or 'none'}"
         for sentence in sentences:
-            text = with_aliases(sentence, self.params.aliases or {})
+            text = with_aliases(sentence, self._aliases)
             if not (names := vocabulary.subjects_of(text)) or not {*names} <= {*learnt}:
                 raise _refusal(sentence, f'"{kind_of(text) or text}" is not among the {trained}')
             request = vocabulary.request(text, names)
@@ -146,7 +171,8 @@ class TrainedFirst(LoshSam2):
             return ""
         if not (near := synonym_of(name, self.subjects, self._encoders())):
             return ""
-        return f'. If "{name}" means "{near}", add --alias "{name}={near}" (zero_shot.aliases)'
+        alias = shlex.quote(f"{name}={near}")
+        return f'. If "{name}" means "{near}", add --alias {alias} (zero_shot.aliases)'
 
     @cached_property
     def _classes(self) -> list[str]:
@@ -231,6 +257,8 @@ class TrainedFirst(LoshSam2):
             selection = select(phrases, own, pictures, find, self.params.fixed_camera)
             if self.strict and selection.guesses:
                 raise _refusal(sentence, "; ".join(dict.fromkeys(selection.guesses)))
+            ignored = [one for one in dict.fromkeys(selection.guesses) if one.endswith(IGNORED)]
+            self._refuse_ignored(sentence, ignored)
             chosen |= {len(options) + i for i in selection.chosen}
             options, scores = options + own, scores + selection.scores
             for note in selection.notes:

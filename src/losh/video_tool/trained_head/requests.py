@@ -59,29 +59,11 @@ class Request:
 
     @property
     def ignored(self) -> list[str]:
-        """Says which words have no effect."""
-        unseen = [f'training has not seen "{" ".join(self.unknown)}"'] if self.unknown else []
-        return [*unseen, *(note for note in self.read.notes if note not in self.read.doubts)]
-
-    @property
-    def computed(self) -> str:
-        """Says what is done with the words that remain."""
-        described = []
-        for phrase in self.read.phrases:
-            part = self.parts[phrase]
-            shown, barred = (
-                " and ".join(f'"{long}"' for long, _ in some)
-                for some in (part.drawing.shown, part.drawing.barred)
-            )
-            masks = f"{shown} without {barred}" if barred else shown
-            if part.by_looks:
-                masks += ", among which the chooser picks by colour"
-            elif not part.is_whole:
-                masks = (
-                    f"({replace(phrase, kind='', words=(), denied=())}) of the masks for {masks}"
-                )
-            described.append(masks)
-        return " and ".join(described)
+        """Says which words have no effect; a subject's colour is judged by the chooser."""
+        is_judged = any(self.parts[phrase].by_looks for phrase in self.read.phrases)
+        words = [word for word in self.unknown if not (is_judged and word in BASIC_COLOURS)]
+        unseen = [f'training has not seen "{" ".join(words)}"'] if words else []
+        return [*unseen, *self.read.ignored]
 
     @property
     def sentences(self) -> tuple[Pair, ...]:

@@ -27,10 +27,7 @@ from losh.video_tool.pretrained.grounding_dino import Detector, load_detector
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import LOOK_BACK, load_sam2
 from losh.video_tool.tracking.track import track
-from losh.video_tool.zero_shot.model import CandidateModel
-
-PROMPT_TOKENS = 32
-"""SAM 3's maximum prompt length."""
+from losh.video_tool.zero_shot.model import MOST_TOKENS, CandidateModel
 
 
 @dataclass(frozen=True)
@@ -43,6 +40,15 @@ class FinderModel(CandidateModel):
         """See CandidateModel. They have no regions, and so no key frames."""
         found = self.find(video, sentences)
         return [found[prompt_of(pair, self.params.prompt)] for pair in sentences], {}
+
+    def is_cut(self, sentence: str) -> bool:
+        """See CandidateModel; the finder too may read the long expression."""
+        is_prompt = self.params.prompt == "long"
+        return self.is_prompt_cut(sentence) if is_prompt else super().is_cut(sentence)
+
+    def is_prompt_cut(self, prompt: str) -> bool:
+        """Whether the finder reads only the beginning of a prompt."""
+        return self.exceeds(self.name if self.name in MOST_TOKENS else "detector", prompt)
 
     def find(self, video: Video, sentences: Expressions) -> Candidates:
         """See CandidateModel. Where a prompt has several, GroundingDINO sets their `fits`."""
@@ -235,12 +241,12 @@ class Sam3:
 
     def _cut(self, prompt: str) -> str:
         """Leave out the last words that the model cannot read, and say so."""
-        words, tokenizer = prompt.split(), self.processor.tokenizer
-        while len(tokenizer(" ".join(words))["input_ids"]) > PROMPT_TOKENS and len(words) > 1:
+        words, tokenizer, most = prompt.split(), self.processor.tokenizer, MOST_TOKENS["sam3"]
+        while len(tokenizer(" ".join(words))["input_ids"]) > most and len(words) > 1:
             words.pop()
         text = " ".join(words)
         if len(words) < len(prompt.split()):
-            print(f'sam3 reads at most {PROMPT_TOKENS} tokens: "{prompt}" became "{text}"')
+            print(f'sam3 reads at most {most} tokens: "{prompt}" became "{text}"')
         return text
 
 

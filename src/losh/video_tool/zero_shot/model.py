@@ -4,6 +4,7 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any, ClassVar
 
 import torch
@@ -13,7 +14,7 @@ from losh.core.params import ZeroShotParams
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.hub import model_size
 from losh.networks.pretrained.computing import autocast, precision_of
-from losh.networks.pretrained.weights import is_at_hand
+from losh.networks.pretrained.weights import find_weights, is_at_hand
 from losh.video_tool.candidates.candidate import (
     Candidate,
     Candidates,
@@ -30,6 +31,9 @@ from losh.video_tool.chooser.inputs import MOST_WORDS, words_read
 from losh.video_tool.tracking.cuts import find_shots, measure_changes
 from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.zero_shot.targets import follow_candidates, follow_targets
+
+MOST_TOKENS = {"sam3": 32, "matcher": 64, "clipseg": 77, "detector": 256}
+"""Of a text, with its marks, by the key of the weights: SAM 3, SigLIP, CLIP and GroundingDINO."""
 
 
 @dataclass(frozen=True)
@@ -132,13 +136,30 @@ class CandidateModel(ABC):
         return f"{self.name} ({', '.join(names)})"
 
     def is_cut(self, sentence: str) -> bool:
-        """Whether its chooser silently reads only the beginning of the sentence."""
-        is_trained = isinstance(self.own_chooser, TrainedChooser)
-        return is_trained and len(words_read(sentence)) > MOST_WORDS
+        """Whether its chooser reads only the beginning of the sentence."""
+        if isinstance(self.own_chooser, TrainedChooser):
+            return len(words_read(sentence)) > MOST_WORDS
+        return any(self.exceeds(key, sentence) for key in {"matcher", "detector"} & {*self.weights})
+
+    def exceeds(self, key: str, text: str) -> bool:
+        """Whether a text has more tokens than the network of a key of `MOST_TOKENS` reads."""
+        if len(text.encode()) + 3 <= MOST_TOKENS[key]:  # a token has a byte, but for the marks
+            return False
+        tokenizer = _tokenizer(getattr(self.params, key))
+        count = len(tokenizer(text.lower(), verbose=False)["input_ids"])
+        return count > min(MOST_TOKENS[key], tokenizer.model_max_length)
 
     def download_size(self, search: bool = True) -> int:
         """Return the bytes that the first video will download; without a search, SAM 2's."""
         return download_size(self.name if search else "sam2", self.params)
+
+
+@lru_cache(maxsize=2)
+def _tokenizer(name: str) -> Any:
+    from transformers import AutoTokenizer, PretrainedConfig
+
+    # The model's own configuration would log complaints about ids that it never uses.
+    return find_weights(name).load(AutoTokenizer, config=PretrainedConfig())
 
 
 def missing_weights(model: str, params: ZeroShotParams) -> list[str]:
