@@ -25,6 +25,8 @@ GATE = 0.5
 """Mask probabilities up to here are zero in the hard form of the intersection."""
 RELATIVE, SLACK = 0.01, 0.5
 """Of the occlusion check (Sundaram et al., ECCV 2010). The slack is in squared pixels."""
+LEAST_VISIBLE = 0.25
+"""A pair of frames with a smaller share of cells that pass that check spans a scene cut (ours)."""
 WHOLLY = 0.999
 """A bilinear sample of less weight touches the outside or padding."""
 
@@ -87,7 +89,12 @@ class LongShortAttention(nn.Module):
         A stream's positional encoding has its shape. Its padding is bool [B, L] or [B, S], with
         True for padding. Nothing attends to the long stream, so `long_pad` changes no result.
         Transpose tokens of [S, B, D] first: clips would read each other, unless `short_pad` tells.
+
+        Raises:
+            RuntimeError: in a training, the layer is frozen at the start "zero".
         """
+        if self.training and torch.is_grad_enabled():
+            _require_effect(self.long)
         _require("long", long, ("B", "L", self.dim))
         _require("short", short, (long.shape[0], "S", self.dim))
         for_long, for_short = Layout(long_pos, long_pad), Layout(short_pos, short_pad)
@@ -144,6 +151,7 @@ def consistency_loss(
 
     A cell counts unless it is padding, leaves the frame or is mostly occluded. A pair of frames
     without such a cell gives 0, and one whose flow is not finite NaN. It runs in at least float32.
+    A pair also gives 0 if over three quarters of its cells are occluded, as across a scene cut.
     The warping is the paper's. The distance, the occlusion check and the averages are ours. So is
     the recipes' weight: 40, for the mean over the maps of strides 4 and 8.
 
@@ -180,6 +188,9 @@ def consistency_loss(
     shift, seen = pool_flow(flow, seen, (h, w), None if stride is None else stride / flow_stride)
     if pad is not None:
         features, seen = features.masked_fill(pad[:, None], 0), seen & ~pad
+    if backward is not None:  # the few cells that pass by chance would weigh as much as a pair
+        cells = h * w if pad is None else (~pad).sum((1, 2))
+        seen = seen & (seen.sum((1, 2)) >= LEAST_VISIBLE * cells)[:, None, None]
     if neighbour_pad is not None:
         neighbour = neighbour.masked_fill(neighbour_pad[:, None], 0)
     warped, inside = warp(neighbour, neighbour_pad, shift)
@@ -386,6 +397,17 @@ def _reduce(losses: Tensor, reduction: str) -> Tensor:
 def _require_option(name: str, value: str, *known: str) -> None:
     if value not in known:
         raise ValueError(f"{name} must be one of {', '.join(known)}, not {value!r}")
+
+
+def _require_effect(layer: ResidualAttention) -> None:
+    """Raise a RuntimeError if the layer's norm is frozen at zero, and so passes nothing."""
+    weights = [x for x in layer.norm.parameters() if x.numel()]  # a shard may be empty
+    if weights and not any(x.requires_grad for x in weights) and not any(x.any() for x in weights):
+        raise RuntimeError(
+            'LongShortAttention is frozen at the start "zero", so it would never have an effect. '
+            "Call requires_grad_(True) on it, or with peft list it in modules_to_save. To leave "
+            "it out on purpose, call eval() on it"
+        )
 
 
 def _require(
