@@ -1,8 +1,9 @@
 """Record the project's files and folders that a stage reads, and that nothing watches yet.
 
 An audit hook (PEP 578) sees them in the stage's own process and in its workers on this machine. It
-does not see `exists()`, or a file that only a C library opens. Each is recorded at once, so that
-the work of a killed stage is covered too. One that was missing counts once it appears.
+does not see `exists()`, or a file that only a C library other than safetensors opens. Each is
+recorded at once, so that the work of a killed stage is covered too. One that was missing counts
+once it appears.
 """
 
 import json
@@ -64,6 +65,25 @@ def forgetting() -> Iterator[None]:
 @cache
 def _add_hook() -> None:
     sys.addaudithook(_on_event)
+    _wrap_safetensors()
+
+
+def _wrap_safetensors() -> None:
+    """Note the files of `safe_open`, which is compiled, and which each `load_file` calls."""
+    from safetensors import safe_open as compiled
+
+    class Opener(type):  # a class, as the compiled one: code may test for it, or annotate with it
+        def __call__(cls, filename: Any, *arguments: Any, **options: Any) -> Any:
+            _note(filename)
+            return compiled(filename, *arguments, **options)
+
+        def __instancecheck__(cls, value: object) -> bool:
+            return isinstance(value, compiled)
+
+    wrapper = Opener("safe_open", (), {"__doc__": compiled.__doc__})
+    for module in [*sys.modules.values()]:  # also those that have imported it by its name
+        if type(module) is type(sys) and vars(module).get("safe_open") is compiled:
+            vars(module)["safe_open"] = wrapper
 
 
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:

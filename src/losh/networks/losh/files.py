@@ -67,8 +67,8 @@ def _aliases(weights: dict[str, Tensor]) -> dict[str, str]:
 
 def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[str, Tensor]]:
     """Return a file's configuration as it was written, and its weights; see `read_model_file`."""
-    note_read(path)
     if not path.is_file():
+        note_read(path)  # it counts once it appears
         raise UserError(f"{path} is missing", ADVICE)
     try:
         with safe_open(path, "pt") as file:
