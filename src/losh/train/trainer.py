@@ -5,12 +5,12 @@ For clips, the forward pass with its losses is `TrainingStep.forward` in step.py
 """
 
 import contextlib
+import inspect
 import math
 import sys
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +43,7 @@ from losh.train.monitor import Monitor, log_folder
 from losh.train.optimizers import make_optimizer
 from losh.train.step import TrainingStep
 from losh.train.stopped import MICRO_BATCH
-from losh.train.unsaved_state import ADVICE, unsaved_values
+from losh.train.unsaved_state import ADVICE, ChangedAttributes, saved_weights
 
 SAVE_EVERY = 180.0
 """Seconds between saves within an epoch: a kill costs no more. LOSH_SAVE_EVERY overrides it."""
@@ -51,6 +51,12 @@ INITIAL_SCALE = 2.0**16
 """Of the loss under fp16: PyTorch's default."""
 LEAST_SCALE = 2.0**-8
 """Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
+_UNWATCHED = (
+    *("progress", "optimizer", "scaler", "saved_too", "monitor", "stop", "micro_batching"),
+    *("params", "processes", "dataset", "batches", "texts", "task", "wrapped"),
+    *("_saved", "_unread", "_attributes", "_stored_attributes"),
+)
+"""Attributes of `Trainer` that are saved in another way, or that each run makes anew."""
 
 
 @dataclass
@@ -75,7 +81,7 @@ class TrainingState:
     dropped: int = 0
     """Steps of a finite loss that changed no weight, because their gradient overflowed fp16."""
     unsaved: list[str] = field(default_factory=list)
-    """Attributes that have changed during the training, and that the checkpoint lacks."""
+    """Attributes that have changed during the training, and that cannot be restored."""
 
     def add_to_curve(self, terms: dict[str, float], steps: int) -> None:
         """Count the last step's losses into one of at most 100 points of an epoch of `steps`."""
@@ -122,6 +128,7 @@ class Trainer:
 
     Attributes:
         saved_too: more objects with a `state_dict`, by name, which the checkpoint holds.
+            It also holds all else that a training changes, see `ChangedAttributes`.
     """
 
     def __init__(
@@ -172,11 +179,6 @@ class Trainer:
             self._restore(state)
             if processes.is_main and self.progress.epoch < params.epochs:
                 print(f"train: resuming at step {self._global_step} of {total}", flush=True)
-            if processes.is_main and self.progress.unsaved and self._global_step < total:
-                print(
-                    f"warning: the checkpoint lacks {few_of(self.progress.unsaved)}, so the "
-                    f"weights may differ from those of a training without a stop. {ADVICE}"
-                )
         if processes.world > 1:
             self.wrapped = DistributedDataParallel(
                 self.wrapped,
@@ -191,7 +193,9 @@ class Trainer:
         self._save_every = seconds("LOSH_SAVE_EVERY", SAVE_EVERY)
         self._saved = time.monotonic()
         self._unread: tuple[list[str], Callable[[], list[float]], str] | None = None
-        self._first_step, self._unsaved = self._global_step + 1, self._unsaved_values()
+        self._first_step = self._global_step + 1
+        self._attributes: ChangedAttributes | None = None
+        self._stored_attributes = state.get("attributes", []) if state else []
 
     @classmethod
     def for_task(
@@ -218,6 +222,7 @@ class Trainer:
     @contextlib.contextmanager
     def with_exported_weights(self) -> Iterator[None]:
         """Give the model its `exported_weights` for the block."""
+        self._watched()
         own, exported = self.model.state_dict(), self.exported_weights()
         others = {name: x for name, x in exported.items() if x.data_ptr() != own[name].data_ptr()}
         trained = {name: own[name].clone() for name in others}
@@ -306,10 +311,11 @@ class Trainer:
         Raises:
             SystemExit: 128 + the signal's number, after a signal; a checkpoint is saved.
             UserError: the loss is not finite and train.on_error is `stop`; or it is `skip`, and
-                all steps of this epoch or most of the training were skipped.
+                all steps of this epoch or most of the training were skipped. See also `_watched`.
             Restart: memory ran out, and a smaller micro-batch is recorded.
         """
         self.model.train()
+        self._watched()
         progress = self.progress
         requests = list(self.batches.epoch(progress.epoch, progress.step))
         steps = self.params.epochs * self.batches.steps
@@ -333,7 +339,7 @@ class Trainer:
                     bar.set_postfix_str(shown, refresh=False)
                 bar.update()
                 if self._global_step == self._first_step:  # early enough to stop and mend it
-                    self._note_unsaved()
+                    self._changed_attributes()
                 self._save_if_due()
         self._read_losses()
         done = progress.step - int(progress.sums.pop("skipped_steps", 0))
@@ -361,7 +367,7 @@ class Trainer:
     def save(self) -> None:
         """Save a checkpoint atomically, without the frozen weights."""
         self._read_losses()
-        self._note_unsaved()
+        attributes = self._changed_attributes()
         if self.processes.is_main:
             state = {
                 "progress": vars(self.progress),
@@ -370,37 +376,65 @@ class Trainer:
                 "scaler": self.scaler.state_dict(),
                 "scaled": self.scaled,
                 "saved_too": {name: one.state_dict() for name, one in self.saved_too.items()},
+                "attributes": attributes,
             }
             with atomic_write(self.state_path) as file:
                 torch.save(state, file)
         self._saved = time.monotonic()
         self.processes.wait()  # without the stall limit: the state grows with the training
 
-    def _unsaved_values(self) -> dict[str, int]:
-        if not self.processes.is_main:
-            return {}
-        return unsaved_values(self.model, self.task.step, self.saved_too.values())
+    def _watched(self) -> ChangedAttributes:
+        """Begin to watch the attributes, and give them the checkpoint's values; only once.
+
+        That waits for the first use, since a subclass sets its attributes after `__init__`.
+
+        Raises:
+            UserError: steps remain, and the checkpoint lacks a value that the training has changed.
+        """
+        if self._attributes is not None:
+            return self._attributes
+        self._attributes = attributes = ChangedAttributes(
+            {"__model__": self.model, "__step__": self.task.step, "Trainer": self},
+            lambda: (*saved_weights(self.model), *self.saved_too.values(), *self._own_objects()),
+            {("Trainer", name) for name in _UNWATCHED},
+        )
+        lost = {name for name in self.progress.unsaved if not attributes.is_recomputed(name)}
+        if stored := self._stored_attributes:
+            own = attributes.restore(stored[self.processes.rank % len(stored)], self.device)
+            lost = lost.union(*self.processes.gather(own))
+        self.progress.unsaved, self._stored_attributes = sorted(lost), []
+        if lost and self._global_step < self.params.epochs * self.batches.steps:
+            raise UserError(
+                f"the checkpoint lacks {few_of(sorted(lost))}, which changed during the training, "
+                "so resuming would give other weights",
+                f"{ADVICE}. To start over, remove {self.state_path}",
+            )
+        return attributes
+
+    def _own_objects(self) -> list[object]:
+        """Return the methods, and the `_UNWATCHED` objects, to which a layer may refer too."""
+        values = [vars(self)[name] for name in _UNWATCHED if name != "wrapped"]
+        values += dict(inspect.getmembers(type(self), inspect.isfunction)).values()
+        return [value for value in values if hasattr(value, "__dict__")]
 
     @contextlib.contextmanager
     def _validating(self) -> Iterator[None]:
-        """Take what the block alone changes in the network for a cache, which needs no saving."""
-        values = partial(unsaved_values, self.model, self.model, self.saved_too.values())
-        before = values() if self.processes.is_main else {}
-        yield
-        self.model.train()  # layers such as TinyViT's drop their cache then
-        for name, value in values().items() - before.items() if self.processes.is_main else ():
-            if before.get(name) == self._unsaved.get(name):
-                self._unsaved[name] = value
+        """Take objects that the block alone makes in the network for a cache."""
+        with self._watched().caching():
+            yield
+            self.model.train()  # layers such as TinyViT's drop their cache then
 
-    def _note_unsaved(self) -> None:
-        """Name once what has changed since the trainer was made, and would not be resumed."""
-        changed = dict(self._unsaved_values().items() - self._unsaved.items())
-        if new := sorted(changed.keys() - {*self.progress.unsaved}):
-            self.progress.unsaved += new
+    def _changed_attributes(self) -> list[Any]:
+        """Return those of each process for the checkpoint; name once what it cannot hold."""
+        values, lost = zip(*self.processes.gather(self._watched().changes()), strict=True)
+        new = sorted(set().union(*lost) - {*self.progress.unsaved})
+        self.progress.unsaved += new
+        if new and self.processes.is_main:
             tqdm.write(
-                f"warning: training changes {few_of(new)}, which no checkpoint holds. A resumed "
-                f"training loses that, and a longer one starts over. {ADVICE}"
+                f"warning: training changes {few_of(new)}, which no checkpoint holds. It cannot "
+                f"resume after a stop, and a longer one starts over. {ADVICE}"
             )
+        return list(values) if any(values) else []
 
     def _save_if_due(self) -> None:
         is_due = time.monotonic() - self._saved >= self._save_every
