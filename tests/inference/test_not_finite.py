@@ -80,11 +80,16 @@ def test_an_overflow_in_validation_loses_no_training(in_fp32_too, tiny_data, tmp
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize(("scale", "dropped"), [(2.0**40, 2), (1.0, 0)])
-def test_steps_that_fp16_drops_are_counted(
-    scale, dropped, tiny_data, tmp_path, monkeypatch, capsys
+@pytest.mark.parametrize("overflows", [False, True])
+def test_steps_that_fp16_drops_are_counted_and_most_of_them_give_no_model(
+    overflows, tiny_data, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr(trainer, "INITIAL_SCALE", scale)
-    summary = run(tiny_data, tmp_path, train__precision="fp16", train__validation_fraction=0.0)
-    assert (summary["fp16_dropped_steps"], summary["skipped_steps"]) == (dropped, 0)
-    assert ("fp16 dropped 2 of 2 steps" in capsys.readouterr().out) == bool(dropped)
+    monkeypatch.setattr(trainer, "INITIAL_SCALE", 2.0**40 if overflows else 1.0)
+    changes = {"train__precision": "fp16", "train__validation_fraction": 0.0}
+    if not overflows:
+        summary = run(tiny_data, tmp_path, **changes)
+        assert (summary["fp16_dropped_steps"], summary["skipped_steps"]) == (0, 0)
+    for _ in range(2 * overflows):  # the second run finds the checkpoint of the first
+        with one_line_error("fp16 dropped 2 of 2 steps", "train.precision"):
+            run(tiny_data, tmp_path, **changes)
+    assert (tmp_path / "model/model.safetensors").exists() != overflows

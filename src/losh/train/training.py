@@ -21,7 +21,7 @@ from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import GlobalBatches
 from losh.data.identity import name_training_data, record_left_out
 from losh.data.validation import VALID
-from losh.errors import memory_advice
+from losh.errors import UserError, memory_advice
 from losh.model_kinds import kind_of
 from losh.train.clip_training import ClipTraining
 from losh.train.curves import draw_curves, write_curves, write_step_curves
@@ -100,6 +100,8 @@ def _run_training(
             with trainer.with_exported_weights():
                 _validate_and_save(trainer, task, folder, losses, bar)
             trainer.finish_epoch()
+        if not params.trial:  # its few steps only measure the time
+            _require_kept_steps(trainer)
         if is_main and not folder.last.exists():
             with trainer.with_exported_weights():
                 task.save(folder.last)
@@ -108,6 +110,17 @@ def _run_training(
     record_left_out(options.datasets, root, out)
     summary = _summary(trainer, task, params, root)
     return _write_outputs(folder, trainer.progress, summary, out, metrics)
+
+
+def _require_kept_steps(trainer: Trainer) -> None:
+    """Refuse, by a UserError, a finished training most of whose steps changed no weight."""
+    state = trainer.progress
+    if state.dropped > (steps := state.epoch * trainer.batches.steps) / 2:
+        raise UserError(
+            f"fp16 dropped {state.dropped} of {steps} steps, whose gradients overflowed, so the "
+            "weights have hardly changed",
+            "Set train.precision to bf16 or fp32",
+        )
 
 
 def _write_outputs(
@@ -120,11 +133,6 @@ def _write_outputs(
     draw_curves(state.history, metrics / "train" / "curves.png", by_step)
     if folder.code_changes:
         summary["code_changes"] = folder.code_changes
-    if state.dropped > summary["steps"] / 2:
-        print(
-            f"warning: fp16 dropped {state.dropped} of {summary['steps']} steps, whose gradients "
-            "overflowed, so the weights have hardly changed. Set train.precision to bf16 or fp32"
-        )
     write_json(metrics / "train.json", summary)
     print(f"train: wrote the model of epoch {state.best_epoch} to {out}/model.safetensors")
     return summary
