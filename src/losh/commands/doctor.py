@@ -8,8 +8,6 @@ import sys
 from importlib.metadata import PackageNotFoundError, requires, version
 from pathlib import Path
 
-import yaml
-
 from losh import __version__
 from losh.commands import is_repository
 from losh.core.runtime.git import git
@@ -211,8 +209,10 @@ def _missing() -> list[str]:
 
 def _dataset_names(here: Path) -> list[str]:
     try:
-        return list(yaml.safe_load((here / "params.yaml").read_text(encoding="utf-8"))["datasets"])
-    except (OSError, ValueError, TypeError, KeyError, yaml.YAMLError):
+        from losh.core.configuration import read_yaml  # its packages may be the missing ones
+
+        return list(read_yaml(here / "params.yaml")["datasets"])
+    except (ImportError, OSError, TypeError, KeyError, UserError):
         return []  # `dvc repro` says what is wrong with the file
 
 
