@@ -6,8 +6,10 @@ import sys
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
+from types import SimpleNamespace
 from unittest.mock import Mock
 
+import numpy as np
 import pandas as pd
 import pytest
 import torch
@@ -151,7 +153,7 @@ def test_it_trains_with_tied_weights_and_its_file_needs_only_its_folder(
     ("changes", "named"),
     [
         ({}, []),
-        ({"train__backbone_frozen_stages": 1}, ["base.backbone.layers.0"]),
+        ({"train__backbone_frozen_stages": 1}, []),  # a random stage is trained
         ({"train__text_encoder_learning_rate": 0.0}, ["base.text_encoder.layers.1"]),
     ],
 )
@@ -164,6 +166,19 @@ def test_layers_that_stay_random_are_named_but_not_pretrained_ones(changes, name
     assert "warning" not in str(
         _build_model(params_of(**changes, train__start_from="start.safetensors"))
     )
+
+
+@pytest.mark.parametrize("is_loaded", [False, True])
+def test_a_stage_is_frozen_only_if_the_bases_code_loads_it(is_loaded, after_init):
+    after_init(lambda net: is_loaded and net.cnn[0][0].weight.data.fill_(0.5))
+    stage = losh.build_network(params_of(train__backbone_frozen_stages=1)).base.net.cnn[0]
+    assert {x.requires_grad for x in stage.parameters()} == {not is_loaded}
+
+
+def test_a_key_of_an_unused_encoder_is_named_only_if_the_user_has_changed_it():
+    assert "no effect" not in str(_build_model(params_of()))
+    notes = _build_model(params_of(), ["model.backbone.name"])
+    assert re.findall(r"no effect of (\S+)", str(notes)) == ["model.backbone.name"]
 
 
 def test_a_part_that_is_left_out_does_not_return_under_its_other_name():
@@ -391,16 +406,16 @@ def test_a_forgotten_multiple_is_named_before_the_first_step(
     rounds_up, training, adapter, tiny_data, tmp_path, monkeypatch, capsys
 ):
     def heads(net, coarse, fine, usual=adapter.MyNet.heads):
-        pooled = F.avg_pool2d(fine, 2, ceil_mode=rounds_up)
-        return usual(net, coarse, fine + F.interpolate(pooled, scale_factor=2))
+        pooled = F.avg_pool2d(fine, 4, ceil_mode=rounds_up)  # beyond the backbone's strides
+        return usual(net, coarse, fine + F.interpolate(pooled, scale_factor=4))
 
     monkeypatch.setattr(Trainer, "_step", lambda *_: sys.exit())
     monkeypatch.setattr(adapter.MyNet, "heads", heads)
     forgetful = staticmethod(
-        lambda training, at=training: InputFormat(multiple=1 if training == at else 8)
+        lambda training, at=training: InputFormat(multiple=1 if training == at else 16)
     )
     monkeypatch.setattr(adapter.Pipeline, "input_format", forgetful)
-    monkeypatch.setattr(adapter.Pipeline, "window_format", lambda _: InputFormat(multiple=8))
+    monkeypatch.setattr(adapter.Pipeline, "window_format", lambda _: InputFormat(multiple=16))
     with pytest.raises(SystemExit):
         run(tiny_data, tmp_path)
     assert re.search("warning: .* 65 x 191 .*input_format", capsys.readouterr().out)
@@ -451,13 +466,19 @@ def test_strides_that_fit_the_data_are_not_refused(
     assert "warning: the backbone declares the strides" in capsys.readouterr().out
 
 
-def test_maps_that_fall_short_of_the_frame_are_named(
-    adapter, tiny_data, tmp_path, monkeypatch, capsys
+@pytest.mark.parametrize("drops_cells", [False, True])
+def test_frames_are_padded_to_the_largest_stride_and_maps_that_still_fall_short_are_named(
+    drops_cells, adapter, after_init, tiny_data, tmp_path, monkeypatch, capsys
 ):
-    monkeypatch.delattr(adapter.Pipeline, "input_format")
-    run(tiny_data, tmp_path, train__losses__consistency=0.0)
-    (line,) = [x for x in capsys.readouterr().out.splitlines() if "warning" in x]
-    assert "64 x 184" in line and "input_format" in line
+    after_init(lambda net: drops_cells and setattr(net.cnn[1][0], "padding", (0, 0)))
+    sizes, usual = set(), adapter.OwnBackbone.maps
+    monkeypatch.setattr(
+        adapter.OwnBackbone, "maps", lambda b, x: sizes.update(x.shape[2:]) or usual(b, x)
+    )
+    run(tiny_data, tmp_path, train__losses__consistency=0.0, train__short_side=44)
+    losh.load(tmp_path / "model/model.safetensors").segment(np.zeros((2, 33, 50, 3), "u1"), "a car")
+    assert {side % 8 for side in sizes} == {0}
+    assert ("masks are stretched" in capsys.readouterr().out) == drops_cells
 
 
 @pytest.mark.parametrize("way", ["requires_grad", "no_grad", "first level"])
@@ -575,7 +596,7 @@ def test_what_only_the_validation_changes_is_no_unsaved_state(
 ):
     def remember(layer, inputs):
         if counts == "always" or not layer.training:
-            layer.cache.append(inputs[0].shape[0])
+            layer.cache.append(SimpleNamespace(rows=inputs[0].shape[0]))
 
     after_init(
         lambda net: (

@@ -47,7 +47,6 @@ def check(tmp_path, monkeypatch, capsys):
                 "frames.keep": "all",
                 "model.backbone.checkpoint": None,
                 "train.augmentation.reach": 1,
-                "train.backbone_frozen_stages": 0,
             },
         ),
         (
@@ -71,9 +70,11 @@ def test_a_fault_of_the_machine_gets_no_advice_on_parameters(check, monkeypatch)
 
 def test_it_warns_of_a_destructive_rate_and_of_frozen_random_weights(check):
     assert "warning" not in check({})
-    said = check({"model.text_encoder": str(EMBEDDED), "model.backbone.checkpoint": None})
+    changes = {"model.text_encoder": str(EMBEDDED), "train.text_encoder_learning_rate": 5e-4}
+    changes |= {"model.backbone.checkpoint": None, "train.backbone_learning_rate": 0.0}
+    said = check(changes | {"train.losses.consistency": 0.0})
     assert "-S train.text_encoder_learning_rate=1e-05" in said
-    assert "-S train.backbone_frozen_stages=0" in said
+    assert "-S train.backbone_learning_rate=0.0005" in said
 
 
 def test_a_second_check_builds_nothing_and_still_says_what_is_new(check, monkeypatch):

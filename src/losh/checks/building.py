@@ -3,7 +3,7 @@
 That imports torch and takes seconds, so scratch/ remembers what was built before.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -14,6 +14,7 @@ from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
+from losh.core.runtime.way_back import uncommitted_values
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -43,8 +44,10 @@ def build_networks(params: Params, codes: dict[str, StageCode], weights: Any) ->
     start |= {key: bool(rate) for key, rate in params.train if key.endswith("learning_rate")}
     if params.model.has_own_base and params.train.losses.consistency:
         start["levels"] = params.train.consistency.levels
-    sections = params.model.model_dump(), params.pipeline.model_dump(), start
-    return _once(partial(_build_model, params), codes["train"], sections, weights)
+    changed = list(uncommitted_values("HEAD")) if params.model.has_own_base else []
+    changed = [key for key in changed if key.startswith(("model.backbone", "model.text_encoder"))]
+    sections = params.model.model_dump(), params.pipeline.model_dump(), start, changed
+    return _once(partial(_build_model, params, changed), codes["train"], sections, weights)
 
 
 def _once(build: Callable[[], list[str]], code: StageCode, *inputs: Any) -> list[str]:
@@ -75,11 +78,11 @@ def _try_flow(params: Params) -> list[str]:
     return []
 
 
-def _build_model(params: Params) -> list[str]:
+def _build_model(params: Params, changed: Collection[str] = ()) -> list[str]:
     from losh.networks.backbones.weights import NAMED_BACKBONES
     from losh.networks.losh.checkpoint import build_model, without_backbone_weights
     from losh.train.building import model_config, prepare_network
-    from losh.train.own_base import reloaded
+    from losh.train.own_base import own_encoder_notes, reloaded
 
     sections, weights = params.model, params.model.backbone.checkpoint
     if weights in ("torchvision", "timm"):  # see `fetch_from_libraries`
@@ -91,6 +94,7 @@ def _build_model(params: Params) -> list[str]:
     if sections.has_own_base:  # train also runs it: its layers may need a GPU
         config = model_config(params, params.frames.window)
         reloaded(model, config, resolve_in_repo(SCRATCH / "check"))
+        notes += own_encoder_notes(model, sections.base, changed)
         notes += _frozen_maps_warning(model, params)
     if model.text_encoder.origin:  # SigLIP has none, and pads every sentence to one length
         model.text_encoder.require_masked_padding()
@@ -122,7 +126,8 @@ def _frozen_maps_warning(model: "LoSh", params: Params) -> list[str]:
         return []
     side = max(options.short_side, base.min_side)
     clip = torch.zeros(2, side, side, 3, dtype=torch.uint8)
-    frames, pad = pad_frames([clip], torch.device("cpu"), base.input_format(training=True))
+    padding = base.padded(base.input_format(training=True))
+    frames, pad = pad_frames([clip], torch.device("cpu"), padding)
     with suppress(Exception):  # its layers may need a GPU; `train` judges it there
         make_optimizer(model, options)  # freezes the groups without a rate
         with torch.autograd.graph.saved_tensors_hooks(lambda _: None, lambda x: x):  # keeps none

@@ -16,9 +16,9 @@ from losh.data.clips.samples import Sample, without_copies
 from losh.networks.losh.checkpoint import build_model
 from losh.networks.losh.header import FINE_TUNED, SHORT_TEXT_MODE
 from losh.networks.losh.losh import LoSh
-from losh.train.frozen_layers import frozen_warnings
+from losh.train.frozen_layers import freeze_loaded_stages, frozen_warnings
 from losh.train.inputs import load_train_samples, load_validation, without_held_out
-from losh.train.own_base import own_encoder_notes, require_levels, require_separate_encoders
+from losh.train.own_base import require_levels, require_separate_encoders
 from losh.train.short_texts import with_filter
 from losh.train.start_weights import load_start, start_file
 
@@ -95,10 +95,9 @@ def prepare_network(network: LoSh, params: Params, keeps_fitting: bool = False) 
     if params.model.has_own_base:
         require_levels(network, params)
         require_separate_encoders(network)
-        notes += own_encoder_notes(network, params.model.base)
     if params.train.checkpoint_blocks:
         network.checkpoint_blocks()
-    network.base.backbone.freeze_stages(params.train.backbone_frozen_stages)
+    notes += freeze_loaded_stages(network, params, fresh)
     network.text_encoder.frozen = params.train.text_encoder_learning_rate == 0
     return notes + frozen_warnings(network, params, fresh)
 

@@ -1,4 +1,4 @@
-"""Find the layers that a training would leave at their random initial weights."""
+"""Keep a training from leaving layers at their random initial weights, or name them."""
 
 from collections.abc import Collection
 
@@ -10,6 +10,31 @@ from losh.networks.losh.checkpoint import build_model, without_backbone_weights
 from losh.networks.losh.losh import LoSh
 from losh.train.optimizers import group_rate
 from losh.train.start_weights import largest_parts
+
+
+def freeze_loaded_stages(model: LoSh, params: Params, fresh: Collection[str]) -> list[str]:
+    """Freeze `train.backbone_frozen_stages` but the wholly random ones; return a line on those.
+
+    Args:
+        fresh: as for `frozen_warnings`.
+
+    Raises:
+        UserError: the backbone has fewer stages.
+    """
+    backbone, count = model.base.backbone, params.train.backbone_frozen_stages
+    trained = {x: name for name, x in model.named_parameters() if x.requires_grad}
+    backbone.freeze_stages(count)
+    frozen = {name for x, name in trained.items() if not x.requires_grad and name in fresh}
+    random, thawed = _random_among(frozen, model, params), []
+    for number, stage in enumerate(backbone.stage_modules()[:count], 1):
+        weights = [x for layer in stage for x in layer.parameters() if x in trained]
+        # Only matrices tell: a norm starts at ones, and some layers at zeros.
+        if {trained[x] in random for x in weights if x.ndim > 1 and x.any()} == {True}:
+            thawed.append(str(number))
+            for x in weights:
+                x.requires_grad_(True)
+    which = f"stage {' and '.join(thawed)} of the backbone"
+    return [f"train: not frozen, for lack of pretrained weights: {which}"] if thawed else []
 
 
 def frozen_warnings(model: LoSh, params: Params, fresh: Collection[str]) -> list[str]:
@@ -29,13 +54,7 @@ def frozen_warnings(model: LoSh, params: Params, fresh: Collection[str]) -> list
     backbone = {name for name, x in weights.items() if groups.get(id(x)) == "backbone"}
     if not params.model.has_own_base and backbone.issubset(fresh):
         frozen -= backbone  # the parameters alone tell that, so `risks` has said it
-    random = frozen
-    if frozen and params.model.has_own_base:
-        # Its code may load pretrained weights, which come out the same in a second build.
-        with torch.random.fork_rng(devices=[]):
-            again = build_model(without_backbone_weights(params.model), params.pipeline)
-        other = again.state_dict()
-        random = {name for name in frozen if not torch.equal(weights[name], other[name])}
+    random = _random_among(frozen, model, params)
     # A norm's ones are not random, but need not split its block's name either.
     others = weights.keys() - random - {name for name in frozen if weights[name].ndim < 2}
     lines = []
@@ -44,6 +63,16 @@ def frozen_warnings(model: LoSh, params: Params, fresh: Collection[str]) -> list
             parts = few_of(largest_parts(names, others))
             lines.append(f"warning: frozen at random weights: {parts}. {_advice(group, params)}")
     return lines
+
+
+def _random_among(fresh: set[str], model: LoSh, params: Params) -> set[str]:
+    """Leave out what an own base's code loads, which comes out the same in a second build."""
+    if not (fresh and params.model.has_own_base):
+        return fresh
+    with torch.random.fork_rng(devices=[]):
+        again = build_model(without_backbone_weights(params.model), params.pipeline)
+    weights, other = dict(model.named_parameters()), again.state_dict()
+    return {name for name in fresh if not torch.equal(weights[name], other[name])}
 
 
 def _advice(group: str | None, params: Params) -> str:

@@ -1,7 +1,7 @@
 """Try a user's base before its training, for what would otherwise fail only afterwards."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -52,12 +52,14 @@ def require_separate_encoders(model: LoSh) -> None:
         )
 
 
-def own_encoder_notes(model: LoSh, base: str) -> Iterator[str]:
-    """Name the parameters that a base's own encoders ignore."""
-    if isinstance(model.base.backbone, OwnBackbone):
-        yield f"note: no effect of model.backbone here: {base} has its own"
-    if isinstance(model.text_encoder, OwnTextEncoder):
-        yield f"note: no effect of model.text_encoder here: {base} has its own"
+def own_encoder_notes(model: LoSh, base: str, changed: Collection[str]) -> Iterator[str]:
+    """Name those of the `changed` keys of params.yaml that a base's own encoders ignore."""
+    own = {
+        "model.backbone": isinstance(model.base.backbone, OwnBackbone),
+        "model.text_encoder": isinstance(model.text_encoder, OwnTextEncoder),
+    }
+    for key in (key for key in changed if own.get(".".join(key.split(".")[:2]))):
+        yield f"note: no effect of {key} here: {base} has its own"
 
 
 def reloaded(model: LoSh, config: dict[str, Any], folder: Path) -> LoSh:
@@ -149,7 +151,7 @@ def _predict(
     device, size = next(model.parameters()).device, size_of(clip.frames.shape[1:3])
     texts = TextCache(model.text_encoder, device)
     predictor = Predictor(model, texts, InputSize(min(size), max(size)), torch.float32)
-    batch = make_batch([clip], device, padding or model.base.window_format())
+    batch = make_batch([clip], device, model.base.padded(padding or model.base.window_format()))
     clips = batch.clips
     if every_frame:
         clips = replace(clips, annotated=torch.arange(len(clip.frames), device=device)[None])
@@ -175,8 +177,8 @@ def _try_odd_size(model: LoSh, params: Params, clip: LoadedClip, usual: VideoFea
     height, width = max(height, base.min_side), max(width, base.min_side)
     frames = F.interpolate(clip.frames.movedim(3, 1), (height, width)).movedim(1, 3)
     odd, warnings = replace(clip, frames=frames, features=()), set()
-    paddings = base.window_format(), base.input_format(False), base.input_format(True)
-    for padding in {one.multiple: one for one in paddings}.values():
+    formats = base.window_format(), base.input_format(False), base.input_format(True)
+    for padding in {one.multiple: one for one in map(base.padded, formats)}.values():
         try:
             video = _predict(model, odd, padding=padding)[1]
         except Exception as error:

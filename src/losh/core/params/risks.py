@@ -43,9 +43,6 @@ def risks(params: Params) -> Iterator[tuple[str, Settings]]:
         if train.backbone_learning_rate == 0:
             what = f"train.backbone_learning_rate 0 freezes the {part} at random weights"
             yield what, {"train.backbone_learning_rate": train.learning_rate}
-        if count := train.backbone_frozen_stages:
-            what = f"freezes {count} stage(s) of the {part} at random weights"
-            yield f"train.backbone_frozen_stages {what}", {"train.backbone_frozen_stages": 0}
 
 
 def require_text_rate(params: Params) -> None:

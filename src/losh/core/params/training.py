@@ -279,8 +279,7 @@ class TrainParams(Section):
     cache_features: bool = True
     """Compute the features of dinov2 or siglip once; false allows augmentation."""
     cache_precision: Literal["fp32", "bf16", "auto"] = "fp32"
-    """Precision of cached features and detections. auto: bf16 where the GPU or CPU has it natively,
-    else fp32."""
+    """Precision of cached features and detections. auto: bf16 on a GPU that has it, else fp32."""
     checkpoint_blocks: bool = False
     """Gradient checkpointing in backbone and encoder: less memory, more time, same result."""
     seed: Seed
