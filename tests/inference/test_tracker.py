@@ -10,6 +10,7 @@ from fixtures.tiny_training import tiny_params
 from losh.core.media.resizing import InputSize
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
+from losh.inference import first_pass
 from losh.inference.predictor import Predictor, TextCache
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.checkpoint import build_model
@@ -89,6 +90,25 @@ def test_memory_does_not_grow_with_the_videos_length(parts):
         peaks.append(tracemalloc.get_traced_memory()[1])
         tracemalloc.stop()
     assert peaks[1] - peaks[0] < 200_000
+
+
+def test_the_second_pass_predicts_only_what_the_first_has_not(parts, monkeypatch):
+    frames, runs, run = images(12), [], Predictor.run
+    monkeypatch.setattr(Predictor, "run", lambda *given: runs.append(given[2]) or run(*given))
+
+    def logits(leaders: list[int]) -> list[torch.Tensor]:
+        """Track one sentence, given twice, with this best query after each chunk and at the end."""
+        runs.clear()
+        monkeypatch.setattr("losh.inference.tracker.best_query", lambda _: leaders.pop(0))
+        tracker = WholeVideoTracker(predictor_of(parts), "youtube_vos", CHUNK)
+        found = tracker.start(ArrayClip(frames), SENTENCES[:1] * 2)
+        return [one.logits[0] for _, objects in found for one in objects]
+
+    kept = logits([1, 1, 1, 1])
+    assert len(runs) == 3
+    assert all(map(torch.equal, logits([0, 1, 1, 1]), kept)) and len(runs) == 4
+    monkeypatch.setattr(first_pass, "MOST_BYTES", 0)
+    assert all(map(torch.equal, logits([1, 1, 1, 1]), kept)) and len(runs) == 6
 
 
 def test_a_video_that_becomes_shorter_is_an_error(parts):

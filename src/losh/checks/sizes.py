@@ -37,7 +37,13 @@ from losh.errors import UserError
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import read_config, text_weights
 from losh.train.features.check import JHMDB_CLIPS, JHMDB_SIZE
-from losh.train.features.plan import input_size, video_bytes, wanted_frames
+from losh.train.features.plan import (
+    MOST_SCORED_BYTES,
+    caches_frames,
+    input_size,
+    video_bytes,
+    wanted_frames,
+)
 
 Item = TypeVar("Item")
 SAMPLED = 24
@@ -97,7 +103,7 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
         survey = _survey(name, params)
     if params.trial:
         survey.videos = _at_most(params.trial, survey.videos)
-    window, frames, flow, features = params.frames.window, 0.0, 0.0, 0.0
+    window, frames, flow, features, scored = params.frames.window, 0.0, 0.0, 0.0, 0.0
     index = {"protocol": survey.protocol, "kind": params.datasets[name].kind, "window": window}
     for video in survey.videos:
         annotated, stored = list(video.annotated), list(range(video.length))
@@ -110,13 +116,18 @@ def dataset_sizes(name: str, params: Params) -> DatasetSizes:
             values = 4 * rows * columns / params.flow.stored_stride**2  # u and v, both ways
             pairs = neighbour_pairs(annotated, stored, params.flow.neighbours)
             flow += video.count * len(pairs) * values * FLOW_BYTES
-        if params.caches_frames:
+        if caches_frames(params):
             row = {"annotated": annotated, "stored": stored, "usable_frames": video.length}
             row["split"] = "train" if video.is_train else "test"
-            wanted = wanted_frames(index | {"videos": {"": row}}, bool(params.fallback_model))
+            row["height"], row["width"] = video.size
+            wanted = wanted_frames(index | {"videos": {"": row}}, params)
             recipe, size = VisionRecipe(params.model.backbone), input_size(params)
             encoded = video_bytes(recipe, size.size_of(*video.size), wanted.get("", {}))
-            features += video.count * encoded
+            if video.is_train or params.fallback_model or survey.protocol in ("a2d", "refcoco"):
+                features += video.count * encoded
+            else:
+                scored += video.count * encoded
+    features += min(scored, MOST_SCORED_BYTES)
     videos = round(sum(video.count for video in survey.videos))
     in_train = round(sum(video.count for video in survey.videos if video.is_train))
     return DatasetSizes(survey.unpacked, frames, flow, features, videos, in_train)

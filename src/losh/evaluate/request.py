@@ -49,6 +49,7 @@ class Request:
             data.params,
             protocol=data.protocol,
             own_text=protocol_of(data.store.index).own_data,
+            features=data.root / "features" / self.name,
             stored=data.root / "candidates" / self.name,
             zero_shot=lambda: self.settings or ZeroShotParams(),
         )

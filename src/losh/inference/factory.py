@@ -8,6 +8,7 @@ import torch
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.precision import pick_precision
 from losh.errors import UserError
+from losh.inference.cached import open_features
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options as Options
 from losh.inference.predictor import Predictor
@@ -54,7 +55,12 @@ def network_segmenter(
         options.order == "window",
         tuple(map(tuple, config.get(SCALES, ()))),
     )
-    return NetworkSegmenter(predictor, config, options.protocol, options.chunk)
+    features = None
+    # Of other datasets only the annotated frames are cached, and a tracker reads all.
+    if (folder := options.features) and options.protocol not in ("a2d", "refcoco"):
+        stores = open_features(network, predictor.input_size, folder.parents[1], [folder.name])
+        features = stores.get(folder.name)
+    return NetworkSegmenter(predictor, config, options.protocol, options.chunk, features)
 
 
 def refuse_given_masks(path: Path, device: torch.device, options: Options) -> NoReturn:

@@ -13,6 +13,7 @@ from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, S
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.header import CHOOSES_FOR, TEXT_CONFIG
 from losh.networks.losh.structures import FrameSizes, size_of
+from losh.networks.pretrained.frozen.store import FeatureStore
 
 JOINT: Rule = "mean"
 """How pictures join the streams where the scored mask is the long stream's alone (our choice)."""
@@ -28,10 +29,15 @@ class NetworkSegmenter(Segmenter):
     """
 
     def __init__(
-        self, predictor: Predictor, config: dict[str, Any], protocol: str, chunk: int | None
+        self,
+        predictor: Predictor,
+        config: dict[str, Any],
+        protocol: str,
+        chunk: int | None,
+        features: FeatureStore | None = None,
     ) -> None:
         super().__init__(
-            WholeVideoTracker(predictor, protocol, chunk),
+            WholeVideoTracker(predictor, protocol, chunk, features),
             describe_training(config) if config else "",
             predictor.model.reads_short(predictor.rule),
         )
@@ -44,11 +50,11 @@ class NetworkSegmenter(Segmenter):
 
     def batches(self, wanted: SampleSet) -> list[list[Sample]]:
         """Return this process's samples, in the batches that are predicted together."""
-        return self.predictor.batches(wanted.samples)[wanted.share]
+        return self._predictor_for(wanted).batches(wanted.samples)[wanted.share]
 
     def annotated_frames(self, wanted: SampleSet) -> Predictions:
         """Predict the masks of all queries, as published; see `Predictor.windows`."""
-        predictor = self.predictor
+        predictor = self._predictor_for(wanted)
         batches = predictor.windows(
             wanted.samples, wanted.root, False, wanted.skipped, wanted.share, wanted.halved
         )
@@ -63,6 +69,10 @@ class NetworkSegmenter(Segmenter):
                     streams = predictor.stream_masks(chosen, sizes, self.protocol)
                 scores = prediction.scores[0].cpu().double().numpy()
                 yield sample, SamplePrediction(scores, masks, best, streams)
+
+    def _predictor_for(self, wanted: SampleSet) -> Predictor:
+        """Keep the videos of a user's folder apart, since the user edits them one by one."""
+        return replace(self.predictor, by_video=wanted.store.index["kind"] == "folder")
 
     def with_both_streams(self) -> Segmenter | None:
         """Return a copy that also predicts the short stream; None if there is no unused one."""

@@ -34,6 +34,8 @@ class Options:
     refine: str | None = None
     stored: Path | None = None
     """data/candidates/D. If a zero-shot model has stored candidates there, these are scored."""
+    features: Path | None = None
+    """data/features/D. A frozen encoder does not run on the whole videos that are cached there."""
     zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
     """Returns the section `zero_shot`; called only if the model needs it."""
     scale: float | Literal["whole"] | None = None

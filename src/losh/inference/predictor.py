@@ -79,6 +79,9 @@ class Predictor:
     Empty where the model file does not say."""
     neighbour_levels: int | None = None
     """Ignored, as in `LoSh.forward`."""
+    by_video: bool = False
+    """A batch holds one video's samples, and each sentence is encoded alone. Neither padding nor
+    rounding then depends on other videos."""
 
     def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
         """See `losh.core.media.tiles.likely_scales`."""
@@ -153,7 +156,12 @@ class Predictor:
         """Return the samples by batch and by clip."""
         size = self.batch_size
         groups = group_samples(samples, size) if self.by_window else [[one] for one in samples]
-        return [[groups[i] for i in batch] for batch in _batches(groups, size)]
+        parts: dict[str, list[list[Sample]]] = {}
+        for group in groups:
+            parts.setdefault(group[0].video if self.by_video else "", []).append(group)
+        return [
+            [part[i] for i in batch] for part in parts.values() for batch in _batches(part, size)
+        ]
 
     def windows(
         self,
@@ -178,9 +186,13 @@ class Predictor:
         """
         device, texts = self.texts.device, self.texts
         cached = open_features(self.model, self.input_size, root, (s.dataset for s in samples))
-        if texts.frozen:
-            texts.add(text for sample in samples for text in (sample.long, sample.short))
         plan = self._plan(samples)[share]
+        if texts.frozen and self.by_video:
+            for sample in chain(*chain(*plan)):
+                texts.add([sample.long])
+                texts.add([sample.short])
+        elif texts.frozen:
+            texts.add(text for sample in samples for text in (sample.long, sample.short))
         while plan:
             dataset = ClipDataset(root, [*chain(*plan)], self.input_size, features=cached)
             numbers = iter(range(len(dataset)))
@@ -207,7 +219,8 @@ class Predictor:
 
     def predict(self, loaded: list[LoadedClip], best_only: bool) -> tuple[Batch, list[Prediction]]:
         """Pad loaded clips to a batch, and predict its expressions."""
-        batch = make_batch(loaded, self.texts.device, self.model.base.window_format())
+        base = self.model.base
+        batch = make_batch(loaded, self.texts.device, base.padded(base.window_format()))
         output = self.run(batch.clips, batch.long, batch.short)
         return batch, self.predictions(output, best_only)
 

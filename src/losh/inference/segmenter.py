@@ -56,11 +56,17 @@ class SampleSet:
     _last: tuple[tuple[str, int], dict[str, np.ndarray]] | None = field(default=None, init=False)
 
     def truths(self, sample: Sample) -> dict[str, np.ndarray]:
-        """Return the true masks of the sample's frame by instance; the last frame's are kept."""
+        """Return the true masks of the sample's frame by instance; the last frame's are kept.
+
+        The sample's own instance is always among them, empty where the frame does not show it.
+        """
         key = sample.video, frame_of(sample)
         if self._last is None or self._last[0] != key:
             self._last = key, self.store.masks(*key)
-        return self._last[1]
+        masks = self._last[1]
+        if sample.instance in masks:
+            return masks
+        return masks | {sample.instance: self.store.annotation(*key).mask(sample.instance)}
 
     def size(self, sample: Sample) -> Size:
         """Return the size of the sample's annotation."""

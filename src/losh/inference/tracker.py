@@ -4,9 +4,10 @@
 that carries a state from frame to frame, becomes a class with the same `start`.
 """
 
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from functools import lru_cache, partial
 from itertools import accumulate, islice
 from typing import Any, Literal, cast
 
@@ -21,6 +22,7 @@ from losh.core.runtime.files import read_ahead
 from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
+from losh.inference.first_pass import KeptPredictions
 from losh.inference.interface import TrackedObject
 from losh.inference.predictor import Prediction, Predictor, best_query
 from losh.legacy.networks import call_encode_video
@@ -67,8 +69,9 @@ class PredictedObject:
 class WholeVideoTracker:
     """The published choice: per sentence the one query with the highest mean score over the video.
 
-    A video that does not fit into one chunk is read twice: first for the scores of all queries,
-    which are few numbers, then for the masks of the chosen query.
+    A video that does not fit into one chunk is read twice. The first pass gives the scores of all
+    queries, and keeps the masks of the best one so far. The second predicts only the chunks in
+    which that was not the chosen query.
     A base without `stable_queries` chooses in each chunk, in one pass.
     """
 
@@ -104,24 +107,30 @@ class WholeVideoTracker:
             yield from self._in_tiles(video, sentences)
             return
         lengths = [len(piece) for piece in chunks(video.count, self.chunk or video.count)]
-        queries: Sequence[int | None] = [None] * len(sentences)
-        if len(lengths) > 1 and self.predictor.model.base.stable_queries:
-            queries = self._choose(video, lengths, sentences)
-        inside = self.predictor.input_size.size_of(*video.size)
-        for frames, clips, features in self._chunks(video, lengths):
-            common = (self.predictor, self.protocol, size_of(clips.frames.shape[-2:]), inside)
-            tracks = [
-                self._predict(clips, features, pair, query)
-                for pair, query in zip(sentences, queries, strict=True)
-            ]
-            for k, frame in enumerate(frames):
-                yield (
-                    frame,
-                    [
-                        PredictedObject(scores[k], [x[k] for x in found.logits], *common)
-                        for scores, found in tracks
-                    ],
-                )
+        pairs = list(dict.fromkeys((long, short) for long, short in sentences))
+        queries: Sequence[int | None] = [None] * len(pairs)
+        padded: Size | None = None
+        inside, device = self.predictor.input_size.size_of(*video.size), self.predictor.texts.device
+        with closing(KeptPredictions()) as kept:
+            if len(lengths) > 1 and self.predictor.model.base.stable_queries:
+                queries, padded = self._choose(video, lengths, pairs, kept)
+            for number, (frames, encoded) in enumerate(self._chunks(video, lengths)):
+                padded = padded or size_of(encoded()[0].frames.shape[-2:])
+                common, tracks = (self.predictor, self.protocol, padded, inside), {}
+                for pair, query in zip(pairs, queries, strict=True):
+                    if found := kept.get((number, pair, query), device):
+                        tracks[pair] = found.scores[:, query].tolist(), found
+                    else:
+                        tracks[pair] = self._predict(*encoded(), pair, query)
+                ordered = [tracks[long, short] for long, short in sentences]
+                for k, frame in enumerate(frames):
+                    yield (
+                        frame,
+                        [
+                            PredictedObject(scores[k], [x[k] for x in found.logits], *common)
+                            for scores, found in ordered
+                        ],
+                    )
 
     def _in_tiles(
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
@@ -149,17 +158,31 @@ class WholeVideoTracker:
             yield frame, objects
 
     def _choose(
-        self, video: Video[F], lengths: list[int], sentences: Sequence[tuple[str, str]]
-    ) -> list[int]:
-        """Run the first pass: return each sentence's query with the highest mean score."""
+        self,
+        video: Video[F],
+        lengths: list[int],
+        sentences: Sequence[tuple[str, str]],
+        kept: KeptPredictions,
+    ) -> tuple[list[int], Size]:
+        """Run the first pass, and fill `kept` by chunk, sentence and query.
+
+        Returns:
+            Each sentence's query with the highest mean score, and the size of the network's input.
+        """
         scores: list[list[Tensor]] = [[] for _ in sentences]
         parts = self._chunks(video, lengths)
         bar = Progress(parts, "find objects", len(lengths), unit="chunk", leave=False)
-        for _, clips, features in bar:
+        for number, (_, encoded) in enumerate(bar):
+            clips, features = encoded()
             for collected, (long, short) in zip(scores, sentences, strict=True):
                 output = self.predictor.run(clips, [long], [short], features)
                 collected.append(self.predictor.scores(output)[0].float().cpu())
-        return [best_query(torch.cat(collected)) for collected in scores]
+                query = best_query(torch.cat(collected))
+                (found,) = self.predictor.predictions(output, query=query, mixed=True)
+                kept.add((number, (long, short), query), found)
+                del output, found  # not beside the next sentence's
+        queries = [best_query(torch.cat(collected)) for collected in scores]
+        return queries, size_of(clips.frames.shape[-2:])
 
     def _predict(
         self, clips: Clips, features: VideoFeats, pair: tuple[str, str], query: int | None
@@ -175,8 +198,17 @@ class WholeVideoTracker:
 
     def _chunks(
         self, video: Video[F], lengths: list[int]
-    ) -> Iterator[tuple[list[F], Clips, VideoFeats]]:
-        """Yield each chunk's frames, network input and features; frames are decoded meanwhile."""
+    ) -> Iterator[tuple[list[F], Callable[[], tuple[Clips, VideoFeats]]]]:
+        """Yield each chunk's frames, and a function that makes its input and features once.
+
+        Frames are decoded meanwhile.
+        """
+
+        def encode(images: Sequence[np.ndarray], span: slice) -> tuple[Clips, VideoFeats]:
+            store, stored = self.cache_of(video), cast(Any, video)
+            cached = store.window(stored.name, stored.indices[span]) if store else ()
+            return self._encode(np.stack(images), cached)
+
         input_size = self.predictor.input_size
         size = input_size.size_of(*video.size)
         resized = ((frame, input_size.resize(frame.image, size)) for frame in video.frames())
@@ -186,15 +218,12 @@ class WholeVideoTracker:
                 if len(part) < length:
                     raise UserError("the video became shorter while it was read", "Start again")
                 frames, images = zip(*part, strict=True)
-                cached: tuple[Tensor, ...] = ()
-                if cache := self.cache_of(stored := cast(Any, video)):
-                    cached = cache.window(stored.name, stored.indices[end - length : end])
-                yield list(frames), *self._encode(np.stack(images), cached)
+                yield list(frames), lru_cache(partial(encode, images, slice(end - length, end)))
 
     @torch.no_grad()
     def _encode(self, images: np.ndarray, cached: tuple[Tensor, ...]) -> tuple[Clips, VideoFeats]:
         model, device = self.predictor.model, self.predictor.texts.device
-        input_format = model.base.input_format(training=False)
+        input_format = model.base.padded(model.base.input_format(training=False))
         pixels, pad = pad_frames([torch.from_numpy(images)], device, input_format)
         clips = Clips(pixels, pad, torch.arange(len(images), device=device)[None])
         model.eval()

@@ -196,10 +196,10 @@ def test_check_refuses_what_cannot_be_served(light, key, value):
         check_features(tiny_params(**light | {key.replace(".", "__"): value}))
 
 
-def test_check_states_the_disk_and_allows_flips_without_a_cache(light, capsys):
+def test_check_allows_flips_without_a_cache_and_says_nothing(light, capsys):
     check_features(tiny_params(**light))
     check_features(tiny_params(**light | {"train__flip": 0.5, "train__cache_features": False}))
-    assert capsys.readouterr().out.count("GB per 1,000 annotated frames") == 1
+    assert capsys.readouterr().out == ""
 
 
 def test_other_weights_than_the_cache_s_or_the_file_s_are_refused(light, cached, tmp_path):
@@ -248,7 +248,7 @@ def test_two_processes_learn_what_one_does(light, cached, trained, tmp_path):
 @pytest.mark.integration
 @pytest.mark.parametrize("every", [1, 2])
 def test_the_recipe_for_own_data_trains_and_scores(every, light, tmp_path, monkeypatch):
-    """With masks in every frame whole videos are scored, which the cache does not hold.
+    """With masks in every frame whole videos are scored, which the cache holds too.
 
     This is the head alone; test_trained_first.py has it with its fallback.
     """
@@ -263,9 +263,10 @@ def test_the_recipe_for_own_data_trains_and_scores(every, light, tmp_path, monke
     check_features(params)
     store_dataset(tmp_path, data, "my_clips", params.datasets["my_clips"])
     constant_flow(data, "my_clips")
-    assert ("ride" in compute_features("my_clips", params, data, scratch)["videos"]) == (every > 1)
+    assert "ride" in compute_features("my_clips", params, data, scratch)["videos"]
     describe_train_data(["my_clips"], data / "train_data.json", data)
     assert train(params, data / "model", tmp_path, data, scratch)["loss"]["consistency"] > 0
+    monkeypatch.delattr(FrameEncoders, "encode")
     assert evaluate("my_clips", params.evaluate, data, tmp_path)["samples"] == 2 * every
 
 

@@ -1,12 +1,10 @@
-"""What the stage check refuses and says about frozen encoders and their cache."""
+"""What the stage check refuses of frozen encoders and their cache."""
 
-from losh.core.params import PairsParams, Params, PublishedParams, ZeroShotParams
+from losh.core.params import Params, ZeroShotParams
 from losh.core.runtime.hub import model_identity
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.named import frozen_weights
-from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import Weights, text_weights
-from losh.train.features.plan import input_size
 
 _USUAL = {
     "dinov2": "facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056",
@@ -23,7 +21,7 @@ JHMDB_CLIPS = {
 
 
 def check_features(params: Params) -> None:
-    """Fetch the frozen encoders of a training, and print the disk that their cache takes.
+    """Fetch the frozen encoders of a training.
 
     Raises:
         UserError: an encoder cannot be fetched or is of another kind, or the parameters ask for
@@ -34,9 +32,6 @@ def check_features(params: Params) -> None:
     require_frozen_settings(params)
     for weights in frozen_weights(params.model):
         weights.config("vision")
-    if params.caches_frames:
-        needs = "; ".join(f"{name} {_disk(params, name)}" for name in params.datasets)
-        print(f"cached features: {needs}")
 
 
 def require_frozen_settings(params: Params) -> None:
@@ -87,20 +82,3 @@ def _uncacheable(params: Params) -> str | None:
         and any(kind.startswith("refcoco") for kind in kinds),
     }
     return next((key for key, value in switched_on.items() if value), None)
-
-
-def _disk(params: Params, name: str) -> str:
-    """Estimate a dataset's cache; per frame where only its files tell how many there are."""
-    dataset, (height, width), unit = params.datasets[name], JHMDB_SIZE, ""
-    if isinstance(dataset, PairsParams):
-        trained, scored = dataset.train_pairs * dataset.frames, dataset.test_pairs * dataset.frames
-        width *= 2
-    elif isinstance(dataset, PublishedParams) and dataset.kind == "jhmdb_sentences":
-        clips = JHMDB_CLIPS[dataset.split]
-        trained, scored = clips[0] * dataset.train_frames, clips[1] * 3
-    else:
-        trained, scored, height, width, unit = 1000, 0, 9, 16, " per 1,000 annotated frames"
-    size = input_size(params).size_of(height, width)
-    parts = VisionRecipe(params.model.backbone).frame_bytes(*size)
-    neighbours = trained * min(2, params.frames.window - 1)
-    return f"about {((trained + scored) * sum(parts) + neighbours * parts[0]) / 1e9:.2f} GB{unit}"

@@ -44,7 +44,14 @@ from losh.errors import UserError, full_disk_error
 from losh.model_kinds import kind_of
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import Weights, text_weights
-from losh.train.features.plan import Wanted, input_size, recipes, video_bytes, wanted_frames
+from losh.train.features.plan import (
+    Wanted,
+    caches_frames,
+    input_size,
+    recipes,
+    video_bytes,
+    wanted_frames,
+)
 
 if TYPE_CHECKING:
     from torch import Tensor
@@ -73,7 +80,7 @@ def compute_features(
         UserError: an encoder cannot be fetched or loaded, a frame cannot be read, or the disk is
             too small.
     """
-    asked = params.train.cache_precision if params.caches_frames or params.caches_scenes else None
+    asked = params.train.cache_precision if caches_frames(params) or params.caches_scenes else None
     params = _settled(params) if asked else params
     out, wanted = root / "features" / name, recipes(params)
     items = resolve_in_repo(scratch / "compute_features").absolute()
@@ -153,7 +160,7 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
     added = AddedFiles(out, items)
     finished, needed = set(items.iterdir()), 0
     targets, missing, scales = {}, list[Task](), _scales(frames, params)
-    for video, wanted in wanted_frames(frames.index, bool(params.fallback_model)).items():
+    for video, wanted in wanted_frames(frames.index, params).items():
         row, scale = frames.videos[video], scales.get(video)
         if scale and row["split"] == "train" and not params.train.losses.consistency:
             wanted = {t: True for t in wanted if wanted[t]}

@@ -6,16 +6,33 @@ from losh.core.media.resizing import InputSize
 from losh.core.media.windows import window_around
 from losh.core.params import Params
 from losh.model_kinds import kind_of
+from losh.networks.losh.header import FALLBACK, config_of
 from losh.networks.pretrained.frozen.recipe import VisionRecipe
 from losh.networks.pretrained.frozen.weights import text_weights
 
 Wanted = dict[int, bool]
 """Frame -> whether it is annotated. The others serve the consistency loss alone."""
+MOST_SCORED_BYTES = 50e9
+"""Of the features of a dataset's videos that are scored whole. Further videos are encoded by each
+evaluation."""
+MOST_VIDEO_BYTES = 1e9
+"""The same for one such video, whose file is written at once."""
 
 
 def input_size(params: Params) -> InputSize:
     """Return the size of the network's input."""
     return InputSize(params.train.short_side, params.train.long_side, params.train.resize_filter)
+
+
+def caches_frames(params: Params) -> bool:
+    """Whether frames are cached: for a training, or to score a stored model of the same encoder."""
+    backbone, file = params.model.backbone, params.train.start.file
+    if params.train.epochs or not (file and params.train.cache_features and backbone.is_frozen):
+        return params.caches_frames
+    config = config_of(file)
+    is_same = config.get("model", {}).get("backbone") == backbone.model_dump(mode="json")
+    is_network = params.pipeline.reads_frames and FALLBACK not in config
+    return is_same and is_network and InputSize.from_config(config) == input_size(params)
 
 
 def recipes(params: Params) -> dict[str, Any]:
@@ -29,7 +46,7 @@ def recipes(params: Params) -> dict[str, Any]:
 
 def _encoder_recipes(params: Params) -> dict[str, Any]:
     found: dict[str, Any] = {}
-    if params.caches_frames:
+    if caches_frames(params):
         found["frames"] = VisionRecipe(params.model.backbone).as_json(input_size(params))
         if params.fallback_model:
             found["whole_videos"] = True
@@ -44,26 +61,36 @@ def _encoder_recipes(params: Params) -> dict[str, Any]:
     return found
 
 
-def wanted_frames(index: dict[str, Any], whole_videos: bool = False) -> dict[str, Wanted]:
+def wanted_frames(index: dict[str, Any], params: Params) -> dict[str, Wanted]:
     """Return the frames to encode, by video, from the index of data/frames/<name>.
 
     Training videos get the neighbours of annotated frames whatever the losses are, so that a change
-    of losses computes nothing. Videos that are scored whole are encoded while they are tracked,
-    unless `whole_videos` is set.
+    of losses computes nothing. Videos that are scored whole get all their frames, as far as
+    `MOST_SCORED_BYTES` and `MOST_VIDEO_BYTES` allow.
     """
-    wanted, protocol = {}, index["protocol"]
-    in_training = ("train", "valid") if index.get("kind") == "folder" else ("train",)
+    wanted, protocol, room = {}, index["protocol"], MOST_SCORED_BYTES
+    recipe, size = VisionRecipe(params.model.backbone), input_size(params)
     for video, row in index["videos"].items():
-        frames = set(row["annotated"])
-        if row["split"] == "train" and protocol == "a2d":
-            window = min(3, index["window"])
-            frames = {t for a in frames for t in window_around(a, window, row["usable_frames"])}
-        elif row["split"] != "train" and whole_videos:
+        frames = annotated = set(row["annotated"])
+        if row["split"] == "train":
+            if not params.train.epochs:
+                continue
+            if protocol == "a2d":
+                window = min(3, index["window"])
+                frames = {t for a in frames for t in window_around(a, window, row["usable_frames"])}
+        elif params.fallback_model:
             frames = set(row["stored"])
-        elif row["split"] not in in_training and protocol not in ("a2d", "refcoco"):
-            continue
+        elif protocol not in ("a2d", "refcoco"):
+            frames = annotated = set(row["stored"])  # each is predicted, with or without a mask
+            needed = len(frames) * sum(
+                recipe.frame_bytes(*size.size_of(row["height"], row["width"]))
+            )
+            if not (index.get("kind") == "folder" and row["split"] == "valid"):  # of the training
+                if needed > min(room, MOST_VIDEO_BYTES):
+                    continue
+                room -= needed
         if frames:
-            wanted[video] = {t: t in row["annotated"] for t in sorted(frames)}
+            wanted[video] = {t: t in annotated for t in sorted(frames)}
     return wanted
 
 
