@@ -54,11 +54,17 @@ def test_each_set_has_its_scores_and_paired_intervals(masked, capsys):
     found = {name: (x["mean_iou"], x["right_object"]) for name, x in scores["sets"].items()}
     assert found == {"f": (1, 1), "v1_2": (0, 0)}
     # Each video has the box twice in every masked frame, and the tile in one frame.
-    share = 2 * len(masked) / (2 * len(masked) + 1)
+    # Among a few masked frames, those without the tile are samples too, wrong in both models.
+    tiles = 1 if len(masked) == 4 else len(masked)
+    share = 2 * len(masked) / (2 * len(masked) + tiles)
     assert scores["mean_iou"] == pytest.approx(share, abs=1e-4)
     assert scores["right_object"] == pytest.approx(2 / 3, abs=1e-4)
     score(always(2))
-    gains = {"mean_iou": 2 * share - 1, "sets.f.mean_iou": 1, "sets.v1_2.right_object": -1}
+    gains = {
+        "mean_iou": share - 1 / (2 * len(masked) + tiles),
+        "sets.f.mean_iou": 1,
+        "sets.v1_2.right_object": -1,
+    }
     intervals = paired_intervals(table, read_table(OUT / "expressions.csv"), gains)
     assert intervals == {key: pytest.approx((gain, gain)) for key, gain in gains.items()}
     # The set f has the name of a score.
@@ -100,12 +106,11 @@ def test_no_column_set_is_refused_and_a_copy_of_the_split_is_none(header, cells,
 
 
 @pytest.mark.parametrize(("masked", "count"), [((0, 1, 3), 4), ((0,), 0)])
-def test_annotated_frames_without_the_object_are_counted(masked, count):
+def test_annotated_frames_without_the_object_are_scored(masked, count):
     store(*ROWS, masked=masked)
     scores = score(always(1))
-    assert scores["samples"] + count == len(ROWS) * len(masked)
-    marks = [mark for mark in marks_of(scores) if mark.startswith("leave out")]
-    assert [int(mark.split()[2]) for mark in marks] == ([count] if count else [])
+    assert scores["samples"] == len(ROWS) * len(masked)
+    assert scores.get("absent_samples", 0) == count and not marks_of(scores)
 
 
 def by_pixels(mask, own, *others):

@@ -14,7 +14,7 @@ import losh
 from losh.checks import check
 from losh.evaluate.evaluation import evaluate
 from losh.evaluate.mask_metrics import MASK_METRICS, measure_mask
-from losh.evaluate.metric_names import _TAKEN
+from losh.evaluate.metric_names import _TAKEN, YIELDING
 from losh.evaluate.protocols import PUBLISHED, AnnotatedFrames
 from losh.evaluate.setup import ExpressionRow, Result
 from losh.experiments import runs
@@ -105,4 +105,4 @@ def test_the_taken_names_cover_the_tables_and_what_is_added_to_a_protocols_score
     names -= {"per_expression", "davis_unsupervised"}  # sections of one protocol
     monkeypatch.setattr(AnnotatedFrames, "score", lambda *_: Result({"mean_iou": 1.0}))
     names |= {*scores_by("a2d", model, copied_data, tmp_path)}
-    assert "scored_samples" in names and names - _TAKEN == {*MASK_METRICS}
+    assert "scored_samples" in names and names - _TAKEN == {*MASK_METRICS, *YIELDING}

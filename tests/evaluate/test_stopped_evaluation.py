@@ -52,7 +52,7 @@ def test_a_resumed_evaluation_repeats_nothing_and_writes_the_same_bytes(kind, un
     changes = {"batch_size": 3, "order": "file", "pictures": 2, "rule": "mean"}
     score(untrained, **changes)
     whole, needed = outputs(), passes.copy()
-    assert not [*Path("scratch/evaluate/unfinished").iterdir()]
+    assert not [*Path("scratch/evaluate/scored").iterdir()]
     passes.clear()
     stop_after(1, untrained, **changes)
     assert 0 < len(passes) < len(needed)

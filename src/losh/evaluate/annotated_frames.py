@@ -1,6 +1,7 @@
 """The A2D-Sentences protocol: one annotated frame per sample.
 
 JHMDB-Sentences, MovingShapes and RefCOCO use the same protocol; a picture is a window of one frame.
+In a user's folder, a frame that lacks the object is a sample too, whose true mask is empty.
 """
 
 from typing import Any
@@ -61,11 +62,13 @@ def _score_sample(
     t, truths = frame_of(sample), wanted.truths(sample)
     truth, best, scores = truths[sample.instance], predicted.best, predicted.scores
     *codes, true_code = encode(np.concatenate([predicted.masks, truth[None]]))
+    is_absent = setup.store.index["kind"] == "folder" and not truth.any()
     streams = setup.encoded_streams(predicted.streams)
     kind, single_frame = baselines.kind(sample, t, truths)
     # Column-major as the true masks are: comparing arrays of two layouts is slow.
     masks = {MODEL: np.asfortranarray(predicted.masks[best])} | baselines.masks(sample, truths)
     areas = {name: areas_of(mask, truth) for name, mask in masks.items()}
+    has_box = sample.picture and not is_absent
     where = f"video {sample.video}, expression {sample.expression_id}, frame {t}"
     row = ExpressionRow(
         sample.video,
@@ -80,15 +83,16 @@ def _score_sample(
         float(iou(*areas[MODEL])),
         *areas[MODEL],
         kind=kind,
-        right_object=is_right_object(masks[MODEL], truths, sample.instance),
-        box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if sample.picture else None,
+        is_absent=is_absent,
+        right_object=None if is_absent else is_right_object(masks[MODEL], truths, sample.instance),
+        box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if has_box else None,
         lowered_to=min(wanted.halved, default=None),
         missing_masks=1 if setup.given and t in setup.given.gaps(sample) else None,
         sources=" ".join(map(quote, sample.sources)) or None,
         shown=ShownMask(t, codes[best], streams, sample),
         metrics=measure_mask(masks[MODEL], truth, sample=where),
     )
-    return ScoredSample(row, queries_of(true_code, scores, codes), areas, single_frame)
+    return ScoredSample(row, queries_of(true_code, scores, codes, is_absent), areas, single_frame)
 
 
 def _metrics(samples: list[ScoredSample]) -> dict[str, Any]:

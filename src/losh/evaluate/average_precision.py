@@ -11,7 +11,7 @@ from pycocotools import mask as coco_mask
 from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
-from losh.core.media.masks import Rle
+from losh.core.media.masks import Rle, area
 from losh.errors import UserError
 
 MAX_DETECTIONS = 100  # per image; pycocotools' own limit for AP
@@ -25,13 +25,17 @@ class Queries:
     """float64 `[N]`."""
     ious: np.ndarray
     """float64 `[N]`: of each mask with the true one."""
+    is_absent: bool = False
+    """Whether the frame lacks the object. An empty mask then has IoU 1, and is no detection."""
 
 
-def queries_of(truth: Rle, scores: np.ndarray, masks: list[Rle]) -> Queries:
+def queries_of(
+    truth: Rle, scores: np.ndarray, masks: list[Rle], is_absent: bool = False
+) -> Queries:
     """Compare a sample's N masks with the true one, as pycocotools does.
 
     An empty predicted mask is a false positive, and an empty true mask is an object that nothing
-    finds (IoU 0).
+    finds (IoU 0). With `is_absent` there is no object: a mask with a pixel is a false positive.
 
     Raises:
         UserError: a score is not finite.
@@ -41,6 +45,8 @@ def queries_of(truth: Rle, scores: np.ndarray, masks: list[Rle]) -> Queries:
             "the model's scores are not finite numbers", "Its training failed: train again"
         )
     order = np.argsort(-scores, kind="stable")
+    if is_absent:
+        return Queries(scores[order], np.array([float(not area(masks[i])) for i in order]), True)
     ious = coco_mask.iou([masks[i] for i in order], [truth], [0])
     return Queries(scores[order], np.asarray(ious)[:, 0])
 
@@ -50,9 +56,12 @@ def average_precision(samples: Sequence[Queries]) -> dict[str, float]:
 
     Returns:
         `map_all_queries` (mean over IoU 0.5:0.95), `ap50_all_queries`, `ap75_all_queries`, and the
-        same `..._best_query`. The samples' order decides between equal scores.
+        same `..._best_query`. The samples' order decides between equal scores. Nothing if no
+        sample has an object.
     """
-    best = [Queries(sample.scores[:1], sample.ious[:1]) for sample in samples]
+    if all(sample.is_absent for sample in samples):
+        return {}
+    best = [Queries(one.scores[:1], one.ious[:1], one.is_absent) for one in samples]
     scores = {}
     for name, part in (("all_queries", samples), ("best_query", best)):
         precision = _precision(part)
@@ -64,20 +73,22 @@ def average_precision(samples: Sequence[Queries]) -> dict[str, float]:
 def _precision(samples: Sequence[Queries]) -> np.ndarray:
     """Return pycocotools' AP at the 10 IoU thresholds from 0.5 by 0.05.
 
-    Each sample is an image with one true object of one category, so its IoUs are enough: masks need
-    not be kept.
+    Each sample is an image with at most one true object of one category, so its IoUs are enough:
+    masks need not be kept.
     """
     truths, detections = list[dict[str, Any]](), list[dict[str, Any]]()
     for image, sample in enumerate(samples, start=1):
         common = {"image_id": image, "category_id": 1, "iscrowd": 0, "area": 1}
-        truths.append(common | {"id": image})
-        for score in sample.scores.tolist():
+        truths += [] if sample.is_absent else [common | {"id": image}]
+        detected = sample.scores[sample.ious == 0] if sample.is_absent else sample.scores
+        for score in detected.tolist():
             # An id of 0 would mean "no match".
             detections.append(common | {"id": len(detections) + 1, "score": score})
     with contextlib.redirect_stdout(io.StringIO()):
         coco = [_coco(len(samples), annotations) for annotations in (truths, detections)]
         evaluation = COCOeval(*coco, iouType="bbox")  # "segm" would look for the masks
-        evaluation.computeIoU = lambda image, _: samples[image - 1].ious[:MAX_DETECTIONS, None]
+        ious = [[] if one.is_absent else one.ious[:MAX_DETECTIONS, None] for one in samples]
+        evaluation.computeIoU = lambda image, _: ious[image - 1]
         evaluation.params.maxDets = [MAX_DETECTIONS]
         # The split by size is not part of the protocol.
         evaluation.params.areaRng, evaluation.params.areaRngLbl = [[0, 1e10]], ["all"]

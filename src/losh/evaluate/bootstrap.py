@@ -16,6 +16,7 @@ import pandas as pd
 from losh.core.media.overlap import iou
 from losh.core.runtime.spreadsheets import unescaped
 from losh.evaluate.mask_metrics import MASK_METRICS
+from losh.evaluate.metric_names import YIELDING, column_of
 from losh.evaluate.oracles import GROUPS, OUTCOMES
 
 DRAWS = 10_000
@@ -26,7 +27,7 @@ SAMPLE = ["video", "expression_set", "expression_id", "frame"]
 """Columns of expressions.csv that identify a sample."""
 MEANS = ["j", "f", "j_and_f", "right_object", "stability", *MASK_METRICS]
 """Columns whose mean is the score of the same name."""
-MEASURED = ["iou", "intersection", "union", "box_iou", "visible_frames", "visible_iou", *MEANS]
+MEASURED = ["iou", "intersection", "union", "box_iou", *map(column_of, YIELDING), *MEANS]
 
 Interval = tuple[float, float]
 
@@ -165,8 +166,9 @@ def _ratio(table: pd.DataFrame, name: str) -> tuple[pd.Series, pd.Series] | None
         return table[name], ones
     if name == "box_accuracy":
         return (table["box_iou"] >= 0.5).astype(float).where(table["box_iou"].notna()), ones
-    if name == "mean_iou" and "visible_iou" in table and table["visible_iou"].notna().any():
-        return table["visible_iou"] * table["visible_frames"], table["visible_frames"]
+    frames, mean = map(column_of, YIELDING)
+    if name == "mean_iou" and mean in table and table[mean].notna().any():
+        return table[mean] * table[frames], table[frames]
     # From the areas: the table's six digits do not tell what is just above a threshold.
     ious = pd.Series(iou(table["intersection"], table["union"]), table.index)
     ious = ious.where(table["union"].notna())

@@ -1,15 +1,14 @@
 """The best, median and worst cases as pictures.
 
-Each case is one overlay in pictures/, and up to nine are also a strip of small pictures in cases/,
-which the page of the stage `report` shows: frames, truth, and what each stream masked. A
-pair of clips also shows its other sentence. Where sentences have outcomes, the worst of each kind
-get a strip too.
+Each case is one overlay in pictures/, and up to nine are also a strip of pictures in cases/, which
+the page of the stage `report` shows. Of one annotated frame these are the frames around it, the
+truth, and what each stream masked. Of a whole video they are its first, middle and worst frame,
+with the masks that were scored. A pair of clips also shows its other sentence. Where sentences have
+outcomes, the worst of each kind get a strip too.
 """
 
 import shutil
 from collections.abc import Iterator
-from contextlib import closing
-from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -21,20 +20,17 @@ from losh.core.media.masks import decode
 from losh.core.media.overlap import areas_of, iou
 from losh.core.media.resizing import resize_frame, resize_mask
 from losh.core.media.stores import FrameStore
-from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import atomic_write, write_json
 from losh.evaluate.oracles import OUTCOMES
 from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, TRUTH, draw_masks, enlarged, grey
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, ShownMask
-from losh.inference.interface import Tracker
 from losh.inference.segmenter import SampleSet
-from losh.inference.shorter_chunks import within_memory
 from losh.networks.losh.structures import size_of
 
 STRIPS = 9
 """Strips at most: three of each group fit a page that people still scroll through."""
-LONG_SIDE = 320
-"""Of a picture in a strip, in pixels."""
+LONG_SIDE = 320, 640
+"""The least and the most of a picture in a strip, in pixels."""
 MASKS = {"long": "long stream", "short": "short stream", "joint": "joint mask"}
 """Mask -> its label on the page."""
 
@@ -65,9 +61,15 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
     for number, (group, row, shown) in enumerate(strips):
         assert shown is not None
         tiles = []
-        for tile, picture in (*draw_strip(setup, row, shown), *_partner(setup.store, row, ranked)):
-            file = f"{number}-{tile['name']}.jpg"
-            _write_picture(folder / file, picture, quality=85)  # some 10 KB
+        strip = (
+            draw_moments(setup.store, row, shown)
+            if row.over_time
+            else draw_strip(setup, row, shown)
+        )
+        for tile, picture in (*strip, *_partner(setup.store, row, ranked)):
+            moment = f"-{tile['frame']}" if "frame" in tile else ""
+            file = f"{number}-{tile['name']}{moment}.jpg"
+            _write_picture(folder / file, picture, quality=85)
             tiles.append(tile | {"file": file})
         cases.append(
             {
@@ -83,9 +85,20 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
                 "short_text": row.short_text,
                 "kind": row.kind,
             }
+            | _over_time(row)
         )
     if ranked:
         write_json(folder / "cases.json", cases)
+
+
+def _over_time(row: ExpressionRow) -> dict[str, Any]:
+    """Return a whole video's IoU in each scored frame, and the frames that lack the object."""
+    if not row.over_time:
+        return {}
+    return {
+        "over_time": [[t, round(j, DIGITS)] for t, j, _ in row.over_time],
+        "absent": [t for t, _, is_visible in row.over_time if not is_visible],
+    }
 
 
 def write_comparison(
@@ -154,6 +167,30 @@ def draw_overlay(store: FrameStore, row: ExpressionRow, shown: ShownMask) -> np.
     return caption(picture, f"{row.quality:.2f}  {row.text}")
 
 
+def draw_moments(
+    store: FrameStore, row: ExpressionRow, shown: ShownMask
+) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
+    """As `draw_strip`, for a whole video: its first, middle and worst frame, with mask and truth.
+
+    If `shown` is another frame than the middle one, it stands in place of the first. The streams'
+    own masks follow where both were scored.
+    """
+    assert row.first and row.shown and row.worst
+    ious = {t: round(j, DIGITS) for t, j, _ in row.over_time}
+    moments = row.first if shown is row.shown else shown, row.shown, row.worst
+    for t, moment in sorted({one.frame: one for one in moments}.items()):
+        frame, truth = _small(store.frame(row.video, t)), store.annotation(row.video, t)
+        entry = {"name": "moment", "label": f"frame {t}", "frame": t, "iou": ious[t]}
+        picture = draw_masks(frame, decode(moment.scored), truth.mask(row.instance))
+        yield entry | {"worst": t == row.worst.frame}, picture
+    t = row.shown.frame
+    for name, code in row.shown.streams.items():
+        mask, true = decode(code), store.annotation(row.video, t).mask(row.instance)
+        entry = {"name": name, "label": f"{MASKS[name]}, frame {t}"}
+        entry["iou"] = round(float(iou(*areas_of(mask, true))), DIGITS)
+        yield entry, draw_masks(grey(_small(store.frame(row.video, t))), mask, true, TINT)
+
+
 def draw_strip(
     setup: DatasetSetup, row: ExpressionRow, shown: ShownMask
 ) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
@@ -179,8 +216,9 @@ def draw_strip(
         entry: dict[str, Any] = {"name": name, "label": MASKS[name]}
         if name == scored:
             entry["label"] = f"{MASKS[name]}, scored" if len(masks) > 1 else "mask"
-        if truth is not None:
-            entry["iou"] = round(float(iou(*areas_of(masks[name], truth))), DIGITS)
+        if truth is not None or row.is_absent:
+            true = np.zeros_like(masks[name]) if truth is None else truth
+            entry["iou"] = round(float(iou(*areas_of(masks[name], true))), DIGITS)
         yield entry, draw_masks(frame, masks[name], truth, TINT)
 
 
@@ -204,29 +242,19 @@ def _masks_of(
 ) -> tuple[dict[str, np.ndarray], str]:
     """Return the masks of MASKS that there are, bool [H, W] each, and which of them is scored.
 
-    Where the rule reads the long stream alone, evaluation does not run the short one. The few cases
-    that are shown are then predicted once more, with both streams and the query that both prefer.
+    Where the rule reads the long stream alone, evaluation does not run the short one. The few
+    windows that are shown then get that stream, with the query that both prefer. Not so in a user's
+    folder, where an edit of one video must predict no other.
     """
     scored = decode(shown.scored)
     if shown.streams:
         streams = {name: decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
     both = setup.model.with_both_streams() if isinstance(setup, ModelSetup) else None
-    size = size_of(scored.shape)
-    if both is None:
+    if both is None or shown.sample is None or setup.store.index["kind"] == "folder":
         return {"joint": scored}, "joint"
-    if shown.sample is None:
-        video = StoredVideo(setup.store, row.video)
-
-        def predict(tracker: Tracker) -> tuple[np.ndarray, np.ndarray]:
-            with closing(tracker.start(video, [(row.text, row.short_text)])) as frames:
-                _, [found] = next(islice(frames, shown.frame, None))
-            return found.stream_masks(size)[1], found.mask(size)
-
-        (short, joint), _ = within_memory(predict, both.tracker, video.count)
-    else:
-        [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
-        short, joint = predicted.streams[1], predicted.masks[predicted.best]
+    [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))
+    short, joint = predicted.streams[1], predicted.masks[predicted.best]
     return {"long": scored, "short": short, "joint": joint}, "long"
 
 
@@ -240,7 +268,7 @@ def _write_picture(path: Path, picture: np.ndarray, quality: int) -> None:
 
 def _small(picture: np.ndarray) -> np.ndarray:
     height, width = picture.shape[:2]
-    scale = LONG_SIDE / max(height, width)
+    scale = float(np.clip(max(height, width), *LONG_SIDE)) / max(height, width)
     return resize_frame(picture, (max(1, round(height * scale)), max(1, round(width * scale))))
 
 

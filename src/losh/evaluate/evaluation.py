@@ -19,12 +19,12 @@ from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.stage import scratch_of
 from losh.errors import UserError
 from losh.evaluate.given_masks import GivenMasks
-from losh.evaluate.main_scores import GIVEN
+from losh.evaluate.main_scores import GIVEN, LOWERED
 from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.request import Request, Scored
+from losh.evaluate.result_files import has_own_files, write_result
 from losh.evaluate.result_files import rounded as rounded
-from losh.evaluate.result_files import write_result
 from losh.evaluate.setup import DatasetSetup, Result
 from losh.evaluate.shards import resumable
 from losh.evaluate.subset import mark_trial
@@ -45,6 +45,7 @@ def evaluate_dataset(params: Params, name: str) -> None:
         start=params.train.start.file,
         scratch=scratch_of(params),
         has_others=len(params.datasets) > 1,
+        keeps=True,
     )
     mark_trial(scores, name, params.trial)
 
@@ -59,6 +60,7 @@ def evaluate(
     start: Path | None = None,
     scratch: Path = SCRATCH,
     has_others: bool = False,
+    keeps: bool = False,
 ) -> dict[str, Any]:
     """Score data/model/model.safetensors (or `model`) on dataset `name`.
 
@@ -77,6 +79,8 @@ def evaluate(
         start: the file of `train.start_from`, for `params.untrained`.
         scratch: keeps the finished videos, and the scores before training.
         has_others: whether there are other datasets. Another method's masks may then omit this one.
+        keeps: keep the scored videos for later evaluations. Only a stage can: it sees all the code
+            that runs, and a program may change that code in memory.
     """
     processes = start_processes()
     try:
@@ -94,10 +98,12 @@ def evaluate(
         request = Request(name, path, config, settings, start, scratch, has_others)
 
         # Prediction and scores.
-        with resumable(data, path, request.masks, settings, scratch) as data:
+        with resumable(data, path, request.masks, settings, scratch, keeps) as data:
             setup, result = kind_of(path).part("scorer", score_network)(data, request)
             _write_masks(setup)
-            return write_result(setup, result, name, metrics) if processes.is_main else {}
+            scores = write_result(setup, result, name, metrics) if processes.is_main else {}
+            data.finished.stays &= LOWERED not in scores and not has_own_files(out)
+            return scores
     finally:
         stop()
 

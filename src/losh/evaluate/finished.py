@@ -1,21 +1,25 @@
-"""The finished videos and batches of an evaluation, kept in scratch/evaluate until it ends."""
+"""The scored videos and batches of each model, kept in scratch/evaluate for later evaluations."""
 
 import json
+import os
 import shutil
 import zipfile
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
+from itertools import accumulate
 from pathlib import Path
 from typing import Any
 
 from losh.core.reuse.cache_key import must_recompute
 from losh.core.runtime.distributed import Processes, require_shared_folder
-from losh.core.runtime.files import add_to_zip, atomic_write, fingerprint
+from losh.core.runtime.files import add_to_zip, atomic_write, fingerprint, resolve_in_repo
 from losh.core.runtime.locks import keep_newest, locked
 
-KEPT = 8
-"""Stopped evaluations that stay: the newest."""
+KEPT, KEPT_BYTES = 100, 2e9
+"""Of the other evaluations, so many of the newest stay, as far as they fit into so many bytes. The
+first `ALWAYS_KEPT` stay at any size, since they may have been stopped."""
+ALWAYS_KEPT = 7
 _SCORES = "scores.json"
 
 
@@ -31,12 +35,19 @@ class Part:
 
 @dataclass
 class FinishedParts:
-    """One zip for each finished part, in a folder that is named by all that decides the results."""
+    """One zip for each finished part.
+
+    The folder is named by all that the parts share (`identity`), and a zip by the data of its own.
+    """
 
     folder: Path | None = None
     """None keeps nothing."""
     files: list[Path] = field(default_factory=list)
     """Those that this process has read or written."""
+    reused: int = 0
+    """How many of them it has read."""
+    stays: bool = False
+    """Whether the folder is kept after the evaluation has succeeded."""
 
     def read(self, key: Any) -> Part | None:
         """Return a part by its key of JSON values; None if it is missing or damaged."""
@@ -50,6 +61,7 @@ class FinishedParts:
         except (OSError, EOFError, KeyError, RuntimeError, ValueError, zipfile.BadZipFile):
             return None
         self.files.append(path)
+        self.reused += 1
         return part
 
     def write(self, key: Any, part: Part) -> None:
@@ -63,26 +75,37 @@ class FinishedParts:
                 add_to_zip(archive, name, data)
         self.files.append(path)
 
-    def of_another_model(self, name: str) -> "FinishedParts":
-        """Return the parts of a second model that the same evaluation scores."""
-        return FinishedParts(self.folder / name if self.folder else None)
-
 
 @contextmanager
-def finished_parts(folder: Path, processes: Processes) -> Iterator[FinishedParts]:
-    """Open an evaluation's folder. The same evaluation in another experiment waits meanwhile."""
+def finished_parts(scratch: Path, name: str, processes: Processes) -> Iterator[FinishedParts]:
+    """Open an evaluation's folder. The same evaluation in another experiment waits meanwhile.
+
+    Args:
+        name: of the folder; that of the main process counts.
+    """
+    folder = resolve_in_repo(scratch / "evaluate") / "scored" / processes.gather(name)[0]
     with locked(folder, wait=True) if processes.is_main else nullcontext():
         if processes.is_main:
-            others = [path for path in folder.parent.iterdir() if path.is_dir() and path != folder]
-            keep_newest(others, KEPT - 1)
+            _remove_oldest([x for x in folder.parent.iterdir() if x.is_dir() and x != folder])
             if must_recompute():
                 shutil.rmtree(folder, ignore_errors=True)
-            if count := sum(1 for _ in folder.glob("[!.]*.zip")):
-                print(f"evaluate: resumes with {count} finished videos or batches from {folder}")
             folder.mkdir(exist_ok=True)
+            os.utime(folder)
         processes.wait()
         require_shared_folder(folder, processes)
-        yield FinishedParts(folder)
+        yield (finished := FinishedParts(folder))
+        if processes.is_main and not finished.stays:
+            keep_newest([folder], 0)
+
+
+def _remove_oldest(folders: list[Path]) -> None:
+    sizes = []
+    for folder in folders:
+        with suppress(FileNotFoundError):  # another experiment is at work there
+            size = sum(file.stat().st_size for file in folder.iterdir())
+            sizes.append((folder.stat().st_mtime_ns, size))
+    totals = accumulate(size for _, size in sorted(sizes, reverse=True)[:KEPT])
+    keep_newest(folders, max(ALWAYS_KEPT, sum(total <= KEPT_BYTES for total in totals)))
 
 
 def _plain(value: Any) -> Any:

@@ -9,7 +9,11 @@ BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box
 """In the order of preference."""
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
-PUBLISHED, ABSENT_FRAMES = "beside_published", "left_out_frames"
+PUBLISHED, MODEL_LABELS = "beside_published", "model_labelled"
+ABSENT_SAMPLES = "absent_samples"
+"""How many annotated frames of a user's folder were scored against an empty truth."""
+ABSENT_FRAMES = "left_out_frames"
+"""Only in the results of 0.17.0, which did not score those frames."""
 MARKS = {
     SUBSET: "are a subset's: {}",
     GIVEN: "are those of the masks in {}; no model was run",
@@ -19,6 +23,7 @@ MARKS = {
     ASSUMED: "assume, where they are per sentence, {}",
     NO_OBJECT: "include sentences whose object has no pixel: {}",
     ABSENT_FRAMES: "leave out {}",
+    MODEL_LABELS: "measure agreement with a model, not accuracy: {}",
     PUBLISHED: "stand beside a published one: {}",
 }
 """Keys of texts in metrics/eval/D.json and metrics/main/D.json -> what "The scores ..." are."""

@@ -5,6 +5,7 @@ sample a MovingShapes expression is. The trivial predictors hardly read the sent
 """
 
 import zlib
+from collections.abc import Collection
 from dataclasses import replace
 from typing import Any
 
@@ -120,16 +121,33 @@ def random_object_of_named_colour(
     """
     colour = next((word for word in text.lower().split() if word in COLOURS), None)
     fitting = sorted(name for name in masks if objects[name]["colour"] == colour) or sorted(masks)
+    return masks[_drawn(text, fitting)]
+
+
+def _drawn(text: str, names: list[str]) -> str:
     # crc32, not hash(): Python salts the latter anew in each process.
     rng = np.random.default_rng((SEED, zlib.crc32(text.encode())))
-    return masks[fitting[int(rng.integers(len(fitting)))]]
+    return names[int(rng.integers(len(names)))]
+
+
+def trivial_objects(text: str, areas: dict[str, int], groups: Collection[str]) -> dict[str, str]:
+    """Return the object that each predictor takes in a frame of a user's folder; "" if it has none.
+
+    Args:
+        text: the expression, which only seeds the random choice.
+        areas: instance -> its pixels in the frame.
+        groups: the instances that join several objects; none of them is taken.
+    """
+    names = sorted(name for name, area in areas.items() if area and name not in groups) or [""]
+    largest = max(names, key=lambda name: areas.get(name, 0))
+    return {"largest_object": largest, "random_object": _drawn(text, names)}
 
 
 class Baselines:
     """Trivial predictions and kinds of one dataset's samples, as far as its index tells.
 
     JHMDB has one person a video, whose mask is the answer: no predictor. A2D-Sentences has the
-    largest object. MovingShapes has all, and kinds.
+    largest object, and a user's folder also a random one. MovingShapes has all, and kinds.
 
     Args:
         wanted: whether to predict; kinds are told anyway.
@@ -143,6 +161,12 @@ class Baselines:
 
     def masks(self, sample: Sample, truths: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
         """Predictor -> its mask; `truths` are the frame's true masks by instance."""
+        if self.wanted and self.index["kind"] == "folder":
+            areas = {name: int(np.count_nonzero(mask)) for name, mask in truths.items()}
+            groups = self.index["videos"][sample.video].get("unions", {})
+            chosen = trivial_objects(sample.long, areas, groups)
+            nothing = np.zeros_like(truths[sample.instance])
+            return {predictor: truths.get(name, nothing) for predictor, name in chosen.items()}
         objects: dict[str, Any] | None = self.index.get("objects")
         if not self.wanted or (objects is None and self.index["kind"] != "a2d_sentences"):
             return {}

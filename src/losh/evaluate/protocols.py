@@ -7,9 +7,9 @@ from typing import Any
 
 import pandas as pd
 
-from losh.data.clips.samples import ABSENT_OBJECT, absent_frames, build_samples
+from losh.data.clips.samples import build_samples
 from losh.evaluate.annotated_frames import evaluate_samples
-from losh.evaluate.main_scores import ABSENT_FRAMES
+from losh.evaluate.main_scores import ABSENT_SAMPLES
 from losh.evaluate.mask_metrics import mean_metrics
 from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.setup import ModelSetup, Result
@@ -55,13 +55,10 @@ class AnnotatedFrames(Protocol):
     """A frame comes with the window around it; False for pictures."""
 
     def evaluate(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
-        """See Protocol. A user's annotated frames that give no sample are counted."""
+        """See Protocol. The samples whose object is absent are counted."""
         result = super().evaluate(setup, expressions, name)
-        if self.own_data:
-            samples, _ = build_samples(setup.store, expressions, train=False)
-            held_out = expressions[expressions["split"] != "train"]
-            if count := absent_frames(setup.store, held_out, samples):
-                result.metrics[ABSENT_FRAMES] = f"{count} annotated frame(s): {ABSENT_OBJECT}"
+        if count := sum(row.is_absent for row in result.rows):
+            result.metrics[ABSENT_SAMPLES] = count
         return result
 
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:

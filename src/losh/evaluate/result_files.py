@@ -11,6 +11,7 @@ import pandas as pd
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import write_csv, write_json
 from losh.core.runtime.spreadsheets import write_table
+from losh.data.clips.samples import read_expressions
 from losh.data.identity import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
@@ -18,15 +19,27 @@ from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.main_scores import (
     GAPS,
     LOWERED,
+    MODEL_LABELS,
     PUBLISHED,
     VARIANT,
     main_scores,
     marks_of,
 )
 from losh.evaluate.mask_metrics import MASK_METRICS
+from losh.evaluate.metric_names import column_of
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
 from losh.evaluate.subset import subset_mark
 from losh.inference.cached import UncachedSize
+
+_OUTPUTS = """
+    expressions.csv intervals.json masks.zip submission.zip subjects.json subjects cases pictures
+"""
+"""All that our code writes into data/evaluate/D."""
+
+
+def has_own_files(out: Path) -> bool:
+    """Whether edited code writes further outputs, which a reused video would not write again."""
+    return not {path.name for path in out.glob("[!.]*")} <= {*_OUTPUTS.split()}
 
 
 def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:
@@ -59,7 +72,11 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
             for section in sections:
                 part = part[section]
             part[f"{score}_interval"] = interval
-    write_plots(metrics / "plots" / name, overlaps)
+    # Of a user's whole videos the precisions count frames, and so must their plot.
+    frames = [
+        j for row in result.rows if row.visible_frames for _, j, seen in row.over_time if seen
+    ]
+    write_plots(metrics / "plots" / name, frames or overlaps)
     write_cases(setup, result.rows)
     summary = rounded(scores)
     write_json(metrics / "eval" / f"{name}.json", summary)
@@ -84,7 +101,19 @@ def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
         marks[LOWERED] = f"memory ran out for {len(videos)} video(s), which were read in parts"
     if missing := sum(row.missing_masks or 0 for row in rows):
         marks[GAPS] = f"{missing} of {sum(row.frames for row in rows)} masks count as empty"
-    return marks
+    return marks | _model_labels(setup, rows)
+
+
+def _model_labels(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
+    """Say which scored sentences of a user's folder have a model's masks as their truth."""
+    if setup.store.index["kind"] != "folder":
+        return {}
+    table = read_expressions(setup.root / "short_text" / f"{setup.store.root.name}.csv")
+    scored = table[table["video"].isin({row.video for row in rows})]
+    if not (makers := [name for name in scored.get("made_by", ()) if name]):
+        return {}
+    what = f"made the true masks of {len(makers)} of {len(scored)} sentences"
+    return {MODEL_LABELS: f"{', '.join(sorted({*makers}))} {what}"}
 
 
 def _name_scored(store: FrameStore, rows: Iterable[ExpressionRow]) -> dict[str, str]:
@@ -116,7 +145,7 @@ def write_rows(path: Path, rows: Iterable[ExpressionRow]) -> None:
         + [_cell(row.metrics.get(name)) for name in MASK_METRICS]
         for row in sorted(rows, key=lambda row: row.key)
     ]
-    write_table(path, table, [*columns, *MASK_METRICS])
+    write_table(path, table, [*map(column_of, columns), *MASK_METRICS])
 
 
 def write_plots(folder: Path, overlaps: Sequence[float]) -> None:

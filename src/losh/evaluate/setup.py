@@ -25,6 +25,8 @@ from losh.inference.segmenter import Segmenter
 Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str or bytes}."""
 STREAMS = ("long", "short")
+_SHOWN = ("shown", "telling", "first", "worst")
+"""The fields of `ExpressionRow` that hold a `ShownMask`."""
 DIGITS = 4
 """Decimals of the scores in metrics/: more would be noise in `dvc metrics diff`."""
 
@@ -102,6 +104,8 @@ class ExpressionRow:
     # What follows is not in the table.
     found: bool = True
     """Whether an annotated frame has a mask."""
+    is_absent: bool = field(default=False, kw_only=True)
+    """Whether the one annotated frame lacks the object."""
     t_iou: float = 0.0
     """Frames with a mask and the object, over frames with one of the two (Long-RVOS)."""
     v_iou: float = 0.0
@@ -110,6 +114,13 @@ class ExpressionRow:
     """The masks that the report shows."""
     telling: ShownMask | None = None
     """The masks that explain `kind`: the first outline if that failed, else the worst frame."""
+    first: ShownMask | None = field(default=None, kw_only=True)
+    worst: ShownMask | None = field(default=None, kw_only=True)
+    """Of a whole video: the masks in its first scored frame, and in that of the lowest J."""
+    over_time: list[tuple[int, float, bool]] = field(default_factory=list, kw_only=True, hash=False)
+    """Of a whole video: each scored frame, its J, and whether it shows the object."""
+    trivial: dict[str, Any] = field(default_factory=dict, kw_only=True, hash=False)
+    """Of a user's whole video: predictor -> its J and F, and `Areas` where the object is shown."""
     metrics: dict[str, float] = field(default_factory=dict, kw_only=True, hash=False)
     """Of `MASK_METRICS`, which the table has as its last columns."""
 
@@ -131,14 +142,14 @@ class ExpressionRow:
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields as JSON values for `FinishedParts`, without `ShownMask.sample`."""
-        masks = {"shown": self.shown, "telling": self.telling}
+        masks = {name: getattr(self, name) for name in _SHOWN}
         return vars(self) | {k: [m.frame, m.scored, m.streams] for k, m in masks.items() if m}
 
     @classmethod
     def from_json(cls, values: dict[str, Any], sample: Sample | None = None) -> ExpressionRow:
         """Undo `as_json`."""
         values = dict(values)
-        for name in filter(values.get, ("shown", "telling")):
+        for name in filter(values.get, _SHOWN):
             frame, scored, streams = values[name]
             values[name] = ShownMask(frame, scored, streams, sample)
         return cls(**values)
@@ -157,14 +168,15 @@ class ScoredSample:
 
     def as_json(self) -> list[Any]:
         """Return all fields for `FinishedParts`."""
-        queries = self.queries.scores, self.queries.ious
+        queries = self.queries.scores, self.queries.ious, self.queries.is_absent
         return [self.row.as_json(), queries, self.areas, self.single_frame]
 
     @classmethod
     def from_json(cls, values: list[Any], sample: Sample) -> ScoredSample:
         """Undo `as_json`."""
-        row, queries, *others = values
-        return cls(ExpressionRow.from_json(row, sample), Queries(*np.array(queries)), *others)
+        row, (scores, ious, is_absent), *others = values
+        queries = Queries(np.array(scores), np.array(ious), is_absent)
+        return cls(ExpressionRow.from_json(row, sample), queries, *others)
 
 
 @dataclass

@@ -3,7 +3,7 @@
 The protocols predict and score; a shard says what is left to do, and collects the results.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from itertools import groupby
@@ -14,15 +14,15 @@ import pandas as pd
 
 from losh.core.media.masks import decode
 from losh.core.params import ZeroShotParams
-from losh.core.runtime.files import fingerprint, resolve_in_repo
+from losh.core.reuse.cache_key import say_reused
+from losh.core.runtime.files import fingerprint
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import PARAMS
-from losh.core.runtime.locks import keep_newest
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample
 from losh.errors import NotFinite, UserError
 from losh.evaluate.finished import Part, finished_parts
-from losh.evaluate.identity import code_identity, input_identity
+from losh.evaluate.identity import VideoIdentities, code_identity, input_identity
 from losh.evaluate.mask_files import MaskNames, mask_png
 from losh.evaluate.setup import DatasetSetup, ExpressionRow, ModelSetup, Result, ScoredSample
 from losh.inference.segmenter import SampleSet
@@ -35,28 +35,34 @@ def resumable(
     masks: Path | None,
     zero_shot: ZeroShotParams | None,
     scratch: Path,
+    keeps: bool = False,
 ) -> Iterator[DatasetSetup]:
-    """Yield `setup` with a folder for finished batches and videos, which is removed on success.
-
-    The folder's name is a hash of the code and the inputs, so only the same evaluation resumes.
+    """Yield `setup` with the folder of this model's finished batches and videos.
 
     Args:
         model: the model file.
         masks: another method's masks, if these are scored.
+        keeps: the folder stays after a success too, unless the block resets `finished.stays`.
     """
     processes, key = setup.processes, ""
     if processes.is_main:
         code, values = code_identity(setup, model), text_at(None, str(PARAMS))
         of_tool = zero_shot.model_dump() if zero_shot else None
-        key = fingerprint(code, input_identity(setup, model, masks), of_tool)
-    folder = resolve_in_repo(scratch / "evaluate") / "unfinished" / processes.gather(key)[0]
-    with finished_parts(folder, processes) as finished:
+        key = fingerprint(code, input_identity(setup, model, masks), of_tool, keeps)
+    with finished_parts(scratch, key, processes) as finished:
+        finished.stays = keeps
         yield replace(setup, finished=finished)
+        counts = processes.gather((finished.reused, len(finished.files)))
         if not processes.is_main:
             return
+        reused, total = map(sum, zip(*counts, strict=True))
+        if reused:
+            what = f"the scores of {reused} of {total} videos or batches"
+            say_reused(f"evaluate@{setup.store.root.name}", what)
         # After an edit during the run the stage fails, and undoing the edit must find the work.
-        if code == code_identity(setup, model) and values == text_at(None, str(PARAMS)):
-            keep_newest([folder], 0)
+        finished.stays |= code != code_identity(setup, model) or values != text_at(
+            None, str(PARAMS)
+        )
 
 
 class SampleShard:
@@ -70,8 +76,12 @@ class SampleShard:
         self._batches = setup.model.batches(self._samples)
         self._batch_of = {_key(sample): batch for batch in self._batches for sample in batch}
         self._scored = dict[tuple[str, str], ScoredSample]()
+        self._videos = VideoIdentities(setup)
+        # Unless `Predictor.by_video`, sentences are encoded together, which decides last bits.
+        texts = sorted({text for sample in samples for text in (sample.long, sample.short)})
+        self._texts = "" if setup.store.index["kind"] == "folder" else fingerprint(texts)
         for batch in self._batches:
-            if part := setup.finished.read([*map(_key, batch)]):
+            if part := setup.finished.read(self._identity(batch)):
                 for sample, values in zip(batch, part.scores, strict=True):
                     self._scored[_key(sample)] = ScoredSample.from_json(values, sample)
         self._bar = _progress(setup, "sample", sum(map(len, self._batches)), len(self._scored))
@@ -116,7 +126,10 @@ class SampleShard:
             for row in (self._scored[key].row for key in keys):
                 assert row.shown is not None
                 part.masks[names.mask(row, row.shown.frame)] = mask_png(decode(row.shown.scored))
-        self._setup.finished.write(keys, part)
+        self._setup.finished.write(self._identity(batch), part)
+
+    def _identity(self, batch: list[Sample]) -> list[Any]:
+        return [self._texts, [(vars(sample), self._videos(sample.video)) for sample in batch]]
 
 
 class VideoShard:
@@ -130,20 +143,23 @@ class VideoShard:
         groups = list(expressions.groupby([sets, "video"]))
         self._groups = groups[setup.processes.rank :: setup.processes.world]
 
-    def scored(self, score: Callable[[str, list[Any]], Part]) -> Iterator[tuple[list[Any], Part]]:
-        """Yield each video's expressions with their result, which a stopped run may have saved.
+    def scored(
+        self, score: Callable[[str, list[Any]], Part], counted: Collection[str] = ()
+    ) -> Iterator[tuple[list[Any], Part]]:
+        """Yield each video's expressions with their result, which an earlier run may have saved.
 
         Args:
             score: predicts and scores a video, given its name and its rows of the expressions.
+            counted: `InstanceCounts.sentences`, which other videos decide too.
 
         Raises:
             UserError: a video's frames or masks cannot be read, unless `on_error` is `skip`.
         """
-        finished = self._setup.finished
+        finished, videos = self._setup.finished, VideoIdentities(self._setup)
         with _progress(self._setup, "video", len(self._groups)) as bar:
             for (expression_set, video), table in self._groups:
                 rows = list(table.itertuples())
-                key = video, expression_set, [(row.split, row.expression_id) for row in rows]
+                key = videos(video), table.to_dict("records"), [row.text in counted for row in rows]
                 try:
                     if (part := finished.read(key)) is None:
                         finished.write(key, part := score(video, rows))

@@ -11,8 +11,16 @@ import pandas as pd
 
 from losh.core.reuse.cache_key import cache_key, must_recompute, say_reused
 from losh.core.reuse.code import TOOL
-from losh.core.runtime.files import read_json, resolve_in_repo, sha256_of, write_json
+from losh.core.runtime.files import (
+    content_digest,
+    fingerprint,
+    read_json,
+    resolve_in_repo,
+    sha256_of,
+    write_json,
+)
 from losh.core.runtime.locks import keep_newest
+from losh.evaluate.finished import finished_parts
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, Rle
 from losh.inference.segmenter import Segmenter
@@ -72,27 +80,31 @@ def score_untrained(
     Args:
         setup: of the trained model.
         model: makes the untrained one.
-        identity: JSON values that change with its masks.
+        identity: JSON values that change with the model.
     """
     store, processes = setup.store, setup.processes
     params = setup.params.model_copy(update=_PLAIN)
     folders = store.root, setup.root / "features" / store.root.name
     indices = filter(Path.is_file, (folder / "index.json" for folder in folders))
-    data = *map(sha256_of, indices), expressions.to_csv()
+    candidates = content_digest(setup.root / "candidates" / store.root.name)
+    data = *map(sha256_of, indices), candidates, expressions.to_csv()
     trained = network.config.get("model", {}) if (network := setup.model.network) else {}
     key = cache_key("evaluate", store.root.name, other_bases=[trained.get("base", ""), TOOL])
-    mark = key.digest(identity, params.model_dump(), data, processes.device.type)
-    path = resolve_in_repo(scratch / "evaluate") / mark / "scores.json"
+    mark = key.digest(identity, params.model_dump(), store.root.name, processes.device.type)
+    path = resolve_in_repo(scratch / "evaluate") / fingerprint(mark, data) / "scores.json"
     if processes.gather(processes.is_main and path.exists() and not must_recompute())[0]:
         if processes.is_main:
             say_reused(f"evaluate@{store.root.name}", "the scores before training")
     else:
         # What the protocol writes, such as a submission, is not wanted of this model.
-        with tempfile.TemporaryDirectory(dir=setup.out) as folder:
+        with (
+            tempfile.TemporaryDirectory(dir=setup.out) as folder,
+            finished_parts(scratch, mark, processes) as finished,
+        ):
             out = processes.gather(Path(folder))[0]
-            finished = setup.finished.of_another_model(mark)
             other = replace(setup, params=params, out=out, model=model(), finished=finished)
             result = protocol.evaluate(other, expressions, f"{store.index['name']} before training")
+            finished.stays = setup.finished.stays and not any(x.lowered_to for x in result.rows)
             processes.wait()
         rows = [[row.key, row.quality, _shown(row)] for row in result.rows]
         if processes.is_main:

@@ -5,23 +5,26 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from itertools import compress
 from statistics import fmean
 from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 import pandas as pd
 
-from losh.core.media.masks import encode_mask
+from losh.core.media.j_and_f import Outlined, outlined, outlined_areas, outlined_j_and_f
+from losh.core.media.masks import Areas, Rle, area, encode_mask
 from losh.core.media.overlap import Overlap, iou
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo
-from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, mean_scores
+from losh.evaluate.davis import JF, UnsupervisedVideo, label_map, mean_scores
 from losh.evaluate.diagnostics import is_right_code
 from losh.evaluate.finished import Part
 from losh.evaluate.given_masks import MOST_PROPOSALS
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
 from losh.evaluate.mask_metrics import mean_metrics, measure_mask
+from losh.evaluate.oracles import trivial_objects
 from losh.evaluate.setup import (
     ExpressionRow,
     ModelSetup,
@@ -57,11 +60,26 @@ class _Explaining(Protocol):
 
 
 class _Annotation:
-    """The stored masks of an annotated frame."""
+    """The stored masks of an annotated frame; each one's boundary is found once."""
 
     def __init__(self, store: FrameStore, video: str, t: int) -> None:
         self.stored = store.annotation(video, t)
         self.mask, self.void = self.stored.mask, self.stored.void()
+        self.areas = {name: area(code) for name, code in self.stored.codes.items()}
+        self._outlines: dict[str, Outlined] = {}
+        self._pairs: dict[tuple[str, str], tuple[JF, Areas]] = {}
+
+    def outline(self, instance: str) -> Outlined:
+        if instance not in self._outlines:
+            self._outlines[instance] = outlined(self.mask(instance) & ~self.void)
+        return self._outlines[instance]
+
+    def compare(self, chosen: str, instance: str) -> tuple[JF, Areas]:
+        """Score one true object as the prediction of another."""
+        if (chosen, instance) not in self._pairs:
+            pair = self.outline(chosen), self.outline(instance)
+            self._pairs[chosen, instance] = outlined_j_and_f(*pair), outlined_areas(*pair)
+        return self._pairs[chosen, instance]
 
 
 @dataclass
@@ -79,12 +97,17 @@ class _Track:
     metrics: list[dict[str, float]] = field(default_factory=list)
     shown: ShownMask | None = None
     outlines: Outlines | None = None
+    start: ShownMask | None = None
+    """With `outlines`: the mask where the track starts."""
     first: ShownMask | None = None
     worst: ShownMask | None = None
-    """With `outlines`: the masks where the track starts, and where J&F is lowest."""
+    frames: list[int] = field(default_factory=list)
+    """The annotated ones."""
     ious: list[float] = field(default_factory=list)
     choices: list[bool] = field(default_factory=list)
     """With `overlap`: the IoU where the object is visible, and `is_right_object` where known."""
+    trivial: dict[str, list[tuple[JF, Areas]]] = field(default_factory=dict)
+    """With `overlap`: each trivial predictor's scores in each annotated frame."""
 
 
 @dataclass
@@ -114,7 +137,8 @@ class VideoScorer:
             given.expect_videos(expressions, is_davis=self.objects is not None)
         objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
         shard, scored = VideoShard(self.setup, expressions), list[ExpressionRow]()
-        for rows, part in shard.scored(self._score_video):
+        counted = self.instances.sentences if self.instances else ()
+        for rows, part in shard.scored(self._score_video, counted):
             scored += [replace(x, objects=objects.get(x.video)) for x in self._collect(part, rows)]
         return shard.gather(scored)
 
@@ -229,7 +253,9 @@ class _OneVideo:
         if truth is not None and row.instance:
             true, void, annotated = truth.mask(row.instance), truth.void, index["annotated"]
             predicted = found.mask(size_of(void.shape))
-            track.jfs.append(j_and_f(predicted, true, void))
+            scored = predicted & ~void
+            track.jfs.append(outlined_j_and_f(outlined(scored), truth.outline(row.instance)))
+            track.frames.append(t)
             where = f"video {self.video}, expression {row.expression_id}, frame {t}"
             track.metrics.append(measure_mask(predicted, true, void, where))
             track.moments.append((bool(true.any()), bool(predicted.any())))
@@ -237,28 +263,40 @@ class _OneVideo:
             self.instances.add(row.text, found, truth.stored, members)
             if self.scorer.overlap is not None and true.any():
                 name = f"{self.video}/{row.expression_id}/{t}"
-                self.overlap.add(name, scored := predicted & ~void, true & ~void)
+                self.overlap.add(name, scored, true & ~void)
                 track.ious.append(float(iou(*self.overlap.areas[name])))
                 right = is_right_code(encode_mask(scored), truth.stored.codes, row.instance)
                 track.choices += [] if right is None else [right]
+            if self.scorer.overlap is not None and self.setup.params.trivial:
+                chosen = trivial_objects(row.text, truth.areas, index.get("unions", {}))
+                for predictor, taken in chosen.items():
+                    track.trivial.setdefault(predictor, []).append(
+                        truth.compare(taken, row.instance)
+                    )
             if t == annotated[len(annotated) // 2]:
                 streams = self.setup.encoded_streams(found.stream_masks(size_of(void.shape)))
-                track.shown = ShownMask(t, encode(predicted[None])[0], streams)
+                track.shown = _shown(t, predicted, streams)
+            track.first = track.first or _shown(t, predicted)
+            if min(track.jfs) is track.jfs[-1]:
+                track.worst = _shown(t, predicted)
             if track.outlines is not None:
                 track.outlines.add(t, true, void)
                 if t == track.outlines.start:
-                    track.first = ShownMask(t, encode(predicted[None])[0], {})
-                if min(track.jfs, key=sum) is track.jfs[-1]:
-                    track.worst = ShownMask(t, encode(predicted[None])[0], {})
+                    track.start = _shown(t, predicted)
         elif is_written:
             predicted = found.mask((index["height"], index["width"]))
         if is_written:
             self.masks[self.names.folder + self.names.mask(row, t)] = mask_png(predicted)
 
 
+def _shown(t: int, mask: np.ndarray, streams: dict[str, Rle] | None = None) -> ShownMask:
+    return ShownMask(t, encode(mask[None])[0], streams or {})
+
+
 def _row_of(video: str, track: _Track) -> ExpressionRow:
     row, means = track.row, mean_scores(track.jfs) if track.jfs else {}
     either, overlaps = sum(map(any, track.moments)), zip(track.jfs, track.moments, strict=True)
+    visible = [is_visible for is_visible, _ in track.moments]
     outlines = track.outlines if means else None
     kind = outlines.kind(means["j_and_f"]) if outlines else ""
     return ExpressionRow(
@@ -286,5 +324,15 @@ def _row_of(video: str, track: _Track) -> ExpressionRow:
         v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,
         metrics=mean_metrics(track.metrics),
         shown=track.shown,
-        telling=track.worst if kind in ("good", "lost") else track.first or track.worst,
+        telling=track.worst if kind in ("good", "lost") else track.start or track.worst,
+        first=track.first,
+        worst=track.worst,
+        over_time=[*zip(track.frames, (j for j, _ in track.jfs), visible, strict=True)],
+        trivial={
+            name: {
+                "scores": mean_scores(jf for jf, _ in frames),
+                "areas": [areas for _, areas in compress(frames, visible)],
+            }
+            for name, frames in track.trivial.items()
+        },
     )

@@ -13,7 +13,7 @@ from typing import Any
 import pandas as pd
 
 from losh.core.media.decoding import NOTHING
-from losh.core.media.overlap import Overlap
+from losh.core.media.overlap import Overlap, a2d_scores
 from losh.core.runtime.files import atomic_write
 from losh.evaluate.davis import JF, mean_scores
 from losh.evaluate.diagnostics import diagnostic_scores
@@ -161,9 +161,23 @@ def evaluate_own_videos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
         result.metrics = mean_scores(jf for _, jf in scored) | _by_kind(result.rows)
     if pooled.areas:
         result.metrics |= pooled.scores()
-    result.metrics |= diagnostic_scores(result.rows)
+    result.metrics |= diagnostic_scores(result.rows) | _trivial_scores(result.rows)
     result.metrics |= InstanceCounts.scores(setup.processes.gather(instances))
     return result
+
+
+def _trivial_scores(rows: list[ExpressionRow]) -> dict[str, Any]:
+    """Return the section `trivial`: J, F, IoUs and precisions of each predictor, as the model's."""
+    by_predictor: dict[str, list[dict[str, Any]]] = {}
+    for row in sorted(rows, key=lambda row: row.key):
+        for name, values in row.trivial.items():
+            by_predictor.setdefault(name, []).append(values)
+    scores = {}
+    for name, parts in by_predictor.items():
+        scores[name] = mean_scores((part["scores"]["j"], part["scores"]["f"]) for part in parts)
+        if areas := [one for part in parts for one in part["areas"]]:
+            scores[name] |= a2d_scores(areas)
+    return {"trivial": scores} if scores else {}
 
 
 def _scores(rows: list[ExpressionRow]) -> list[tuple[str, JF]]:

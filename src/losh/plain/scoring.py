@@ -99,8 +99,13 @@ def _score_dataset(params: Params, network: nn.Module, root: Path, name: str) ->
         protocol_of(store.index),
         read_expressions(root / "short_text" / f"{name}.csv"),
     )
-    quiet = params.evaluate.model_copy(update={"pictures": 0, "write_masks": False})
+    # A user's loop logs each score as a number, and the baselines of a folder are a section.
+    trivial = params.evaluate.trivial and not protocol.own_data
+    quiet = params.evaluate.model_copy(
+        update={"pictures": 0, "write_masks": False, "trivial": trivial}
+    )
     rules = {"protocol": store.index["protocol"], "own_text": protocol.own_data}
+    rules["features"] = root / "features" / name if params.caches_frames else None
     with _evaluating(params, network, **rules) as model, tempfile.TemporaryDirectory() as out:
         alone = Processes(0, 1, model.predictor.texts.device)
         setup = DatasetSetup(store, root, quiet, alone, Path(out)).with_model(model)

@@ -20,7 +20,7 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from losh.core.media.masks import iou
+from losh.core.media.masks import Areas, iou
 
 TOLERANCE = 0.008  # of the image's diagonal
 JF = tuple[float, float]
@@ -47,18 +47,17 @@ def pairwise_j_and_f(
     Returns:
         J and F, float64 `[P, O]` each.
     """
-    radius = tolerance_of(*truths.shape[1:])
     known = None if void is None or not void.any() else ~void
     predicted, true = (
-        [_outlined(mask if known is None else mask & known, radius) for mask in masks]
+        [outlined(mask if known is None else mask & known) for mask in masks]
         for masks in (predictions, truths)
     )
-    scores = np.array([[_j_and_f(one, other) for other in true] for one in predicted])
+    scores = np.array([[outlined_j_and_f(one, other) for other in true] for one in predicted])
     scores = scores.reshape(len(predicted), len(true), 2)
     return scores[..., 0], scores[..., 1]
 
 
-class _Outlined(NamedTuple):
+class Outlined(NamedTuple):
     """A mask within a box around it, since most masks are small or empty."""
 
     corner: tuple[int, int]
@@ -72,10 +71,12 @@ class _Outlined(NamedTuple):
     """Of the boundary, in pixels."""
 
 
-def _outlined(mask: np.ndarray, radius: int) -> _Outlined:
+def outlined(mask: np.ndarray) -> Outlined:
+    """Find the boundary of a mask, bool `[H, W]`, for any number of comparisons."""
+    radius = tolerance_of(*mask.shape)
     if not mask.any():
         nothing = mask[:0, :0]
-        return _Outlined((0, 0), nothing, nothing, nothing, 0, 0)
+        return Outlined((0, 0), nothing, nothing, nothing, 0, 0)
     x, y, w, h = cv2.boundingRect(np.ascontiguousarray(mask, np.uint8))
     margin = radius + 1  # no boundary lies more than a pixel outside the mask
     top, left = max(y - margin, 0), max(x - margin, 0)
@@ -84,19 +85,28 @@ def _outlined(mask: np.ndarray, radius: int) -> _Outlined:
     disk = (offsets[:, None] + offsets <= radius**2).astype(np.uint8)
     near = cv2.dilate(boundary.view(np.uint8), disk).view(bool)
     area, length = int(np.count_nonzero(mask)), int(np.count_nonzero(boundary))
-    return _Outlined((top, left), mask, boundary, near, area, length)
+    return Outlined((top, left), mask, boundary, near, area, length)
 
 
-def _j_and_f(predicted: _Outlined, true: _Outlined) -> JF:
+def _common(predicted: Outlined, true: Outlined) -> list[tuple[slice, ...]]:
+    """Return where the two boxes overlap, in each one's own rows and columns."""
     first = np.maximum(predicted.corner, true.corner)
     ends = (np.add(one.corner, one.mask.shape) for one in (predicted, true))
     last = np.maximum(np.minimum(*ends), first)
-    # Where the two boxes overlap, in each one's own rows and columns.
-    ours, theirs = (
-        tuple(map(slice, first - one.corner, last - one.corner)) for one in (predicted, true)
-    )
-    both = np.count_nonzero(predicted.mask[ours] & true.mask[theirs])
-    j = float(iou(np.int64(both), np.int64(predicted.area + true.area - both)))
+    return [tuple(map(slice, first - one.corner, last - one.corner)) for one in (predicted, true)]
+
+
+def outlined_areas(predicted: Outlined, true: Outlined) -> Areas:
+    """Return the intersection and the union of two masks of one frame."""
+    ours, theirs = _common(predicted, true)
+    both = int(np.count_nonzero(predicted.mask[ours] & true.mask[theirs]))
+    return both, predicted.area + true.area - both
+
+
+def outlined_j_and_f(predicted: Outlined, true: Outlined) -> JF:
+    """Return J and F of two masks of one frame."""
+    ours, theirs = _common(predicted, true)
+    j = float(iou(*outlined_areas(predicted, true)))
     if not (predicted.length and true.length):
         return j, float(predicted.length == true.length)
     precision = np.count_nonzero(predicted.boundary[ours] & true.near[theirs]) / predicted.length

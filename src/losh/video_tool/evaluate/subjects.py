@@ -9,7 +9,7 @@ from typing import Any
 import pandas as pd
 
 from losh.core.media.masks import decode
-from losh.core.runtime.files import content_digest, write_json
+from losh.core.runtime.files import write_json
 from losh.evaluate.cases import write_comparison
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, ExpressionRow, ModelSetup, Result
@@ -39,7 +39,7 @@ def evaluate_with_fallback(
         return result
     if folder := model.stored:  # train.fallback_clips
         expressions = expressions[[answers_file(folder, v).is_file() for v in expressions["video"]]]
-    identity = content_digest(folder) if folder else None, model.params.model_dump()
+    identity = bool(folder), model.params.model_dump()
     make = partial(Segmenter, model.untrained())
     before = score_untrained(setup, protocol, expressions, make, identity, scratch)
     before.add_to(result)
