@@ -27,8 +27,9 @@ from losh.data.moving_shapes.truth import Meaning, Noun, Truth, is_true_of, read
 from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.result_files import rounded
+from losh.experiments.ablation.comparison import differences
 from losh.experiments.ablation.results import newest, runs_of
-from losh.experiments.ablation.show import differences, read_samples
+from losh.experiments.ablation.show import read_samples
 from losh.experiments.runs import cached_output, read_experiments
 from losh.inference.factory import Options, load_segmenter
 from losh.networks.losh.structures import FrameSizes, size_of

@@ -13,18 +13,13 @@ from fixtures.tiny_training import changed, shipped, tiny_params
 
 from losh.core.dotted import flat
 from losh.core.params import check_params, parse_yaml
+from losh.experiments.ablation.comparison import differences, gain_text, summarise
+from losh.experiments.ablation.picture import draw
 from losh.experiments.ablation.results import newest, params_digest, read_table, runs_of
 from losh.experiments.ablation.rows import BASE, RULE, SEED, SWITCHES, name_of, plan, row_of
 from losh.experiments.ablation.shares import shares
-from losh.experiments.ablation.show import (
-    differences,
-    draw,
-    effect,
-    gain_text,
-    markdown,
-    show,
-    summarise,
-)
+from losh.experiments.ablation.show import effect, show
+from losh.experiments.ablation.tables import markdown
 from losh.experiments.runs import Experiment
 
 PARAMS = check_params(shipped(evaluate__rule="mean"))

@@ -15,6 +15,7 @@ from losh.core.dotted import flat
 from losh.core.params import check_params
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
+from losh.experiments.model_file import experiment_model
 from losh.experiments.runs import Experiment
 
 RAW = shipped(datasets={"mine": {"kind": "folder"}}, train__datasets=["mine"])
@@ -67,8 +68,10 @@ def test_each_set_has_both_scores_with_both_tests(shown):
         "| looks | 0.700 | **+0.200** (+0.200, +0.200, p 0.000) "
         "| 0.600 | **+0.100** (+0.100, +0.100, p 0.000) |"
     ) in said
-    assert r"| a\|$_$ | 0.400 | **-0.100** (-0.100, -0.100, p 0.000) | 0.450 | **-0.050** " in said
-    assert Image.open("metrics/ablation.png").height > 400  # a line of panels for each set
+    assert (
+        r"| a\|\$\_\$ | 0.400 | **-0.100** (-0.100, -0.100, p 0.000) | 0.450 | **-0.050** " in said
+    )
+    assert Image.open("metrics/ablation.png").height > 400  # the sets' differences are drawn too
     assert "| looks | 0.700 | **+0.200**" in re.sub(" +", " ", shown(is_here=False))
 
 
@@ -96,12 +99,13 @@ def test_a_note_says_if_short_texts_changed_next_to_nothing(shown, shortened):
 
 
 @pytest.mark.integration
-def test_the_printed_command_gives_a_rows_outputs(lab):
+def test_the_printed_command_names_the_best_rows_model(lab, monkeypatch):
+    workflow = yaml.safe_load((file := lab.root / "dvc.yaml").read_text())
+    write = "mkdir -p data/model && echo ${model.short_stream} > data/model/model.safetensors"
+    workflow["stages"]["train"] = {"cmd": write, "params": ["model"], "outs": ["data/model"]}
+    file.write_text(yaml.safe_dump(workflow))
     lab.now("--rows base short")
-    said, table, _ = lab.show()
-    (name,) = re.findall(r"ablation-\w+-base-0", said)
-    (command,) = re.findall(r"`(dvc .*?)`", said)
-    lab.run(command.replace("EXPERIMENT", name))
-    scores = json.loads((lab.root / "metrics/eval/moving_shapes.json").read_text())
-    assert scores["mean_iou"] == table.set_index("row")["mean_iou"]["base"]
-    assert table["mean_iou"].nunique() == 2
+    (name,) = re.findall(r"`losh predict VIDEO SENTENCE --model ([\w-]+)", lab.show()[0])
+    monkeypatch.chdir(lab.root)
+    assert name == "ablation-sgmg-short-0" and experiment_model(name).read_text() == "true\n"
+    assert not Path("data").exists()

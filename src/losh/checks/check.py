@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.checks.added import BASELINE, require_stored
+from losh.checks.added_missing import way_to_restore
 from losh.checks.building import build_networks
 from losh.checks.disk import check_disk
 from losh.checks.models import (
@@ -434,7 +435,7 @@ def require(named: NamedFile, replaced: Path) -> None:
     folder = named.is_model
     if not (named.path.is_dir() if folder else named.path.is_file()):
         kind = "folder" if folder else "file"
-        advice = "`dvc pull` fetches it" if Path(f"{named.path}.dvc").is_file() else named.advice
+        advice = way_to_restore(named.path) or named.advice
         raise UserError(f"params.yaml: {named.key}: there is no {kind} {named.path}", advice)
     if folder and not (named.path / "config.json").is_file():
         raise UserError(f"params.yaml: {named.key}: {named.path} has no config.json", named.advice)

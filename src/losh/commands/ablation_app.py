@@ -14,7 +14,8 @@ app = typer.Typer(help="Measure each part of the method: trainings without it, a
 @app.command()
 def queue(
     rows: Annotated[
-        list[str] | None, typer.Option(help="only these, such as base all, or --rows=-PART")
+        list[str] | None,
+        typer.Option(help="only these, such as pretrained base all, or --rows=-PART"),
     ] = None,
     base: Annotated[str | None, typer.Option(help="base pipeline (default: model.base)")] = None,
     seeds: Annotated[

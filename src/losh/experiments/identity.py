@@ -174,8 +174,7 @@ def shared_parameters(values: dict[str, Any]) -> str:
     Args:
         values: of a params.yaml, by dotted key.
     """
-    add_defaults(nested := with_values({}, values))
-    nested = json.loads(json.dumps(nested, default=str), parse_float=_number)  # 2.0 is 2
+    nested = normalised(values)
     # `params_digest` leaves out what no trained network reads.
     unread = unread_keys(nested)
     of_tool = {
@@ -185,6 +184,12 @@ def shared_parameters(values: dict[str, Any]) -> str:
     }
     digest = params_digest(yaml.safe_dump(nested), values[BASE])
     return fingerprint(digest, values[BASE], values.get(RULE), of_tool)[:_DIGITS]
+
+
+def normalised(values: dict[str, Any]) -> dict[str, Any]:
+    """Return values by dotted key as a params.yaml's sections, with all defaults; 2.0 is 2."""
+    add_defaults(nested := with_values({}, values))
+    return json.loads(json.dumps(nested, default=str), parse_float=_number)
 
 
 def _number(text: str) -> float:

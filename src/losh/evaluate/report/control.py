@@ -26,7 +26,7 @@ SWITCHES = {
 }
 """Part of the method -> the parameter that switches it; a loss is off at weight 0."""
 MISLEADING = "kinds.misleading.mean_iou"
-MAIN_SCORES = ("mean_iou", "j_and_f", "per_expression.mean.j_and_f", "val_true_boxes.box_accuracy")
+MAIN_SCORES = ("j_and_f", "per_expression.mean.j_and_f", "mean_iou", "val_true_boxes.box_accuracy")
 """The rows of a dataset are compared by the first of these that it has."""
 _AUGMENTATION = "train.augmentation.short_text"
 SET_BY_ROWS = {BASE, RULE, SEED, *SWITCHES.values(), _AUGMENTATION}
@@ -84,8 +84,12 @@ def recorded_control(
     title = f"{base} alone: mean of {len(best['base'])} recorded seeds"
     if "rates_tried" in best:
         title += f", best of {best['rates_tried']} rates"
-    main = next(values[key] for key in MAIN_SCORES if key in values)
-    rows = {"all sentences": (fmean(best["base"]), main)}
+    # A record that does not name its score is of the mean IoU, if the dataset has one.
+    keys = [record["score"]] if "score" in record else ["mean_iou", *MAIN_SCORES]
+    if (key := next(filter(values.__contains__, keys), None)) is None:
+        return None
+    label = "all sentences, J&F" if key.endswith("j_and_f") else "all sentences"
+    rows = {label: (fmean(best["base"]), values[key])}
     if "misleading" in best:
         rows["sentences that mislead"] = fmean(best["misleading"]["base"]), values[MISLEADING]
     names = RunData.of(scores, training).names()

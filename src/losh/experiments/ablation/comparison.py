@@ -1,6 +1,7 @@
 """Compare the ablation's rows: their means, and their differences with both tests."""
 
 import math
+import re
 from collections.abc import Callable, Mapping
 
 import numpy as np
@@ -9,13 +10,27 @@ from scipy import stats
 
 from losh.evaluate import bootstrap
 from losh.evaluate.report.likeness import caveat_among
+from losh.experiments.ablation import pretrained
+from losh.experiments.ablation.escaping import markdown_text
 from losh.experiments.ablation.results import GROUP, names_of, other_code
+from losh.experiments.ablation.rows import ORDER
 from losh.train.short_texts import FEW, SHORTENED, few_short_texts
 
 Samples = Callable[[str, str], pd.DataFrame | None]
 """(commit, dataset) -> data/evaluate/DATASET/expressions.csv; None if it is not in the cache."""
-SET_SCORES = {"mean_iou": "mean_iou", "right_object": "accuracy"}
-"""The scores that are compared by set of sentences, with their headings."""
+ACCURACY, ALL_SENTENCES = "right_object", "(all sentences)"
+AGAINST_BASE = dict.fromkeys(ORDER[:-1], "base")
+HEADINGS = {
+    "mean_iou": "mean IoU",
+    "overall_iou": "overall IoU",
+    ACCURACY: "accuracy",
+    "j": "J",
+    "f": "F",
+    **dict.fromkeys(("j_and_f", "per_expression.mean.j_and_f"), "J&F"),
+    "val_true_boxes.box_accuracy": "box accuracy",
+}
+"""Score -> its name in a paper."""
+_NAMES = {"all": "all (LoSh)", pretrained.ROW: f"{pretrained.ROW} ({pretrained.MODEL})"}
 
 
 def summarise(runs: pd.DataFrame, score: str) -> pd.DataFrame:
@@ -45,10 +60,13 @@ def differences(
     clips of both for different ones. The t-test needs two seeds and is weak with three: the
     difference must then be 2.5 times its standard deviation.
 
-    Columns: GROUP, `against`, `text` (the difference with both tests), `mine`, `theirs` (the scores
-    by seed), `difference`, and its 95 % interval `low`, `high` over seeds and clips: the widths of
+    The row `pretrained` has one run, which is paired with each seed of the other row.
+
+    Columns: GROUP, `against`, `mine`, `theirs` (the scores by seed), `difference`; the tests `p`,
+    `clips_low` and `clips_high`, with `covered` (see `gain_text`) and `significant`; `text`, which
+    is all that in Markdown; and the 95 % interval `low`, `high` over seeds and clips: the widths of
     both intervals, Student's t over seeds and the bootstrap over clips, added as squares.
-    `caveat` says if the data or code of the runs differ; `text` then has it instead of the tests.
+    `caveat` says if the data or code of the runs differ; the tests are then NaN.
     `same_code` is False if their code does.
     """
     scored = runs.dropna(subset=[score])
@@ -57,6 +75,8 @@ def differences(
         group = dict(zip(GROUP, key, strict=True))
         other = against.get(group["row"], group["row"])
         theirs = _runs_of_row(scored, group, other)
+        if group["row"] == pretrained.ROW:
+            ours = ours.drop(columns="seed").merge(theirs[["seed"]], "cross")
         pairs = ours.merge(theirs, on="seed", suffixes=("", "_other"))
         if pairs.empty or other == group["row"]:
             continue
@@ -73,19 +93,27 @@ def differences(
             mine, others = (pd.concat(side, ignore_index=True) for side in zip(*both, strict=True))
             interval = bootstrap.paired_intervals(mine, others, [score]).get(score)
             covered = f" of {len(both)} of {len(gains)} seeds" if len(both) < len(gains) else ""
-        text = gain_text(gains.mean(), p_value, interval, covered)
         compared = pd.concat([side[side["seed"].isin(pairs["seed"])] for side in (ours, theirs)])
-        if caveat := _caveat(compared):  # the tests would credit the row with that
-            text = f"{gains.mean():+.3f} ({caveat})"
         by_seed = stats.t.ppf(0.975, len(gains) - 1) * gains.sem() if len(gains) > 1 else math.nan
         low, high = interval or (math.nan, math.nan)
         half = math.hypot(by_seed, (high - low) / 2)
         mean = gains.mean()
         scores = [[round(x, 4) for x in pairs[key]] for key in (score, f"{score}_other")]
         bounds = mean - half, mean + half
-        lines.append([*key, other, text, *scores, mean, *bounds, caveat, not other_code(compared)])
-    numbers = ["mine", "theirs", "difference", "low", "high"]
-    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, "caveat", "same_code"])
+        text = gain_text(mean, p_value, interval, covered)
+        tests = [p_value, low, high, covered if interval else "", is_significant(p_value, interval)]
+        if caveat := _caveat(compared):  # the tests would credit the row with that
+            text, tests = f"{mean:+.3f} ({markdown_text(caveat)})", [*[math.nan] * 3, "", False]
+        same_code = not other_code(compared)
+        lines.append([*key, other, text, *scores, mean, *bounds, *tests, caveat, same_code])
+    numbers = ["mine", "theirs", "difference", "low", "high", "p", "clips_low", "clips_high"]
+    about = ["covered", "significant", "caveat", "same_code"]
+    return pd.DataFrame(lines, columns=[*GROUP, "against", "text", *numbers, *about])
+
+
+def is_significant(p_value: float, interval: tuple[float, float] | None) -> bool:
+    """Whether p over seeds is below 0.05, and the interval over clips, if any, excludes 0."""
+    return bool(p_value < 0.05 and (interval is None or interval[0] > 0 or interval[1] < 0))
 
 
 def gain_text(
@@ -100,8 +128,7 @@ def gain_text(
     """
     tests = [f"{interval[0]:+.3f}, {interval[1]:+.3f}{covered}"] if interval else []
     tests += [] if math.isnan(p_value) else [f"p {p_value:.3f}"]
-    beyond_clips = interval is None or interval[0] > 0 or interval[1] < 0
-    bold = "**" if p_value < 0.05 and beyond_clips else ""
+    bold = "**" if is_significant(p_value, interval) else ""
     return f"{bold}{difference:+.3f}{bold}" + (f" ({', '.join(tests)})" if tests else "")
 
 
@@ -117,9 +144,12 @@ def _unpaired_interval(pairs: pd.DataFrame, score: str) -> tuple[float, float] |
 
 def _runs_of_row(runs: pd.DataFrame, group: dict[str, str], row: str) -> pd.DataFrame:
     """Return another row's runs with the same changes, and with the same weights if several."""
-    same = runs[runs["row"] == row]
-    for key in ("base", "changes", "dataset"):
-        same = same[same[key] == group[key]]
+    same = runs[(runs["row"] == row) & (runs["dataset"] == group["dataset"])]
+    alike = same[same["changes"] == group["changes"]]
+    if group["row"] == pretrained.ROW:  # it belongs to every table, so one must stand out
+        same = alike if len(alike) else same
+        return same if same.groupby(GROUP).ngroups == 1 else same[:0]
+    same = alike[alike["base"] == group["base"]]
     exact = same[same["weights"] == group["weights"]]
     return exact if len(exact) or same["weights"].nunique() != 1 else same
 
@@ -132,7 +162,46 @@ def sets_of(runs: pd.DataFrame) -> dict[str, str]:
     """Return all sentences and each set of them: its name -> the beginning of its scores' keys."""
     scored = runs.dropna(axis="columns", how="all").columns
     names = sorted({key.split(".")[1] for key in scored if key.startswith("sets.")})
-    return {"(all sentences)": ""} | {name: f"sets.{name}." for name in names}
+    return {ALL_SENTENCES: ""} | {name: f"sets.{name}." for name in names}
+
+
+def set_scores(runs: pd.DataFrame, score: str) -> list[str]:
+    """Return the scores that are compared by set: the main one, or else mean IoU, and accuracy."""
+    prefixes = [*sets_of(runs).values()][1:]
+    lacks_it = prefixes and not any(prefix + score in runs for prefix in prefixes)
+    return ["mean_iou" if lacks_it else score, ACCURACY]
+
+
+def parts_of(runs: pd.DataFrame, score: str) -> list[str]:
+    """Return the scores that papers print before this one, as far as all runs have them."""
+    keys = {"j_and_f": ["j", "f"], "mean_iou": ["overall_iou"]}.get(score, [])
+    return [key for key in keys if key in runs and runs[key][runs[score].notna()].notna().all()]
+
+
+def by_set(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, pd.DataFrame]:
+    """Return for each of `sets_of` with this score the rows' `summarise`, and their `differences`.
+
+    Those are from the base, and NaN where a row has none. Neither's `low` and `high` is kept.
+    """
+    found = {}
+    for name, prefix in sets_of(runs).items():
+        if (key := prefix + score) in runs and runs[key].notna().any():
+            parts = summarise(runs, key), differences(runs, key, AGAINST_BASE, samples)
+            rows, gains = (part.drop(columns=["low", "high"]) for part in parts)
+            found[name] = rows.merge(gains, "left", GROUP)
+    return found
+
+
+def row_names(lines: pd.DataFrame, runs: pd.DataFrame) -> list[str]:
+    """Name lines by their row, and by what else tells apart the rows of `runs`."""
+    untrained = runs["row"] == pretrained.ROW
+    names = []
+    for _, line in lines.iterrows():
+        others = runs[untrained == (line["row"] == pretrained.ROW)]
+        words = line[GROUP].to_dict() | {"row": _NAMES.get(line["row"], line["row"])}
+        name = " ".join(x for key, x in words.items() if key == "row" or others[key].nunique() > 1)
+        names.append(re.sub(r"(\w+\.)+(?=\w+=)", "", " ".join(name.split())))  # a key's last part
+    return names
 
 
 def caveats(runs: pd.DataFrame) -> list[str]:

@@ -9,94 +9,141 @@ from typing import TYPE_CHECKING
 import pandas as pd
 
 from losh.core.runtime.files import atomic_write
+from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import (
-    SET_SCORES,
+    HEADINGS,
     Samples,
+    by_set,
     caveats,
-    differences,
-    sets_of,
+    row_names,
+    set_scores,
     summarise,
 )
 from losh.experiments.ablation.results import GROUP
-from losh.experiments.ablation.rows import ROWS
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.figure import Figure, SubFigure
 
 _MOST_SETS = 8
 """Sets that are drawn; the tables have all."""
 _BAR, _LOSS, _DOT = "#9ecae1", "#fdbe85", "#08519c"
+_STYLE = {
+    "text.parse_math": False,  # users name sets and values
+    "pdf.fonttype": 42,  # TrueType: publishers refuse Type 3
+    "font.size": 9,
+}
+_WIDTH, _LINE = 7.0, 0.23
+"""Inches: of a paper's text, and of a label's line."""
+_LABEL = 30
+"""Characters in a label's line."""
 
 
-def draw(runs: pd.DataFrame, score: str, out: Path, samples: Samples = lambda *_: None) -> None:
-    """Draw the rows as bars with 95 % intervals, and a dot for each of several seeds.
+def draw(runs: pd.DataFrame, score: str, out: Path, samples: Samples = lambda *_: None) -> Figure:
+    """Draw the rows' scores, and their differences from the base with all sets on one axis.
 
-    Each set of sentences adds a line of panels with the rows' differences from the base.
+    Bars have 95 % intervals, and a dot for each of several seeds.
+
+    Args:
+        out: a .png file. The same picture is written beside it as a vector file, .pdf.
     """
+    from matplotlib import rc_context
     from matplotlib.figure import Figure
 
     rows = summarise(runs, score)
-    shown = [key for key in GROUP if key == "row" or rows[key].nunique() > 1]
-    names = rows[shown].apply(lambda row: " ".join(filter(None, row)), axis=1)
-    # Show the last part of each changed key, in lines that fit beside the bars.
-    names = names.str.replace(r"(\w+\.)+(?=\w+=)", "", regex=True).map(lambda x: fill(x, 32))
-    rows["name"] = names.replace("all", "all (LoSh)")
-    by_set = _gains_by_set(runs, rows, samples)
-    lines = [rows, *(next(iter(panels.values())) for panels in by_set.values())]
-    heights = [1.1 + 0.34 * part["name"].str.count("\n").add(1).sum() for part in lines]
-    figure = Figure(figsize=(8, sum(heights)), layout="constrained")
-    grid = figure.add_gridspec(len(heights), len(SET_SCORES), height_ratios=heights)
-    axis = figure.add_subplot(grid[0, :])
-    _draw_scores(axis, runs, rows, score)
-    axis.set_title("\n".join(fill(note, 70) for note in caveats(runs)), fontsize=9)
-    first: dict[str, Axes] = {}
-    for line, (name, panels) in enumerate(by_set.items(), 1):
-        for column, (heading, gains) in enumerate(panels.items()):
-            axis = figure.add_subplot(grid[line, column], sharex=first.get(heading))
-            first.setdefault(heading, axis)
-            _draw_gains(axis, gains)
-            axis.set_title(fill(f"{name}: {heading} minus base", 40), size=10, parse_math=False)
-    if by_set:
-        figure.supxlabel("blue: wins; orange: loses; *: significant; dots: seeds", fontsize=10)
-    with atomic_write(out) as part:
-        figure.savefig(part, format="png", dpi=100, metadata={"Software": None})
+    rows["name"] = [fill(name, _LABEL) for name in row_names(rows, runs)]
+    panels, labels = _gains(runs, score, samples)
+    notes = [line for note in caveats(runs) for line in fill(note, 100).splitlines()]
+    heights = [0.6 + 0.15 * len(notes) + _height(rows["name"])]
+    heights += [0.8 + _height(labels["name"])] if panels else []
+    with rc_context(_STYLE):
+        figure = Figure(figsize=(_WIDTH, sum(heights)), layout="constrained")
+        parts = figure.subfigures(len(heights), height_ratios=heights, squeeze=False)[:, 0]
+        _draw_scores(parts[0].subplots(), runs, rows, score)
+        if notes:
+            parts[0].suptitle("\n".join(notes), fontsize=8)
+        if panels:
+            _draw_panels(parts[1], panels, labels)
+        with atomic_write(out) as part:
+            figure.savefig(part, format="png", dpi=130, metadata={"Software": None})
+        with atomic_write(out.with_suffix(".pdf")) as part:
+            figure.savefig(part, format="pdf", metadata={"CreationDate": None})
+    return figure
 
 
-def _gains_by_set(
-    runs: pd.DataFrame, rows: pd.DataFrame, samples: Samples
-) -> dict[str, dict[str, pd.DataFrame]]:
-    """Return set -> heading of a score -> its `differences` from the base, with the rows' names."""
-    found: dict[str, dict[str, pd.DataFrame]] = {}
-    for name, prefix in [*sets_of(runs).items()][1 : 1 + _MOST_SETS]:
-        for key in (key for key in SET_SCORES if prefix + key in runs):
-            gains = differences(runs, prefix + key, dict.fromkeys(ROWS, "base"), samples)
-            if len(gains):
-                named = gains.merge(rows[[*GROUP, "name"]], on=GROUP)
-                found.setdefault(name, {})[SET_SCORES[key]] = named
-    return found
+def _height(names: pd.Series) -> float:
+    return _LINE * len(names) * (1 + 0.6 * names.str.count("\n").max())
+
+
+def _gains(
+    runs: pd.DataFrame, score: str, samples: Samples
+) -> tuple[dict[str, pd.DataFrame], pd.DataFrame]:
+    """Return the `by_set` lines of each score, with their `place` on the y axis, and its labels.
+
+    The labels have `name` and `is_set`; each set's name stands above its rows.
+    """
+    # The untrained model's lead would hide the small differences that the parts make.
+    trained = runs[runs["row"] != pretrained.ROW]
+    found = [
+        lines.dropna(subset="difference").assign(score=key, set=name)
+        for key in set_scores(runs, score)
+        for name, lines in [*by_set(trained, key, samples).items()][: 1 + _MOST_SETS]
+    ]
+    if not (found := [lines for lines in found if len(lines)]):
+        return {}, pd.DataFrame()
+    gains, labels = pd.concat(found, ignore_index=True), []
+    gains["name"] = row_names(gains, runs)
+    for name, of_set in gains.groupby("set", sort=False):
+        labels += [(fill(str(name), _LABEL), True)] if gains["set"].nunique() > 1 else []
+        for _, of_row in of_set.groupby(GROUP, sort=False):
+            gains.loc[of_row.index, "place"] = len(labels)
+            labels.append((fill(of_row["name"].iloc[0], _LABEL), False))
+    panels = {str(key): lines for key, lines in gains.groupby("score", sort=False)}
+    return panels, pd.DataFrame(labels, columns=["name", "is_set"])
 
 
 def _draw_scores(axis: Axes, runs: pd.DataFrame, rows: pd.DataFrame, score: str) -> None:
-    bars = axis.barh(rows["name"], rows["mean"], color=_BAR)
-    whiskers = [rows["mean"] - rows["low"], rows["high"] - rows["mean"]]
-    axis.errorbar(rows["mean"], rows["name"], xerr=whiskers, fmt="none", ecolor="black", capsize=3)
-    axis.bar_label(bars, fmt="%.3f", label_type="center", fontsize=8)
-    several = runs.merge(
-        rows.loc[rows["seeds"] > 1, [*GROUP, "name"]], on=GROUP, suffixes=("_", "")
-    )
-    axis.plot(several[score], several["name"], "o", color=_DOT)
+    bars = axis.barh(rows.index, rows["mean"], color=_BAR, tick_label=rows["name"])
+    axis.hlines(rows.index, rows["low"], rows["high"], color="black", linewidth=1.2)
+    _write_beside(axis, {place: f"{bar.get_width():.3f}" for place, bar in enumerate(bars)})
+    several = runs.merge(rows.loc[rows["seeds"] > 1, GROUP].reset_index(names="place"), on=GROUP)
+    axis.plot(several[score], several["place"], "o", color=_DOT, markersize=3)
+    axis.set_xlim(0, min(1, axis.get_xlim()[1]))
     axis.invert_yaxis()
-    axis.set_xlabel(f"{score} (95 % interval over seeds, of a single seed over clips; dots: seeds)")
+    heading = HEADINGS.get(score, score)
+    axis.set_xlabel(f"{heading} (95 % interval over seeds, or for one run over clips; dots: seeds)")
+
+
+def _draw_panels(figure: SubFigure, panels: dict[str, pd.DataFrame], labels: pd.DataFrame) -> None:
+    axes = figure.subplots(1, len(panels), sharey=True, squeeze=False)[0]
+    for axis, (score, gains) in zip(axes, panels.items(), strict=True):
+        _draw_gains(axis, gains)
+        axis.set_xlabel(f"{HEADINGS.get(score, score)} minus base")
+        axis.tick_params("y", length=0)
+    axes[0].set_yticks(labels.index, labels["name"])
+    axes[0].set_ylim(len(labels) - 0.4, -0.6)
+    for text, is_set in zip(axes[0].get_yticklabels(), labels["is_set"], strict=True):
+        text.set_fontweight("bold" if is_set else "normal")
+    legend = "lines: 95 % interval over clips; dots: seeds; *: significant"
+    has_caveat = any(gains["caveat"].any() for gains in panels.values())
+    figure.supxlabel(legend + "; †: not like with like" * has_caveat, fontsize=9)
 
 
 def _draw_gains(axis: Axes, gains: pd.DataFrame) -> None:
     colours = [_BAR if gain >= 0 else _LOSS for gain in gains["difference"]]
-    axis.barh(gains["name"], gains["difference"], color=colours)
-    for place, gain in enumerate(gains.itertuples()):
+    axis.barh(gains["place"], gains["difference"], color=colours)
+    axis.hlines(gains["place"], gains["clips_low"], gains["clips_high"], "black", linewidth=1.2)
+    texts = {}
+    for gain in gains.itertuples():
         if len(seeds := [a - b for a, b in zip(gain.mine, gain.theirs, strict=True)]) > 1:
-            axis.plot(seeds, [place] * len(seeds), "o", color=_DOT, markersize=4)
-        label = f"{gain.difference:+.3f}{'*' if gain.text.startswith('**') else ''}"
-        axis.text(1.02, place, label, transform=axis.get_yaxis_transform(), va="center")
-    axis.axvline(0, color="black", linewidth=0.8)
+            axis.plot(seeds, [gain.place] * len(seeds), "o", color=_DOT, markersize=3)
+        mark = "*" if gain.significant else "†" if gain.caveat else ""
+        texts[gain.place] = f"{gain.difference:+.3f}{mark}"
+    _write_beside(axis, texts)
+    axis.axvline(0, color="black", linewidth=0.6)
     axis.locator_params("x", nbins=4)
-    axis.invert_yaxis()
+
+
+def _write_beside(axis: Axes, texts: dict[int, str]) -> None:
+    for place, text in texts.items():
+        axis.text(1.02, place, text, transform=axis.get_yaxis_transform(), va="center")

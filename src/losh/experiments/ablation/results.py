@@ -19,12 +19,11 @@ from losh.core.params.unread import some_of
 from losh.core.runtime.git import text_at
 from losh.errors import UserError
 from losh.evaluate.mask_metrics import MASK_METRICS
-from losh.evaluate.report.control import MAIN_SCORES as MAIN_SCORES
 from losh.evaluate.report.control import SET_BY_ROWS, params_digest
 from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
 from losh.evaluate.report.provenance import changed_code
 from losh.evaluate.report.scores import as_text
-from losh.experiments.ablation import earlier_lines
+from losh.experiments.ablation import earlier_lines, pretrained
 from losh.experiments.ablation.rows import _AMOUNTS, BASE, RULE, SEED, row_of, rows_among
 from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.runs import Experiment, cached_output
@@ -44,11 +43,16 @@ SCORES = [
     "per_expression.mean.j_and_f",
     "davis_unsupervised.mean.j_and_f",
     *MASK_METRICS,
-    *(f"{key}_interval.{end}" for key in ("mean_iou", "j_and_f") for end in ("low", "high")),
+    *(
+        f"{key}_interval.{end}"
+        for key in ("mean_iou", "j_and_f", "per_expression.mean.j_and_f")
+        for end in ("low", "high")
+    ),
 ]
 """Columns of the CSV after those, as far as a run has them."""
 _FURTHER = re.compile(
-    rf"right_object|{SHORTENED}|sets\.[^.]+\.(right_object|mean_iou(_interval\.(low|high))?)"
+    rf"right_object|{SHORTENED}"
+    r"|sets\.[^.]+\.(right_object|(mean_iou|j_and_f)(_interval\.(low|high))?)"
 )
 """Further columns of numbers. The user names the sets of sentences."""
 DATA = [SCORED, TRAINED]
@@ -78,7 +82,7 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
         params, start = run.params, starts.get(run.baseline, {})
         if row.startswith("all:"):  # it belongs to the rows of the usual rule
             params = params | {RULE: usual_rules.get(table, start.get(RULE))}
-        line = {
+        line: dict[str, Any] = {
             "base": params[BASE],
             "row": row,
             "seed": params[SEED],
@@ -91,12 +95,27 @@ def runs_of(experiments: list[Experiment]) -> pd.DataFrame:
             "settings": params_digest_at(run.start[:7], params[BASE]),
             **({} if run.shortened is None else {SHORTENED: run.shortened}),
         }
+        if row == pretrained.ROW:
+            line |= _of_pretrained(params, start)
         for dataset, scores in run.scores.items() or [("", {})]:
             name, _, split = dataset.partition(" ")
             names = run.data.get(name, RunData()).names(split)
             lines.append(line | {"dataset": dataset} | scores | names)
     numbers = _numbers_among(key for line in lines for key in line)
     return pd.DataFrame(lines, columns=[*COLUMNS, "rev", *numbers, *DATA, *IDENTITY])
+
+
+def _of_pretrained(params: dict[str, Any], start: dict[str, Any]) -> dict[str, Any]:
+    """Return the cells in which that row has nothing of the base pipeline and its training."""
+    read = {key: value for key, value in params.items() if key.startswith(pretrained.READ)}
+    return {
+        "base": pretrained.MODEL,
+        "seed": 0,
+        "changes": _changes(read, start | pretrained.settings(start)),
+        "parameters": pretrained.parameters(params),
+        **dict.fromkeys(("weights", "settings"), ""),
+        **dict.fromkeys(("amounts", "usual_amounts"), "{}"),
+    }
 
 
 def _numbers_among(columns: Iterable[str]) -> list[str]:
@@ -198,7 +217,8 @@ def newest(runs: pd.DataFrame) -> pd.DataFrame:
     head, is_current = _params_at("HEAD"), pd.Series(False, runs.index)
     for (base, parameters), table in runs.groupby(["base", "parameters"]):
         labels = table["changes"].iloc[0], table["settings"].iloc[0] or table["start"].iloc[0]
-        if head and parameters == shared_parameters(head | {BASE: base}):
+        digest = pretrained.parameters if base == pretrained.MODEL else shared_parameters
+        if head and parameters == digest(head | {BASE: base}):
             labels = "", params_digest(text_at("HEAD", "params.yaml") or "", str(base))
             is_current[table.index] = True
         runs.loc[table.index, ["changes", "settings"]] = labels

@@ -25,6 +25,7 @@ from losh.core.runtime.git import git, require_whole_history
 from losh.errors import UserError
 from losh.evaluate.report.control import _AUGMENTATION, BASE, RULE, SEED, SET_BY_ROWS, SWITCHES
 from losh.evaluate.report.scores import as_text
+from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
 from losh.experiments.ablation.temporary import only_ablation, run_in_copy
 from losh.experiments.identity import Origin, shared_parameters
@@ -52,6 +53,8 @@ ROWS = {
     **{f"all:{rule}": (ALL, "all") for rule in RULES},
 }
 """Row -> the parts that are on, and the row that differs from it in one part."""
+ORDER = [pretrained.ROW, *ROWS, "other"]
+"""Of the rows in a table."""
 PREFIX = "ablation"
 
 
@@ -78,6 +81,8 @@ def rows_among(experiments: list[Experiment]) -> list[Experiment]:
 
 def row_of(name: str, values: dict[str, Any]) -> str:
     """Return the row that has these parameters, or "other". Of equal rows, `name` chooses."""
+    if pretrained.is_row(name, values):
+        return pretrained.ROW
     switches = SWITCHES | {"augmentation": _AUGMENTATION}
     parts = {part for part, key in switches.items() if values.get(key)}
     if "short_stream" not in parts:  # they need it
@@ -175,6 +180,8 @@ def _by_key(values: dict[str, Any]) -> dict[str, Any]:
 
 
 def _identity(name: str, values: dict[str, Any]) -> str:
+    if pretrained.is_row(name, values):
+        return pretrained.parameters(values)
     of_row = [values.get(key) or 0 for key in sorted(SET_BY_ROWS)]
     numbers = [float(x) if isinstance(x, int) else x for x in of_row]
     return fingerprint(row_of(name, values), shared_parameters(values), numbers)
@@ -231,7 +238,7 @@ def _each_value(change: str) -> list[str]:
 
 def _options(values: dict[str, Any], present: dict[str, Any]) -> list[str]:
     """Return DVC's options; an earlier params.yaml may leave a key to its default."""
-    nested, optional = with_values({}, present), (*OF_LOSH, _AUGMENTATION)
+    nested, optional = with_values({}, present), (*OF_LOSH, _AUGMENTATION, "zero_shot.")
     absent = {key for key in values if key.startswith(optional) and value_at(nested, key) is ABSENT}
     keys = {key: f"+{key}" if key in absent else key for key in values}
     return shlex.split(as_options({keys[key]: value for key, value in values.items()}))
@@ -256,7 +263,7 @@ def plan(
         changes: `KEY=VALUE` for every row. A loss's weight, or the probability of short
             texts, applies where that part is on; the rule to the rows that are not about it.
         base: the base pipeline; None: `model.base`.
-        wanted: rows; None: all.
+        wanted: rows; None: all but `pretrained`, which fetches weights.
 
     Raises:
         UserError: a row is unknown, or is `all` under the current rule; a change is not a
@@ -272,6 +279,9 @@ def plan(
         if key in given:
             raise UserError(f"-S {key}: the rows set it themselves", "Leave it out")
     usual_rule = given.pop(RULE, params.evaluate.rule)
+    experiments = _pretrained(params, given) if pretrained.ROW in (wanted or ()) else {}
+    if wanted and {*wanted} == {pretrained.ROW}:
+        return experiments
     base = base or str(given.pop(BASE, params.model.base))
     if base not in bases.names():
         raise UserError(f"there is no base pipeline {base}", f"Use {' or '.join(bases.names())}")
@@ -295,10 +305,10 @@ def plan(
     if not params.pipeline.reads_frames:
         rows.remove("augmentation")
     rows.sort(key=lambda row: (row.startswith("all:"), row != "all"))
-    if unknown := [row for row in wanted or [] if row not in rows]:
+    if unknown := [row for row in wanted or [] if row not in (pretrained.ROW, *rows)]:
         raise UserError(
             f"--rows {unknown[0]}: these parameters have no such row",
-            f"Use {', '.join(rows)}",
+            f"Use {', '.join([pretrained.ROW, *rows])}",
         )
     # Other changes get other names, for those who read `dvc exp show`.
     suffix = f"-{fingerprint(sorted(changes))[:6]}" if changes else ""
@@ -308,7 +318,6 @@ def plan(
             "briefly without it. `losh recipe moving_shapes` trains every base in full",
             file=sys.stderr,
         )
-    experiments = {}
     for seed in seeds:
         for row in rows:
             if wanted and row not in wanted:
@@ -320,3 +329,16 @@ def plan(
             values |= {RULE: rule, SEED: seed, **given}
             experiments[name_of(base, row, seed) + suffix] = values
     return experiments
+
+
+def _pretrained(params: Params, given: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Plan that row with those of the `given` values that it needs; nothing without the tool."""
+    if not pretrained.is_installed():
+        print(
+            f"note: the row {pretrained.ROW} is left out: it needs the video tool", file=sys.stderr
+        )
+        return {}
+    needed = (*pretrained.READ, "train.datasets", "evaluate.on_error", "evaluate.write_masks")
+    values = {key: x for key, x in given.items() if key.lstrip("+").startswith(needed)}
+    whole = flat(params.by_section()) | _by_key(values)
+    return {pretrained.NAME: values | pretrained.settings(whole)}

@@ -16,7 +16,7 @@ from losh.inference.cached import open_features
 from losh.inference.predictor import TextCache
 from losh.networks.losh.checkpoint import load_model
 from losh.networks.losh.losh import LoSh
-from losh.train.criterion import Criterion
+from losh.train.criterion import Criterion, learns_absence
 from losh.train.inputs import load_train_samples, validation_videos
 from losh.train.short_texts import with_filter
 
@@ -52,13 +52,15 @@ def shares(
     dataset = ClipDataset(
         root, groups, size, True, open_features(model, size, root, options.datasets)
     )
-    criterion = Criterion(model.base, options.losses, options.consistency)
+    criterion = Criterion(model.base, options.losses, options.consistency, learns_absence(params))
     texts = TextCache(model.text_encoder, torch.device("cpu"))
     rows = []
     for first in range(batches):
         chosen = range(first, len(groups), batches)[: options.batch_size]
         clips = readable([dataset[index] for index in chosen])
-        batch = make_batch(clips, torch.device("cpu"), model.base.input_format(training=True))
+        batch = make_batch(
+            clips, torch.device("cpu"), model.base.padded(model.base.input_format(training=True))
+        )
         output = model(batch.clips, texts.inputs(batch.long), texts.inputs(batch.short))
         counts = criterion.count(batch.targets, batch.flow)
         parts: dict[str, Tensor] = {}

@@ -1,4 +1,4 @@
-"""`losh ablation show`: the runs as CSV, as Markdown tables and as a picture."""
+"""`losh ablation show`: the runs as CSV, as tables in Markdown and LaTeX, and as a picture."""
 
 import math
 from collections import Counter
@@ -14,26 +14,15 @@ from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, read_json, write_json
 from losh.errors import UserError
 from losh.evaluate import bootstrap
-from losh.evaluate.report.control import MISLEADING
-from losh.experiments.ablation import results
-from losh.experiments.ablation.comparison import Samples as Samples
-from losh.experiments.ablation.comparison import differences as differences
-from losh.experiments.ablation.comparison import gain_text as gain_text
-from losh.experiments.ablation.comparison import summarise as summarise
-from losh.experiments.ablation.picture import draw as draw
-from losh.experiments.ablation.results import (
-    COLUMNS,
-    DATA,
-    IDENTITY,
-    MAIN_SCORES,
-    SCORES,
-    names_of,
-    other_code,
-)
-from losh.experiments.ablation.results import GROUP as GROUP
-from losh.experiments.ablation.rows import ROWS
-from losh.experiments.ablation.tables import BESIDE as BESIDE
-from losh.experiments.ablation.tables import markdown as markdown
+from losh.evaluate.report.control import MAIN_SCORES, MISLEADING
+from losh.experiments.ablation import pretrained, results
+from losh.experiments.ablation.best_row import best_rows
+from losh.experiments.ablation.comparison import Samples, differences
+from losh.experiments.ablation.latex import latex
+from losh.experiments.ablation.picture import draw
+from losh.experiments.ablation.results import COLUMNS, DATA, IDENTITY, SCORES, names_of, other_code
+from losh.experiments.ablation.rows import ORDER
+from losh.experiments.ablation.tables import markdown
 from losh.experiments.runs import Experiment, cached_output, read_experiments
 
 _ROW = ["base", "row", "seed", "parameters", "amounts"]
@@ -44,7 +33,7 @@ BEGIN, END = "<!-- from here on written by `losh ablation show` -->", "<!-- to h
 
 
 def show() -> None:
-    """Print the runs of params.yaml's datasets, and write metrics/ablation.md with its picture.
+    """Print the runs of params.yaml's datasets, and write metrics/ablation.{md,tex,png,pdf}.
 
     metrics/ablation.csv gets all runs. A line of it stays, unless an experiment here ran the same.
 
@@ -63,10 +52,8 @@ def show() -> None:
     here = here[(here["state"] != "failed") | ~here.duplicated(_ROW)]
     here, earlier = here.assign(here=True), earlier.assign(here=False)
     everything = pd.concat([part for part in (here, earlier) if len(part)], ignore_index=True)
-    runs = results.newest(everything).sort_values(
-        ["base", "changes", "row", "weights", "seed", "dataset"],
-        key=lambda column: column.map([*ROWS, "other"].index) if column.name == "row" else column,
-    )
+    order = ["base", "changes", "row", "weights", "seed", "dataset"]
+    runs = results.newest(everything).sort_values(order, key=_place)
     lines, distinct = _lines(everything, runs.index), everything.drop_duplicates(_RUN)
     datasets = project_params().get("datasets") or {}
 
@@ -79,11 +66,8 @@ def show() -> None:
     by_score = _by_main_score(runs) if len(runs) else {}
     texts = {score: markdown(part, score, read_samples) for score, part in by_score.items()}
     print("\n\n".join(texts.values()) or "the datasets of params.yaml have no run of the ablation")
-    if runs["experiment"].notna().any():
-        print(
-            "\n`dvc exp apply EXPERIMENT` puts that run's model in data/model. Commit your edits "
-            "first: it also brings back that run's params.yaml, code and metrics"
-        )
+    if advice := _advice(by_score, experiments, datasets):
+        print("\n" + "\n".join(advice))
     if len(others := distinct["dataset"][~distinct["dataset"].map(is_shown)]):
         names = some_of(sorted({part.partition(" ")[0] for part in others}))
         print(f"\nnot shown, since params.yaml lacks {names}: {len(others)} lines of {path}")
@@ -104,17 +88,53 @@ def show() -> None:
         return
     record = path.with_name("losh_effect.json")
     effects = {key: one for key, one in _recorded(record).items() if not is_shown(key)}
+    written = [page := path.with_suffix(".md")]
     for score, part in by_score.items():
         if score:
             effects |= effect(part, score, read_samples)
-            picture = "ablation.png" if score == MAIN_SCORES[0] else f"ablation_{score}.png"
-            draw(part, score, path.with_name(picture), read_samples)
-            texts[score] = f"![Scores of the rows]({picture})\n\n{texts[score]}"
+            stem = f"{path.stem}_{score}" if written[1:] else path.stem
+            tex, pdf, png = (path.with_name(f"{stem}.{end}") for end in ("tex", "pdf", "png"))
+            with atomic_write(tex) as file:
+                file.write_text(latex(part, score, read_samples), encoding="utf-8")
+            draw(part, score, png, read_samples)
+            texts[score] = f"![Scores of the rows]({png.name})\n\n{texts[score]}"
+            written += [tex, pdf, png]
     write_json(record, effects)
-    _write_between(page := path.with_suffix(".md"), "\n\n".join(texts.values()))
-    print(f"\nwrote {page}, with a picture")
+    _write_between(page, "\n\n".join(texts.values()))
+    print(f"\nwrote {', '.join(map(str, written))}")
     if kept := int((~runs["here"]).sum()):
         print(f"\nkept from {path}, their experiments are not here: {kept} (delete a line there)")
+
+
+def _place(column: pd.Series) -> pd.Series:
+    """Return the keys that sort the runs; the untrained model comes before every base pipeline."""
+    if column.name == "row":
+        return column.map(ORDER.index)
+    return column.replace(pretrained.MODEL, "") if column.name == "base" else column
+
+
+def _advice(
+    by_score: dict[str, pd.DataFrame], experiments: list[Experiment], datasets: dict[str, Any]
+) -> list[str]:
+    """Return lines on the best row, and on how to get at a run's model."""
+    params = {one.rev: one.params for one in experiments if one.rev and one.scores}
+    scored = {score: part for score, part in by_score.items() if score}
+    lines = [line for score, part in scored.items() for line in best_rows(part, score, params)]
+    if not (scored and pretrained.is_installed()):
+        return lines
+    runs = pd.concat(scored.values())
+    is_own = any(isinstance(one, dict) and one.get("kind") == "folder" for one in datasets.values())
+    if is_own and pretrained.ROW not in {*runs["row"]}:
+        lines.append(
+            f"{pretrained.MODEL} may do better without training: `losh ablation queue --now --rows "
+            f"{pretrained.ROW}` scores it."
+        )
+    if runs["rev"].isin(params).any():
+        lines.append(
+            "`--model` takes any name of the column experiment, and leaves the workspace alone "
+            "(`dvc exp apply` deletes edits that `dvc add` has not stored)."
+        )
+    return lines
 
 
 def _names(experiments: list[Experiment]) -> dict[str, str]:
@@ -171,9 +191,10 @@ def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[s
     Returns:
         Dataset, with the changes to params.yaml if any -> base pipeline -> `base` and `losh` (the
         scores by seed), `difference`, `low` and `high` (`differences`; null where unknown), the
-        same of misleading sentences in `misleading`, and `settings` (`results.params_digest_at`).
-        Where they are known also `data` (`RunData.names`), or `caveat` if the runs' data differ,
-        and `tuned` (see `_tuned_base`). Rows of different code get no entry.
+        same of misleading sentences in `misleading`, `score`, and `settings`
+        (`results.params_digest_at`). Where they are known also `data` (`RunData.names`), or
+        `caveat` if the runs' data differ, and `tuned` (see `_tuned_base`). Rows of different code
+        get no entry.
     """
     runs = runs[runs["weights"] == ""]
     table: dict[str, dict[str, Any]] = {}
@@ -186,7 +207,8 @@ def effect(runs: pd.DataFrame, score: str, samples: Samples) -> dict[str, dict[s
             place = table.setdefault(f"{row.dataset} {row.changes}".strip(), {})
             if key == score:
                 same = (runs["base"] == row.base) & (runs["changes"] == row.changes)
-                place[row.base] = entry | {"settings": runs.loc[same, "settings"].iloc[0]}
+                settings = runs.loc[same, "settings"].iloc[0]
+                place[row.base] = entry | {"score": score, "settings": settings}
                 used = runs[same & (runs["dataset"] == row.dataset) & (runs["row"] == "base")]
                 about: dict[str, Any] = (
                     {"caveat": row.caveat} if row.caveat else {"data": names_of(used)[0]}

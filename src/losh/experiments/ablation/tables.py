@@ -5,19 +5,25 @@ import re
 import pandas as pd
 
 from losh.experiments.ablation.comparison import (
-    SET_SCORES,
+    ACCURACY,
+    AGAINST_BASE,
     Samples,
     caveats,
     differences,
+    set_scores,
     sets_of,
     summarise,
 )
+from losh.experiments.ablation.escaping import markdown_text
 from losh.experiments.ablation.results import COLUMNS, DATA, GROUP, SCORES
 from losh.experiments.ablation.rows import ROWS
 
 BESIDE = ("kinds.", "stability")
 """Scores that are shown beside the main one."""
+_OF_USERS = ["base", "changes", "dataset", "set", "experiment"]
+"""The columns whose texts users choose."""
 _MEANINGS = {
+    "pretrained": "is losh_sam2, without training",
     "base": "has no part of LoSh",
     "augmentation": "is the base, trained on short texts too",
     "short": "is the base with the short stream",
@@ -44,7 +50,8 @@ def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
     if score:
         kinds = [key for key in SCORES if key.startswith(BESIDE) and key in runs]
         rows = summarise(runs, score).drop(columns=["low", "high"]).rename(columns={"mean": score})
-        rows = rows.merge(runs.groupby(GROUP, sort=False)[kinds].mean().reset_index(), on=GROUP)
+        beside = [*(key for key in ("j", "f") if score == "j_and_f" and key in runs), *kinds]
+        rows = rows.merge(runs.groupby(GROUP, sort=False)[beside].mean().reset_index(), on=GROUP)
         by_kind = rows[GROUP]
         for kind in kinds:
             by_kind = by_kind.merge(_minus_base(runs, kind, kind, samples), "left", GROUP)
@@ -52,14 +59,14 @@ def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
         parts = differences(runs, score, others, samples)[[*GROUP, "against", "text"]]
         tables = [
             rows.merge(_minus_base(runs, score, score, samples), "left", GROUP),
-            _by_set(runs, samples),
+            _by_set(runs, score, samples),
             parts.rename(columns={"text": f"{score}, minus it"}),
             by_kind.dropna(thresh=len(GROUP) + 1),
         ]
         legend = [f"`{row}` {what}." for row, what in _MEANINGS.items() if row in {*runs["row"]}]
         legend += [_TESTS, _ACCURACY] if "accuracy" in tables[1] else [_TESTS]
     scores = [key for key in SCORES if key in runs and not re.search(r"_interval|^sets\.", key)]
-    notes = caveats(runs)
+    notes = [*map(markdown_text, caveats(runs))]
     data = [key for key in DATA if notes and key in runs and runs[key].nunique() > 1]
     every = runs.filter([*COLUMNS[:6], *scores, *data, "start", "state", "experiment"])
     every = every.replace({"state": {"success": ""}})
@@ -68,20 +75,19 @@ def markdown(runs: pd.DataFrame, score: str, samples: Samples) -> str:
 
 
 def _minus_base(runs: pd.DataFrame, key: str, heading: str, samples: Samples) -> pd.DataFrame:
-    gains = differences(runs, key, dict.fromkeys(ROWS, "base"), samples)
+    gains = differences(runs, key, AGAINST_BASE, samples)
     return gains[[*GROUP, "text"]].rename(columns={"text": f"{heading}, minus base"})
 
 
-def _by_set(runs: pd.DataFrame, samples: Samples) -> pd.DataFrame:
+def _by_set(runs: pd.DataFrame, score: str, samples: Samples) -> pd.DataFrame:
     """Return a line per set of sentences and row; without sets, one with each row's accuracy."""
     sets, parts = sets_of(runs), []
-    names = [*SET_SCORES] if len(sets) > 1 else ["right_object"]
+    names = set_scores(runs, score) if len(sets) > 1 else [ACCURACY]
+    headings = {one: "accuracy" if one == ACCURACY else one for one in names}
     for name, prefix in sets.items():
-        keys = {prefix + one: SET_SCORES[one] for one in names if prefix + one in runs}
+        keys = {prefix + one: headings[one] for one in names if prefix + one in runs}
         means = runs.groupby(GROUP, sort=False)[[*keys]].mean().dropna(how="all").reset_index()
-        part = means[GROUP].assign(
-            set=re.sub(r"[|*`<\[\\]", r"\\\g<0>", name) if len(sets) > 1 else ""
-        )
+        part = means[GROUP].assign(set=name if len(sets) > 1 else "")
         for key, heading in keys.items():
             part[heading] = means[key]
             part = part.merge(_minus_base(runs, key, heading, samples), "left", GROUP)
@@ -96,6 +102,8 @@ def _github(table: pd.DataFrame) -> str:
         table[name] = table[name].map("{:.3f}".format, na_action="ignore")
     table = table.astype(object).fillna("").astype(str)
     table["changes"] = (table["changes"] + " " + table.pop("weights")).str.strip()
+    for name in table.columns.intersection(_OF_USERS):
+        table[name] = table[name].map(markdown_text)
     filled = [name for name in table if name in ("base", "row") or (table[name] != "").any()]
     names = [name.replace("kinds.", "").replace(".mean_iou", "") for name in filled]
     return table[filled].to_markdown(

@@ -1,0 +1,200 @@
+"""The row `pretrained`, the best row, and the table and picture for a paper, of whole videos."""
+
+import json
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pandas as pd
+import pytest
+import yaml
+from fixtures.repository import recipe_text
+from fixtures.tiny_training import changed, shipped
+
+from losh.core.configuration import check_params, parse_yaml
+from losh.core.dotted import flat, with_values
+from losh.evaluate.report.control import recorded_control
+from losh.experiments.ablation import pretrained
+from losh.experiments.ablation.comparison import differences
+from losh.experiments.ablation.escaping import latex_text, markdown_text
+from losh.experiments.ablation.picture import draw
+from losh.experiments.ablation.results import newest, params_digest, runs_of
+from losh.experiments.ablation.rows import SEED, plan
+from losh.experiments.ablation.show import show
+from losh.experiments.runs import Experiment
+
+RAW = shipped(datasets={"my_clips": {"kind": "folder"}}, train__datasets=["my_clips"])
+ODD = r"[50%] a&b_c #1 $x$ {y} ~^\z <|>"
+GAINS = {
+    "pretrained": {"looks": 0.5, ODD: 0.3},
+    "base": {"looks": 0.0, ODD: 0.0},
+    "all": {"looks": 0.2, ODD: -0.1},
+}
+"""Over a J&F of 0.3, by row and set. Clips add a tenth of it or lose that, and seeds a 20th."""
+CLIPS = {"a": 0.9, "b": 1.0, "c": 1.1}
+
+
+def samples(rev, _):
+    if not rev:  # of the CSV
+        return None
+    gains = GAINS[rev.split("-")[1 if "pretrained" in rev else 2]]
+    return pd.DataFrame(
+        {"video": video, "expression_set": name, "expression_id": name, "frame": ""}
+        | {"j_and_f": 0.3 + gain * factor, "right_object": 0.5 + gain * factor / 2}
+        for video, factor in CLIPS.items()
+        for name, gain in gains.items()
+    )
+
+
+def experiments(rows=tuple(GAINS), changes=(), seeds=(0, 1, 2)):
+    runs = [Experiment("main", "success", "main", flat(RAW), {})]
+    for name, values in plan(check_params(RAW), [*seeds], [*changes], wanted=[*rows]).items():
+        row = next(row for row in GAINS if f"-{row}" in name)
+        gains = {key: x * (1 + (values.get(SEED, 1) - 1) / 20) for key, x in GAINS[row].items()}
+        mean = sum(gains.values()) / 2
+        scores = {"j_and_f": 0.3 + mean, "j": 0.25 + mean, "f": 0.35 + mean, "mean_iou": 0.9 - mean}
+        scores |= {"right_object": 0.5 + mean / 2}
+        scores |= {"j_and_f_interval.low": 0.28 + mean, "j_and_f_interval.high": 0.32 + mean}
+        for key, gain in gains.items():
+            scores |= {
+                f"sets.{key}.j_and_f": 0.3 + gain,
+                f"sets.{key}.right_object": 0.5 + gain / 2,
+            }
+        about = flat(RAW) | values, {"my_clips": scores}, name, "0123456"
+        runs.append(Experiment(name, "success", "main", *about))
+    return runs
+
+
+@pytest.fixture
+def shown(tmp_path, monkeypatch, capsys):
+    (tmp_path / "params.yaml").write_text(yaml.safe_dump(RAW))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("losh.experiments.ablation.show.read_samples", samples)
+
+    def shown(runs):
+        monkeypatch.setattr("losh.experiments.ablation.show.read_experiments", lambda **_: runs)
+        show()
+        return re.sub(" +", " ", capsys.readouterr().out)
+
+    return shown
+
+
+@pytest.mark.parametrize("recipe", ["my_clips", "my_clips_dinov2", "my_videos", "losh_objects"])
+def test_pretrained_is_one_run_for_all_seeds_and_settings_of_the_training(recipe):
+    raw = changed(parse_yaml(recipe_text(recipe)), evaluate__epoch="last")
+
+    def row(*changes, seeds=(0,)):
+        rows = plan(check_params(raw), [*seeds], [*changes], wanted=["pretrained", "base"])
+        assert len(rows) == 1 + len(seeds)
+        return rows[pretrained.NAME]
+
+    assert row() == row("train.epochs=2", "model.d_model=64", seeds=(3, 4))
+    params = check_params(with_values(raw, row()))
+    assert params.zero_shot_model == "losh_sam2" and params.evaluate.epoch is None
+    assert params.zero_shot == check_params(raw).zero_shot.for_own_video()
+    digests = [
+        pretrained.parameters(flat(raw) | values)
+        for values in ({}, row() | {"train.seed": 9}, row("frames.short_side=77"))
+    ]
+    assert digests[0] == digests[1] != digests[2]
+
+
+def test_without_the_video_tool_the_other_rows_run(monkeypatch, capsys, tmp_path):
+    monkeypatch.setattr(pretrained, "PACKAGE", tmp_path)
+    rows = plan(check_params(RAW), [0], [], wanted=["pretrained", "base"])
+    assert [*rows] == ["ablation-sgmg-base-0"] and "needs the video tool" in capsys.readouterr().err
+
+
+def test_whole_videos_are_compared_by_j_and_f_and_the_best_row_is_named(shown):
+    said = shown(experiments(changes=["train.epochs=2"]))
+    first = next(line for line in said.splitlines() if line.startswith("| losh_sam2 | pretrained"))
+    assert "| 0.700 |" in first and "| +0.400 (+0.360, +0.440) |" in first
+    assert (
+        "On my_clips, the row `pretrained (losh_sam2)` gives the best masks (J&F 0.700; the next, "
+        "`all (LoSh)`, has 0.350): use it by `losh predict VIDEO SENTENCE --model losh_sam2`."
+    ) in said
+    assert "| 0.500 | **+0.200** (+0.180, +0.220, p 0.001) |" in said  # the set `looks`
+    assert pd.read_csv("metrics/ablation.csv")["row"].tolist().count("pretrained") == 1
+    assert "`pretrained (losh_sam2)` gives the best" in shown([])  # from the CSV
+
+
+def test_a_trained_row_is_used_with_its_rule_and_first_seed(shown):
+    said = shown(experiments(["base", "all"], ["evaluate.rule=product"]))
+    assert re.search(r"--model ablation-sgmg-all-0-\w+ --rule product`", said)
+    assert "--rows pretrained` scores it" in said
+    assert "its model is not in this clone" in shown([])
+
+
+def test_a_record_is_held_against_the_score_that_it_was_made_with(shown):
+    shown(experiments())
+    record = json.loads(Path("metrics/losh_effect.json").read_text())["my_clips"]["sgmg"]
+    text, scores = yaml.safe_dump(RAW), {"samples": 1, "j_and_f": 0.4, "mean_iou": 0.8}
+    record["settings"] = params_digest(text, "sgmg")
+
+    def rows():
+        effects = json.dumps({"my_clips": {"sgmg": record}})
+        return [*recorded_control(effects, text, "my_clips", scores, {}).rows.values()]
+
+    assert rows() == [(pytest.approx(0.3), 0.4)]
+    del record["score"]  # as earlier releases wrote it, of the mean IoU
+    assert rows() == [(pytest.approx(0.3), 0.8)]
+
+
+def test_the_picture_has_each_seed_and_interval_in_its_place(tmp_path):
+    runs = newest(runs_of(experiments())).dropna(axis="columns", how="all")
+    scores, gains, accuracy = draw(runs, "j_and_f", tmp_path / "a.png", samples).axes
+    names = [text.get_text() for text in scores.get_yticklabels()]
+    dots = scores.lines[0].get_xydata()
+    assert [x for x, y in dots if names[int(y)] == "all (LoSh)"] == pytest.approx(
+        [0.3475, 0.35, 0.3525]
+    )
+    labels = [text.get_text() for text in gains.get_yticklabels()]
+    for axis, scale in ((gains, 1), (accuracy, 0.5)):
+        whiskers = {y: sorted([a, b]) for (a, y), (b, _) in axis.collections[0].get_segments()}
+        for name, gain in GAINS["all"].items():
+            place, gain = 1 + next(i for i, x in enumerate(labels) if name[:5] in x), gain * scale
+            (seeds,) = (x.get_xdata() for x in axis.lines if [*x.get_ydata()] == [place] * 3)
+            assert [*seeds] == pytest.approx([0.95 * gain, gain, 1.05 * gain], abs=1e-4)
+            assert whiskers[place] == pytest.approx(sorted([0.9 * gain, 1.1 * gain]))
+    assert [text.get_text() for text in gains.texts] == ["+0.050*", "-0.100*", "+0.200*"]
+    vector = (tmp_path / "a.pdf").read_bytes()
+    assert vector.startswith(b"%PDF") and b"/Subtype /Image" not in vector
+
+
+def test_runs_of_another_scoring_get_no_test_and_no_best_row(shown):
+    runs = newest(runs_of(experiments()))
+    runs["scored_samples"] = runs["row"].map({"base": "5 samples"}).fillna("6 samples")
+    gains = differences(runs, "j_and_f", {"all": "base", "pretrained": "base"}, samples)
+    assert len(gains) == 2 and not gains["significant"].any() and gains["clips_low"].isna().all()
+    Path("metrics").mkdir()
+    runs.drop(columns="rev").to_csv("metrics/ablation.csv", index=False)
+    said = shown(experiments(["base"], ["train.epochs=2"], [0]))
+    assert "no row can be called the best" in said and "gives the best" not in said
+    table = Path("metrics/ablation.tex").read_text()
+    assert r"$+0.050^\dagger$" in table and "the scored samples differ" in table
+
+
+def test_the_latex_table_has_the_numbers_and_can_be_typeset(shown):
+    said = shown(experiments(changes=["short_text.overrides=$1_$|%.csv"]) + experiments()[1:])
+    rows = [line for line in said.splitlines() if line.startswith("| ")][:7]
+    assert len({len(re.findall(r"(?<!\\)\|", line)) for line in rows}) == 1
+    table = Path("metrics/ablation.tex").read_text()
+    assert r"Row & J & F & J\&F & $\Delta$ base & 95\,\% interval & $p$ \\" in table
+    assert (
+        r"all (LoSh) & 0.300 & 0.400 & 0.350 $\pm$ 0.002 & $\mathbf{+0.050}$ & $[+0.045, +0.055]$"
+    ) in table.replace("0.003", "0.002")  # the deviation is 0.0025
+    if not (shutil.which("pdflatex") and shutil.which("pdftotext")):
+        pytest.skip("typesetting needs pdflatex and pdftotext")
+    Path("paper.tex").write_text(
+        r"\documentclass{article}\usepackage{booktabs}"
+        r"\begin{document}\input{metrics/ablation}\end{document}"
+    )
+    subprocess.run(["pdflatex", "-halt-on-error", "paper"], check=True, stdin=subprocess.DEVNULL)
+    assert "Overfull" not in Path("paper.log").read_text("latin-1")
+    assert "[50%] a&b" in subprocess.check_output(["pdftotext", "paper.pdf", "-"], text=True)
+
+
+def test_users_text_stays_text():
+    assert latex_text("a_b\n--50%") == r"a\_b -{}-{}50\%"
+    assert markdown_text("my_clips=[1,2] _a_ [b](c)\n$d$") == r"my_clips=[1,2] \_a\_ [b\](c) \$d\$"
