@@ -2,6 +2,8 @@
 
 import copy
 import difflib
+import os
+import re
 import shutil
 import sys
 from collections.abc import Callable
@@ -13,8 +15,9 @@ from typing import Any
 
 from losh import legacy
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
-from losh.core.params.order import sort_sections
+from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.limits import excerpt
 from losh.errors import UserError
 from losh.legacy.parameters import earlier_format, translate
 
@@ -32,6 +35,8 @@ FIRST = (
 """The recipes to begin with. They lie in recipes/ itself, beside a user's own."""
 PURPOSES = ("own_data", "no_training", "published", "development")
 """The folders of the other recipes. A recipe is named without its folder."""
+_ENDINGS = (".yaml", ".yml")
+"""Of a recipe's file, in any letter case."""
 PARAMS = Path("params.yaml")
 PREVIOUS = Path("params.previous.yaml")
 FROZEN = Path(legacy.__file__).with_name("recipes")
@@ -47,7 +52,8 @@ def list_recipes(folder: Path = RECIPES) -> None:
     paths = recipe_files(folder)
     width = max(map(len, paths), default=0)
     for name, path in paths.items():
-        what = path.read_text("utf-8-sig", errors="replace").partition("\n")[0].lstrip("# ")
+        with path.open(encoding="utf-8-sig", errors="replace") as file:
+            what = file.readline(1000).rstrip("\n").lstrip("# ")
         purpose = "" if path.parent == folder else f"[{path.parent.name}] "
         print(f"{name:{width}}  {purpose}{TEMPLATE_SUMMARY if name == TEMPLATE else what}")
 
@@ -56,9 +62,16 @@ def recipe_files(folder: Path = RECIPES) -> dict[str, Path]:
     """Return each recipe's file by its name: those to begin with, the user's, then by purpose."""
     paths: dict[str, Path] = {}
     for place in _places(folder):
-        for path in sorted(place.glob("*.yaml")):
+        for path in _files_in(place):
             paths.setdefault(path.stem, path)
     return {name: paths[name] for name in FIRST if name in paths} | paths
+
+
+def _files_in(place: Path) -> list[Path]:
+    """Return a folder's recipes; of two with one name, that with the ending .yaml is first."""
+    paths = place.glob("*") if os.path.isdir(place) else ()
+    files = (path for path in paths if path.suffix.lower() in _ENDINGS and path.is_file())
+    return sorted(files, key=lambda path: (f"{path.stem}.yaml", path.suffix != ".yaml", path))
 
 
 def _places(folder: Path) -> list[Path]:
@@ -71,8 +84,8 @@ def use_recipe(
 ) -> None:
     """Write a recipe's values into params.yaml, with comments and with the used sections first.
 
-    A params.yaml that holds no recipe's values is first copied to params.previous.yaml, or to
-    params.previous.2.yaml and so on.
+    A params.yaml that holds no recipe's values, or has comments of the user's, is first copied to
+    params.previous.yaml, or to params.previous.2.yaml and so on.
 
     Keys that a recipe does not name get frozen defaults. So a recipe's values depend neither on the
     earlier params.yaml nor on the shipped default.
@@ -93,7 +106,7 @@ def use_recipe(
     text = as_dvc_writes(dumps_yaml(document))
     text = sort_sections(text, check_params(parse_yaml(text), f"recipe {name}"))
     saved = ""
-    if params.exists() and not _is_a_recipe(params, folder):
+    if params.exists() and (not _is_a_recipe(params, folder) or _has_own_comments(params, folder)):
         saved = f" (before: {keep_copy(params, previous)})"
     with atomic_write(params) as part:
         part.write_text(text, encoding="utf-8")
@@ -155,6 +168,19 @@ def _is_a_recipe(params: Path, folder: Path) -> bool:
     return False
 
 
+def _has_own_comments(params: Path, folder: Path) -> bool:
+    """Return True if the file has a comment that no recipe has."""
+    ours = _comments(DIVIDER)
+    for path in recipe_files(folder).values():
+        with suppress(UserError):  # a fault in another recipe does not matter now
+            ours |= _comments(read_text(path))
+    return not _comments(read_text(params)) <= ours
+
+
+def _comments(text: str) -> set[str]:
+    return {comment.strip() for comment in re.findall(r"(?<!\S)#(.*)", text)}
+
+
 def read_recipe(
     name: str, folder: Path = RECIPES, parse: Callable[[str], Any] | None = None
 ) -> dict[str, Any]:
@@ -187,12 +213,13 @@ def read_recipe(
 
 def _find(name: str, folder: Path) -> Path:
     named = folder / f"{name}.yaml"  # a name may be a path, such as ../../clone/recipes/NAME
-    for path in (*(place / named.name for place in _places(named.parent)), FROZEN / f"{name}.yaml"):
-        if path.is_file():
-            return path
+    for place in (*_places(named.parent), (FROZEN / name).parent):
+        for path in _files_in(place):
+            if path.stem == named.stem:
+                return path
     close = difflib.get_close_matches(name, recipe_files(folder), n=3, cutoff=0.4)
     meant = f"Did you mean {' or '.join(close)}? " if close else ""
-    raise UserError(f"there is no recipe {name!r}", f"{meant}`losh recipe` lists all")
+    raise UserError(f"there is no recipe {excerpt(name)}", f"{meant}`losh recipe` lists all")
 
 
 def _parsed(text: str) -> Any:
