@@ -112,12 +112,18 @@ def test_nothing_there_says_which_files_from_where_to_where(kind, place):
 
 def test_what_has_a_direct_link_is_fetched_into_our_own_folder_alone(place, monkeypatch):
     whole = MAKERS["refer_davis17"](place / "whole")
+    of_2017 = shutil.copytree(whole, place / "of_2017")
+    shutil.rmtree(whole / "DAVIS/Annotations", ignore_errors=True)
+    shutil.rmtree(of_2017 / "DAVIS/Annotations", ignore_errors=True)
+    (of_2017 / "DAVIS/Annotations_unsupervised").rename(of_2017 / "DAVIS/Annotations")
+    next(of_2017.rglob("*.jpg")).write_bytes(b"another frame")
     fetched = []
 
     def fetch(url, target, md5):
         target.parent.mkdir(parents=True, exist_ok=True)
         folder = "davis_text_annotations" if "text" in target.name else "DAVIS"
-        shutil.make_archive(str(target.with_suffix("")), "zip", whole, folder)
+        root = of_2017 if "2017-trainval" in target.name else whole
+        shutil.make_archive(str(target.with_suffix("")), "zip", root, folder)
         fetched.append(url)
 
     monkeypatch.setattr("losh.data.download.prepare.fetch", fetch)
@@ -126,7 +132,10 @@ def test_what_has_a_direct_link_is_fetched_into_our_own_folder_alone(place, monk
         prepare("refer_davis17", source="mine")
     assert not fetched and list((place / "mine").iterdir()) == []
     raw = prepare("refer_davis17")
-    assert len(fetched) == 2 and len(downloaded_videos(raw)) == 5
+    assert len(fetched) == 3 and len(downloaded_videos(raw)) == 5
+    # The sentences number the objects of 2017, and not those of the unsupervised annotation.
+    assert all("Annotations" in video.mask_files[0].parts for video in downloaded_videos(raw))
+    assert len(downloaded_videos(prepare("refer_davis17"))) == 5 and len(fetched) == 3
 
 
 def test_a_source_on_the_hub_is_fetched_into_our_own_folder(place, monkeypatch):

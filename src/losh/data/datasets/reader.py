@@ -125,6 +125,7 @@ class PublishedFile:
     md5: str = ""
     """As third parties have published it; empty where unknown."""
     optional: bool = False
+    """With a `url`, it is fetched together with the others, and only its `parts` are kept."""
 
 
 @dataclass(frozen=True)

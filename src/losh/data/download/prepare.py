@@ -3,9 +3,11 @@
 import json
 import os
 import shlex
+import shutil
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import fields, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +25,7 @@ from losh.core.runtime.locks import locked
 from losh.data.datasets.archives import form_of, unusable
 from losh.data.datasets.folder import CLASS, MASKS, VIDEOS
 from losh.data.datasets.folder import Reader as FolderReader
-from losh.data.datasets.reader import DatasetReader, Expression, Video, reader_class
+from losh.data.datasets.reader import DatasetReader, Expression, PublishedFile, Video, reader_class
 from losh.data.datasets.sources import (
     HUB,
     MISSING,
@@ -42,7 +44,7 @@ from losh.data.download.access import require_readable, require_writable
 from losh.data.download.assemble import assemble
 from losh.data.download.check_folder import MADE_BY, Checked, check_folder
 from losh.data.download.copies import COPIES, fetch_copies, takes_copies_first
-from losh.data.download.fetch import fetch, fetch_repository
+from losh.data.download.fetch import fetch, fetch_repository, unpacked_in
 from losh.data.download.folder_media import visible
 from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, missing_by_split, validate
@@ -219,6 +221,9 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Surv
                 raise
             cause = str(error).splitlines()[0]
             print(f"{name}: going on without the published list of scored frames ({cause})")
+    for file in wanted:  # first, for the same reason
+        if file.optional and file.url:
+            _take_parts(file, [reader.layout.parts[part][0] for part in file.parts], ours, manual)
     for file in required:
         if takes_copies_first(params):
             try:
@@ -236,16 +241,30 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Surv
     return _find(name, params, sources)
 
 
+def _take_parts(file: PublishedFile, paths: Sequence[str], folder: Path, manual: str) -> None:
+    """Fetch an archive, and keep only these paths of it: its other files would rival those read."""
+    archive = folder / ".parts" / file.file
+    _fetch_or_explain(manual, file.url, archive, file.md5)
+    with unpacked_in(archive, archive.with_name("unpacked")) as unpacked:
+        if lacking := [path for path in paths if not (unpacked / path).exists()]:
+            archive.unlink()
+            raise UserError(f"{file.url} has no {lacking[0]}.\nBy hand: {manual}")
+        for path in paths:
+            (folder / path).parent.mkdir(parents=True, exist_ok=True)
+            os.replace(unpacked / path, folder / path)
+    shutil.rmtree(archive.parent)
+
+
+def _fetch_or_explain(manual: str, url: str, target: Path, md5: str) -> None:
+    try:
+        fetch(url, target, md5)
+    except UserError as error:
+        raise UserError(f"{error}\nOr by hand: {manual}") from None
+
+
 def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> None:
     """Fetch unofficial copies; where none can be reached, say how to get the files by hand."""
-
-    def get(url: str, target: Path, md5: str) -> None:
-        try:
-            fetch(url, target, md5)
-        except UserError as error:
-            raise UserError(f"{error}\nOr by hand: {manual}") from None
-
-    fetch_copies(kind, parts, folder, get)
+    fetch_copies(kind, parts, folder, partial(_fetch_or_explain, manual))
 
 
 def _generate(

@@ -72,6 +72,13 @@ class Reader(DatasetReader):
             tuple(ENCODINGS),
             f"{KHOREVA}/fileadmin/inf/d2/khoreva/davis_text_annotations.zip",
         ),
+        PublishedFile(
+            "DAVIS-2017-trainval-480p.zip",
+            "https://davischallenge.org/davis2017/code.html",
+            ("objects",),
+            f"{DAVIS}/DAVIS-2017-trainval-480p.zip",
+            optional=True,
+        ),
     )
 
     @cached_property
