@@ -89,3 +89,16 @@ def test_rows_typed_in_an_editor(path):
     assert read(path, b"query\na man, in red\n```", ["query"]).rows == {2: ["a man, in red"]}
     table = read(path, b'long, short\n"open,x\na, "b, c" \nd\n')
     assert table.rows == {3: ["a", "b, c "], 4: ["d", ""]} and table.faults[0][0] == 2
+
+
+PIECES = [*',;\t|"\n\r \0\x1f\\é', "long", "short", "sep=", "```", '""', "\ufeff", "\x85", "'="]
+
+
+@seeded
+@given(st.booleans(), st.lists(st.sampled_from(PIECES), max_size=12), st.sampled_from([1, 2]))
+def test_any_text_gives_whole_rows_or_faults(path, has_header, pieces, width):
+    names = ("long", "short")[:width]
+    path.write_bytes((f"{','.join(names)}\n" * has_header + "".join(pieces)).encode())
+    table = read_typed_table(path, names)
+    assert table.faults or {*names} <= {*table.columns}
+    assert all(cells.keys() >= {*names} for _, cells in table.records())

@@ -42,3 +42,9 @@ def test_a_short_text_is_one_line_of_the_sentences_own_words_in_their_order(sent
 def test_the_subject_survives_what_is_typed_around_it(opening, subject, rest, end, case, mode):
     subject = " ".join(filter(None, subject))
     assert shorten([case(f"{opening}  {subject}\t{rest}{end}")], mode)[0].text == case(subject)
+
+
+@SEEDED
+@given(st.text(max_size=12) | st.text("'’\"n t.,-(?\u200b\0\xa0İ", max_size=8), MODES)
+def test_any_text_has_a_short_text(text, mode):
+    assert bool(shorten([text], mode)[0].text.strip()) == bool(text.strip())

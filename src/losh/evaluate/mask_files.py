@@ -18,8 +18,11 @@ import cv2
 import numpy as np
 from PIL import Image
 
+from losh.core.media.images import open_image
 from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.files import OpenFiles, add_to_zip, atomic_write
+from losh.core.runtime.limits import check_size
+from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, reason
 from losh.evaluate.run_lengths import decode_run_lengths, read_run_lengths
 
@@ -30,7 +33,7 @@ _FOLDERS = {"youtube_vos": "Annotations/", "davis": "expressions/"}
 _PALETTE = [label * step % 256 for label in range(256) for step in (203, 89, 47)]
 _UNREADABLE = (
     *(OSError, EOFError, RuntimeError, SyntaxError, ValueError),
-    *(zipfile.BadZipFile, zlib.error, Image.DecompressionBombError),
+    *(zipfile.BadZipFile, zlib.error),
 )
 
 
@@ -237,10 +240,12 @@ class MaskFiles:
             return Image.fromarray(mask.astype(np.uint8))
         try:
             if self._zips:
-                data = self._zips.get(self.path).read(file)
+                archive = self._zips.get(self.path)
+                check_size(f"{self.path}: {file}", archive.getinfo(file).file_size)
+                data = archive.read(file)
             else:
-                data = (self.path / file).read_bytes()
-            with Image.open(io.BytesIO(data), formats=["PNG"]) as image:
+                data = read_limited(self.path / file)
+            with open_image(data, f"{self.path}: {file}", ["PNG"]) as image:
                 if (image.height, image.width) != tuple(size):
                     raise UserError(
                         f"{self.path}: {file} is {image.width} x {image.height} px, but its "

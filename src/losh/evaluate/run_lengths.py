@@ -6,9 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from pycocotools import mask as coco_mask
 
-from losh.core.media.masks import decode, encode_mask
+from losh.core.media.masks import decode
+from losh.core.runtime.user_files import read_limited_json
+from losh.data.datasets.formats import checked_code
 from losh.errors import UserError
 
 _FORM = '{VIDEO: {EXPRESSION: {"frames": [NAME, ...], "prediction_masks": [RLE, ...]}}}'
@@ -22,9 +23,9 @@ def read_run_lengths(path: Path) -> dict[str, Any]:
     """
     codes, where = {}, ""
     try:
-        for video, expressions in json.loads(path.read_bytes()).items():
+        for video, expressions in read_limited_json(path).items():
             for expression, entry in expressions.items():
-                where = f" at {video}/{expression}"
+                where = f" at {video:.200}/{expression:.200}"
                 stems = [re.sub(r"\.(jpe?g|png)$", "", str(name)) for name in entry["frames"]]
                 masks = entry["prediction_masks"] or [None] * len(stems)
                 # Strict, so that a frame named twice fails too.
@@ -52,17 +53,12 @@ def decode_run_lengths(code: Any, size: tuple[int, int], name: str) -> np.ndarra
         (height, width), counts = code["size"], code["counts"]
         if (height, width) != tuple(size):
             raise UserError(
-                f"{name} is {width!r} x {height!r} px, but its annotation is {size[1]} x {size[0]}",
+                f"{name} is {width!r:.20} x {height!r:.20} px, but its annotation is "
+                f"{size[1]} x {size[0]}",
                 "Save the masks at the annotation's size",
             )
-        if isinstance(counts, list):
-            if sum(counts) == height * width and min(counts) >= 0:
-                return decode(coco_mask.frPyObjects(code, height, width))
-        # pycocotools leaves the pixels after runs that end early undefined.
-        elif encode_mask(mask := decode(code))["counts"] == counts:
-            return mask
+        return decode(checked_code({"size": [*map(int, size)], "counts": counts}))
     except (ValueError, TypeError, KeyError):
-        pass
-    raise UserError(
-        f"{name} has run lengths that do not fill its frame", "Encode it with pycocotools"
-    )
+        raise UserError(
+            f"{name} has run lengths that do not fill its frame", "Encode it with pycocotools"
+        ) from None

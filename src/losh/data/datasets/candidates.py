@@ -10,6 +10,7 @@ from pathlib import Path
 
 from losh.core.reuse.digests import files_below
 from losh.core.runtime.progress import Progress
+from losh.core.runtime.user_files import read_limited
 from losh.data.datasets.archives import checksums, members
 from losh.errors import UserError
 
@@ -57,7 +58,7 @@ class Candidate:
         """
         shared = sorted(self.files.keys() & other.files.keys())
         if shared == [""] and not (self.inside or other.inside):
-            ours, theirs = self.place.read_bytes(), other.place.read_bytes()
+            ours, theirs = read_limited(self.place), read_limited(other.place)
             if ours != theirs and ours.split() != theirs.split():
                 yield ""
             return
@@ -79,7 +80,7 @@ class Candidate:
         if self.inside:
             return (self._sizes if by_size else self._checksums).get(file)
         try:
-            return os.path.getsize(file) if by_size else zlib.crc32(Path(file).read_bytes())
+            return os.path.getsize(file) if by_size else zlib.crc32(read_limited(Path(file)))
         except OSError:  # the check of the dataset's files names it
             return None
 

@@ -62,23 +62,31 @@ def read_text(path: Path, encoding: str = "utf-8-sig") -> str:
         raise damaged(f"{path} is not {encoding} text (byte {error.start})") from None
 
 
+def read_rows(path: Path) -> Iterator[tuple[int, list[str]]]:
+    """Yield (line number, cells) of each line of a CSV that is not blank.
+
+    Each line is parsed alone: an unmatched quotation mark must not swallow the lines after it.
+    """
+    # Not splitlines(): a query may contain characters that it takes for line ends.
+    for number, line in enumerate(re.split("\r{0,2}\n|\r", read_text(path)), start=1):
+        if len(line) > MAX_CHARACTERS:
+            what = f"has {len(line):,} characters; the limit is {MAX_CHARACTERS:,}"
+            raise damaged(f"{path}:{number} {what}")
+        if line.strip():
+            yield number, next(csv.reader([line]))
+
+
 def read_csv(path: Path, required: tuple[str, ...]) -> Iterator[tuple[int, dict[str, str]]]:
     """Yield (line number, column -> value) of each row after the header, values stripped.
 
-    Each line is parsed alone: an unmatched quotation mark must not swallow the lines after it. An
-    unquoted comma in the last column, `query`, belongs to the query.
+    An unquoted comma in the last column, `query`, belongs to the query.
     """
-    # Not splitlines(): a query may contain characters that it takes for line ends.
-    lines = [line.rstrip("\r") for line in read_text(path).split("\n")]
-    csv.field_size_limit(max(csv.field_size_limit(), *map(len, lines)))
-    header = [column.strip().lower() for column in next(csv.reader(lines[:1]), [])]
+    rows = read_rows(path)
+    header = [column.strip().lower() for column in next(rows, (1, []))[1]]
     lacking = [column for column in required if column not in header]
     if lacking:
         raise UserError(f"{path}:1 has no column {lacking[0]}", f"It needs {','.join(required)}")
-    for number, line in enumerate(lines[1:], start=2):
-        if not line.strip():
-            continue
-        values = next(csv.reader([line]))
+    for number, values in rows:
         if len(values) > len(header) and header[-1] == "query":
             values = [*values[: len(header) - 1], ",".join(values[len(header) - 1 :])]
         if len(values) != len(header):
@@ -86,9 +94,6 @@ def read_csv(path: Path, required: tuple[str, ...]) -> Iterator[tuple[int, dict[
                 f"{path}:{number} has {len(values)} columns, not {len(header)}",
                 "Quote a text that holds a comma",
             )
-        if (length := max(map(len, values))) > MAX_CHARACTERS:
-            what = f"has a cell of {length:,} characters; the limit is {MAX_CHARACTERS:,}"
-            raise damaged(f"{path}:{number} {what}")
         yield number, {column: value.strip() for column, value in zip(header, values, strict=True)}
 
 

@@ -4,7 +4,6 @@ Layout and quirks: https://kgavrilyuk.github.io/publication/actor_action/ and th
 README; see docs/reference/datasets.md.
 """
 
-import csv
 import io
 from collections import Counter
 from collections.abc import Iterator
@@ -15,7 +14,8 @@ import h5py
 import numpy as np
 
 from losh.core.media.decoding import as_rows_first, damaged, decode_video, read_bytes, video_size
-from losh.data.datasets.formats import names_in, read_csv, read_text
+from losh.core.runtime.limits import check_size
+from losh.data.datasets.formats import names_in, read_csv, read_rows, read_text
 from losh.data.datasets.reader import (
     UNNAMED,
     DatasetReader,
@@ -91,9 +91,7 @@ class Reader(DatasetReader):
     def _videoset(self) -> dict[str, list[str]]:
         path = self.parts["videoset"]
         rows: dict[str, list[str]] = {}
-        for number, row in enumerate(csv.reader(read_text(path).splitlines()), start=1):
-            if not row:
-                continue
+        for number, row in read_rows(path):
             if len(row) < 9 or row[8].strip() not in SUBSETS:
                 raise UserError(
                     f"{path}:{number} is not a row of A2D's videoset",
@@ -194,6 +192,7 @@ def _read_h5(path: Path) -> tuple[list[str], np.ndarray]:
     try:
         with h5py.File(data, "r") as file:
             ids = np.asarray(file["instance"]).reshape(-1)
+            check_size(f"{path}: reMask", file["reMask"].nbytes)
             return [str(int(number)) for number in ids], np.asarray(file["reMask"])
     except KeyError as error:
         raise UserError(

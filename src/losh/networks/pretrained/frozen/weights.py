@@ -1,6 +1,5 @@
 """A frozen encoder's files: where they are, what identifies them, and loading one tower."""
 
-import json
 import re
 from dataclasses import dataclass
 from functools import cached_property
@@ -8,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import content_digest, resolve_in_repo
+from losh.core.runtime.user_files import read_limited_json
 from losh.errors import UserError
 from losh.networks.pretrained import weights as pretrained
 
@@ -76,7 +76,7 @@ class Weights:
 def read_config(folder: Path) -> dict[str, Any]:
     """Return a model's config.json; empty if it cannot be read."""
     try:
-        return dict(json.loads((folder / "config.json").read_text(encoding="utf-8")))
+        return dict(read_limited_json(folder / "config.json"))
     except (OSError, ValueError, TypeError):
         return {}
 
