@@ -12,6 +12,7 @@ from PIL import Image, ImageDraw, ImageFont, ImageOps
 
 from losh.core.media.decoding import decode_image
 from losh.core.media.drawing import outline, overlay
+from losh.core.media.images import open_image
 from losh.core.media.masks import area, decode
 from losh.core.runtime.files import atomic_write
 from losh.data.datasets.folder import Reader
@@ -38,7 +39,7 @@ def write_sheets(root: Path, checked: Checked, path: Path) -> list[Path]:
     """Draw a folder's rows that have no fault; return the pages: NAME.png, NAME-2.png, ...
 
     Raises:
-        UserError: a page cannot be written.
+        UserError: a page cannot be written, or would replace a file that is no sheet.
     """
     reader = Reader(root.name, "folder", root, checked.record())
     texts: dict[str, dict[str, list[Expression]]] = defaultdict(dict)
@@ -46,15 +47,27 @@ def write_sheets(root: Path, checked: Checked, path: Path) -> list[Path]:
         texts[one.video].setdefault(one.instance, []).append(one)
     videos = [video for video in reader.videos() if video.video in texts]
     strips = (strip for video in videos for strip in _strips(reader, video, texts[video.video]))
-    pages: list[Path] = []
-    while some := list(islice(strips, ROWS)):
-        pages.append(path.with_stem(f"{path.stem}-{len(pages) + 1}") if pages else path)
+    count = -(-sum(map(len, texts.values())) // ROWS)
+    pages = [path.with_stem(f"{path.stem}-{n + 1}") if n else path for n in range(count)]
+    for page in pages:
+        if page.is_file() and not _is_sheet(page):
+            raise UserError(f"{page} exists, and is no sheet", "Name another picture, or remove it")
+    for page in pages:
+        some = list(islice(strips, ROWS))
         try:
-            with atomic_write(pages[-1]) as part:
+            with atomic_write(page) as part:
                 Image.fromarray(np.vstack(some)).save(part)
         except OSError as error:
             raise UserError(f"{path} cannot be written ({reason(error)})", "Name another") from None
     return pages
+
+
+def _is_sheet(path: Path) -> bool:
+    try:
+        with open_image(path) as image:
+            return image.width == WIDTH
+    except (OSError, SyntaxError, ValueError, UserError):
+        return False
 
 
 def _strips(

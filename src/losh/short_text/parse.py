@@ -91,6 +91,10 @@ def parse_text(expressions_csv: Path, out_csv: Path, params: ShortTextParams) ->
     steps, skipped = dict(sorted(Counter(rows["step"]).items())), int(empty.sum())
     shortened = int((rows["text"] != rows["short_text"]).sum())
     note = f"; {skipped} empty ones skipped" if skipped else ""
+    if unused := int(((published != "") & ~rows["step"].isin(["published", "override"])).sum()):
+        note += (
+            f"; the dataset's own {unused} short texts are used with short_text.prefer_published"
+        )
     if cut := int((rows["text"].str.split().str.len() > READ).sum()):
         note += f"; {cut} of more than {READ} words, of which text encoders read the beginning"
     print(f"parse_text: shortened {shortened} of {len(rows)} expressions{note}")
@@ -138,8 +142,11 @@ def short_text_csv(src: Path, out: Path, mode: Mode, overrides: Path | None = No
     `out` has commas and begins with the header, unless it is `src`, which keeps its layout.
 
     Raises:
-        UserError: a file that cannot be read or written, no `query` column, an empty query.
+        UserError: a file that cannot be read or written, no `query` column, an empty query,
+            or an `out` that is the file of the overrides.
     """
+    if overrides and overrides.exists() and out.exists() and out.samefile(overrides):
+        raise UserError(f"{out} holds the overrides, and would be replaced", "Name another by -o")
     table = _read_typed(src, "query")
     queries = [cells["query"] for _, cells in table.records()]
     shorts = shorten(

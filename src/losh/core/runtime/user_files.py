@@ -21,15 +21,15 @@ def read_limited(path: Path, limit: int = MAX_FILE_BYTES) -> bytes:
     return data
 
 
-def parse_json(data: bytes | str, name: object) -> Any:
-    """Parse JSON; bytes may be in any encoding of Unicode.
+def parse_json(data: bytes | str, name: object, **options: Any) -> Any:
+    """Parse JSON with the `options` of `json.loads`; bytes may be in any encoding of Unicode.
 
     Raises:
         UserError: it is nested deeper than MAX_NESTING; the line begins with `name`.
         ValueError: it is not JSON.
     """
     try:
-        value = json.loads(data)
+        value = json.loads(data, **options)
     except RecursionError:
         raise too_deep(name) from None
     level = [[value]]

@@ -3,8 +3,9 @@
 `download.check_folder` looks through the folder once; this reader relies on what it found.
 """
 
+from collections import Counter
 from collections.abc import Iterator
-from functools import cached_property, lru_cache
+from functools import cached_property, lru_cache, partial
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -14,7 +15,8 @@ from losh.core.media.decoding import VOID, decode_video, read_bytes
 from losh.core.media.masks import Rle, area, decode, encode_mask, union
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import Pictures, is_raw, read_labels
-from losh.core.runtime.user_files import read_limited_json
+from losh.core.runtime.limits import excerpt
+from losh.core.runtime.user_files import parse_json, read_limited
 from losh.data.datasets.formats import checked_code
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, Video
 from losh.errors import UserError
@@ -172,11 +174,19 @@ def read_runs(path: Path) -> dict[str, dict[str, Any]]:
         raise UserError(f"{path} cannot be read ({error.strerror})") from None
 
 
+def _unique(path: Path, pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Return a JSON object; of a key given twice, `json` would drop the first masks."""
+    if len(values := dict(pairs)) < len(pairs):
+        ((key, _),) = Counter(key for key, _ in pairs).most_common(1)
+        raise UserError(f"{path} has the key {excerpt(key)} twice in one place; keep one")
+    return values
+
+
 @lru_cache(maxsize=2)
 def _read_runs(path: Path, stamp: int) -> dict[str, dict[str, Any]]:
     """Read the file once for all its frames; `stamp` is its modification time."""
     try:
-        frames = read_limited_json(path)
+        frames = parse_json(read_limited(path), path, object_pairs_hook=partial(_unique, path))
     except ValueError as error:
         raise UserError(f"{path} is not JSON in UTF-8 ({error})") from None
     if not (isinstance(frames, dict) and all(isinstance(row, dict) for row in frames.values())):

@@ -37,6 +37,7 @@ from losh.data.datasets.formats import checked_code
 from losh.errors import UserError
 
 IMAGES = (".jpg", ".jpeg", ".png")
+_OTHER_PICTURES = (*TIFFS, ".bmp", ".webp", ".jfif", ".heic", ".avif", ".gif", ".jp2", ".ppm")
 SHOWN = 5
 """Faults of one video's masks that are listed: a wrong size is wrong in every frame."""
 SOFT = 64
@@ -109,6 +110,13 @@ def frames_in(folder: Path) -> list[str]:
     return [path.name for path in in_frame_order(next(filter(None, kinds), []))]
 
 
+def unread_pictures(folder: Path, frames: Sequence[str]) -> list[str]:
+    """Return the pictures in a video's folder that are none of its `frames`, in any format."""
+    read = {PurePosixPath(name).stem for name in frames}
+    paths = (path for path in visible(folder) if path.stem not in read)
+    return [path.name for path in paths if path.suffix.lower() in _OTHER_PICTURES]
+
+
 def label_files(root: Path, name: str) -> list[Path]:
     """Return the files masks/NAME.png and .tif, which hold all of a video's label images."""
     ends = (case(end) for end in (".png", *TIFFS) for case in (str.lower, str.upper))
@@ -145,11 +153,15 @@ def inspect(
 
 def _inspect_masks(root: Path, name: str, inspected: Inspected) -> list[Fault]:
     folder, runs = f"{MASKS}/{name}", f"{MASKS}/{name}.json"
-    if not (root / runs).is_file():
-        return list(_inspect_labels(root, name, inspected))
-    if (root / folder).is_dir():
-        return [Fault(folder, 0, f"and {name}.json both exist; keep one")]
-    return list(_inspect_runs(root, runs, inspected))
+    has_runs = (root / runs).is_file()
+    files = [path.name for path in label_files(root, name)[:1]] + [f"{name}.json"] * has_runs
+    if files and (root / folder).is_dir() and (has_runs or visible(root / folder)):
+        return [Fault(folder, 0, f"and {files[-1]} both exist; keep one")]
+    if len(files) > 1:
+        return [Fault(runs, 0, f"and {files[0]} both exist; keep one")]
+    if has_runs:
+        return list(_inspect_runs(root, runs, inspected))
+    return list(_inspect_labels(root, name, inspected))
 
 
 def _fault(error: UserError, root: Path, file: str) -> Fault:
@@ -164,6 +176,10 @@ def _measure(
     media, names = inspected.media, inspected.frames
     if (root / media).is_dir() and not names:
         yield Fault(media, 0, "holds no .jpg or .png frame, and no .tif")
+        return
+    if unread := unread_pictures(root / media, names):
+        what = f"holds {len(unread)} picture(s) that would be left out, such as {unread[0]}"
+        yield Fault(media, 0, f"{what}; save them as its other frames are, or move them away")
         return
     stems = Counter(PurePosixPath(name).stem for name in names)
     if twice := [stem for stem, times in stems.items() if times > 1]:
