@@ -197,17 +197,24 @@ def _size_of_code(code: Any) -> list[int]:
     return size
 
 
-def checked_code(code: Any) -> Rle:
-    """Return a code as `encode_mask(mask_of_code(code))` does, without drawing the whole frame."""
+def _compressed(code: Any) -> tuple[Any, list[int]]:
+    """Return a code as pycocotools takes it, and its runs.
+
+    They are checked first: with others it corrupts the memory, or returns what lay there.
+    """
     height, width = _size_of_code(code)
     runs = code["counts"]
     if isinstance(runs, str):
         runs = runs_of(runs).tolist() if re.fullmatch(r"([P-o]{0,6}[0-O])+", runs) else []
     if sum(runs) != height * width or min(runs) < 0:
         raise ValueError(f"has run lengths that do not fill {height} x {width}")
-    if 0 in runs[1:]:
-        return encode_mask(mask_of_code({"size": [height, width], "counts": runs}))
-    return union([coco_mask.frPyObjects({"size": [height, width], "counts": runs}, height, width)])
+    return coco_mask.frPyObjects({"size": [height, width], "counts": runs}, height, width), runs
+
+
+def checked_code(code: Any) -> Rle:
+    """Return a code as `encode_mask(mask_of_code(code))` does, without drawing the whole frame."""
+    compressed, runs = _compressed(code)
+    return encode_mask(decode(compressed)) if 0 in runs[1:] else union([compressed])
 
 
 def mask_of_code(code: Any) -> np.ndarray:
@@ -216,20 +223,7 @@ def mask_of_code(code: Any) -> np.ndarray:
     Raises:
         ValueError: it is not such a code, or its runs do not fill the size.
     """
-    size = _size_of_code(code)
-    counts, fault = code["counts"], f"has run lengths that do not fill {size[0]} x {size[1]}"
-    if isinstance(counts, list):
-        if sum(counts) != size[0] * size[1]:
-            raise ValueError(fault)
-        return decode(coco_mask.frPyObjects(code, *size))
-    try:
-        mask = coco_mask.decode({"size": size, "counts": counts})
-    except ValueError:
-        raise ValueError(fault) from None
-    # Where the runs end too early, pycocotools returns what lay in memory; so it is encoded again.
-    if coco_mask.encode(mask)["counts"].decode() != counts:
-        raise ValueError(fault)
-    return mask.astype(bool)
+    return decode(_compressed(code)[0])
 
 
 class MaskDict:
