@@ -164,7 +164,7 @@ def _subject(params: Params) -> str:
 
 
 def write_stage_page(params: Params) -> None:
-    """Write the output of the stage `report`, and print time and memory of the stages that did work.
+    """Write the output of the stage `report`, and print time and memory of the longer stages.
 
     They are not on the page, so that the same run gives the same bytes. After a trial, the time
     of the whole run is printed instead.
