@@ -27,7 +27,7 @@ def server(untrained: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     pytest.importorskip("gradio", reason="Gradio is not installed: pip install '.[demo]'")
     folder = tmp_path_factory.mktemp("temporary")
     command = [sys.executable, "-m", "losh.cli", "demo", "--model", str(untrained), "--no-browser"]
-    command += ["--max-megabytes", "0.2", "--max-seconds", "2"]
+    command += ["--max-megabytes", "0.2", "--max-seconds", "2", "--rule", "mean"]
     # Reached through a proxy, the page would be somewhere else than on this machine.
     quiet = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
     process = subprocess.Popen(
@@ -102,7 +102,8 @@ def test_an_upload_is_masked(page, clip, tmp_path):
     _box(page, "long").fill("")
     _box(page, "long").press_sequentially("the large blue square that moves down")
     page.wait_for_function(f"{SHORT} == 'the large blue square'")
-    assert _box(page, "short").input_value() == "the square"  # a person's own words stay
+    assert _box(page, "short").input_value() == ""  # it was of the other sentence
+    _box(page, "short").fill("the square")
     page.click("#run")
     page.wait_for_function("document.querySelector('#message')?.innerText.includes('masked 6')")
     assert _plays(page, "overlay") and _plays(page, "streams")
@@ -117,7 +118,7 @@ def test_an_upload_is_masked(page, clip, tmp_path):
 def test_a_file_beyond_the_limit_is_refused_by_the_server(page, server, tmp_path):
     noise = np.random.default_rng(0).integers(0, 256, (10, 240, 320, 3), np.uint8)
     large = write_clip(tmp_path / "large.mp4", list(noise))
-    assert large.stat().st_size > 200_000
+    assert large.stat().st_size > 0.2 * 2**20
     page.locator("#clip button[aria-label='Clear']").click()
     page.locator("#clip input[type=file]").set_input_files(str(large))
     page.wait_for_function("document.body.innerText.includes('maximum allowed size')")

@@ -1,71 +1,89 @@
-"""Corrections by a click, in a real browser. Skipped without Gradio, Playwright or Chromium."""
+"""Corrections and exports, in a real browser. Skipped without Gradio, Playwright or Chromium."""
 
+import io
 import json
+import threading
+import time
 import zipfile
 
 import numpy as np
 import pytest
-from fixtures.two_halves import TwoHalves, half
+from fixtures.two_halves import TwoHalves
 from PIL import Image
+from video_tool.demo.visiting import (
+    LEFT,
+    LONG,
+    RIGHT,
+    SHORT,
+    SLIDER,
+    TOP,
+    click,
+    exported,
+    mask_after,
+    mask_it,
+    press,
+    redrawn,
+    says,
+    serving,
+    shows_clip,
+    upload,
+    visiting,
+)
+from video_tool.predict.made_clips import picture, source, write_clip
 
-import losh
-from losh.video_tool.demo.page import build_page
+from losh.video_tool.predict.clips import open_clip
 
 pytestmark = pytest.mark.slow
-LEFT, RIGHT, TOP = half((64, 80), False), half((64, 80), True), half((80, 64), False).T
+
+
+class Pausing(TwoHalves):
+    """Tracks only while `running` is set."""
+
+    def __init__(self, monkeypatch):
+        super().__init__(monkeypatch)
+        self.running = threading.Event()
+        self.running.set()
+
+    def follow(self, video, targets):
+        self.running.wait()
+        return super().follow(video, targets)
 
 
 @pytest.fixture
 def tracker(monkeypatch):
-    return TwoHalves(monkeypatch)
+    tracker = Pausing(monkeypatch)
+    yield tracker
+    tracker.running.set()
+
+
+@pytest.fixture(scope="module")
+def url(clip, tmp_path_factory):
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        serving(clip, tmp_path_factory.mktemp("page"), patch) as url,
+    ):
+        yield url
 
 
 @pytest.fixture
-def page(tracker, browser, clip, tmp_path, monkeypatch):
-    monkeypatch.setenv("GRADIO_ANALYTICS_ENABLED", "False")
-    monkeypatch.setenv("GRADIO_TEMP_DIR", str(tmp_path / "uploads"))
-    monkeypatch.setenv("no_proxy", "127.0.0.1")
-    monkeypatch.setattr("losh.video_tool.demo.page.REAL_EXAMPLE", (clip, "the square"))
-    pytest.importorskip("gradio", reason="Gradio is not installed: pip install '.[demo]'")
-    blocks = build_page(losh.load("losh_sam2"), tmp_path / "results", 1, 9)
-    _, url, _ = blocks.launch(
-        server_name="127.0.0.1", prevent_thread_lock=True, ssr_mode=False, **blocks.look
-    )
-    page = browser.new_page(viewport={"width": 1200, "height": 900})
-    page.set_default_timeout(120_000)
-    page.goto(url)
-    yield page
-    page.close()
-    blocks.close()
+def page(tracker, browser, url):
+    with visiting(browser, url) as page:
+        yield page
 
 
-def mask_after(page, message):
-    """Wait for a message; return the last mask of the zip that the page then offers."""
-    page.locator("#message", has_text=message).wait_for()
-    with page.expect_download() as download:
-        page.locator("#masks a[download]").first.click()
-    with zipfile.ZipFile(download.value.path()) as archive:
-        return np.asarray(Image.open(archive.open("png/00005.png"))) > 0
+def other_clip(folder, frames=6):
+    return write_clip(folder / "other.mp4", [255 - picture(64, 80, t) for t in range(frames)])
 
 
-def click(page, mode, x, y):
-    """Click a pixel of the frame, and wait until the page has drawn it again."""
-    page.locator("#mode label", has_text=mode).click()
-    image = page.locator("#frame img")
-    before, box = image.get_attribute("src"), image.bounding_box()
-    scale = min(box["width"] / 80, box["height"] / 64)
-    position = {"x": box["width"] / 2 + (x - 40) * scale, "y": box["height"] / 2 + (y - 32) * scale}
-    image.click(position=position)
-    page.locator(f"#frame img:not([src='{before}'])").wait_for()
+def shown_frame(page):
+    """Return the number of the frame that takes clicks, by the place of its green bar."""
+    data = page.request.get(page.locator("#frame img").evaluate("image => image.src")).body()
+    row = np.asarray(Image.open(io.BytesIO(data)), int)[-2, 4::8]
+    return int((row[:, 1] - row[:, 2]).argmax())
 
 
-def exported(page, label):
-    page.locator("#form label", has_text=label).click()
-    page.click("#export")
-    name = {"Cut-out, PNGs": "cutout.zip", "COCO": "coco.json"}[label]
-    with page.expect_download() as download:
-        page.locator(f"#exported a[download='{name}']").click()
-    return download.value.path()
+def offers_no_export(page):
+    page.locator("#exported a[download]").wait_for(state="detached")
 
 
 def test_each_click_improves_the_mask_and_the_result_is_exported(page, tracker):
@@ -109,3 +127,155 @@ def test_each_click_improves_the_mask_and_the_result_is_exported(page, tracker):
     page.locator("#join input").check()
     page.locator("#candidates img").nth(1).click()
     assert mask_after(page, "candidates 1, 2 of 2").all() and tracker.searches == 1
+
+
+def test_clicks_and_picks_that_come_while_it_works_all_count(page, tracker):
+    tracker.running.clear()
+    with redrawn(page):
+        page.dblclick("#run")
+        tracker.running.set()
+    tracker.running.clear()
+    press(page, "adds", 60, 16)
+    page.locator("#message .progress-text, #message .progress-level").first.wait_for()
+    press(page, "removes", 20, 48)
+    press(page, "removes", 60, 48)
+    tracker.running.set()
+    assert (mask_after(page, "corrected by 3 points") == TOP).all()
+    assert [one.exclude for one in tracker.followed[-1][1:]] == [False, True, True]
+    assert tracker.searches == 1
+
+    tracker.running.clear()
+    for number in (0, 1):
+        page.locator("#candidates img").nth(number).click()
+    tracker.running.set()
+    assert (mask_after(page, "candidate 2 of 2") == RIGHT).all()
+
+
+def test_a_refused_request_keeps_the_work(page, tmp_path):
+    mask_it(page)
+    click(page, "removes", 20, 48)
+    page.locator(LONG).fill("")
+    page.click("#run")
+    assert (mask_after(page, "sentence") == LEFT & TOP).all()
+    page.locator(LONG).fill("the square")
+    upload(page, other_clip(tmp_path, 30))
+    says(page, "longer than 1 s")
+    click(page, "adds", 60, 16)
+    says(page, "2 points")
+    page.click("#run")
+    says(page, "longer than 1 s")
+    page.click("#undo")
+    assert (mask_after(page, "1 point") == LEFT & TOP).all()
+    assert json.loads(exported(page, "COCO").read_text())["videos"][0]["file_name"] == "six.mp4"
+
+
+@pytest.mark.parametrize("way", ["button", "drop"])
+def test_a_clip_that_browsers_cannot_play_is_shown_and_exported_from_its_own_pixels(
+    page, tmp_path, way
+):
+    """With FFmpeg on the PATH, Gradio's player converts such a file; without, it shows an error."""
+    path = tmp_path / "master.mov"
+    source(str(path), (64, 80), 6)
+    if way == "button":
+        upload(page, path)
+    else:
+        page.locator("#clip button[aria-label='Clear']").click()
+        page.locator("#clip input[type=file]").set_input_files(str(path))
+    shows_clip(page, path)
+    mask_it(page)
+    assert "Error" not in page.locator("#clip").inner_text()
+    with zipfile.ZipFile(exported(page, "Cut-out, PNGs")) as archive:
+        cut = np.asarray(Image.open(archive.open("00005.png")))
+    assert np.array_equal(cut[LEFT, :3], [*open_clip(path).frames()][5].image[LEFT])
+    assert json.loads(exported(page, "COCO").read_text())["videos"][0]["file_name"] == path.name
+
+
+def test_the_picture_follows_a_slider_that_moves_while_it_works(page, tracker):
+    mask_it(page)
+    tracker.running.clear()
+    press(page, "adds", 60, 16)
+    press(page, "adds", 70, 16)
+    with redrawn(page):
+        page.locator(SLIDER).fill("3")
+    tracker.running.set()
+    says(page, "2 points in frame 0")
+    assert (page.locator(SLIDER).input_value(), shown_frame(page)) == ("3", 3)
+    press(page, "removes", 20, 48)
+    says(page, "3 points in frames 0, 3")
+
+
+def test_undo_after_the_first_corner_of_a_box_takes_only_that(page):
+    mask_it(page)
+    with redrawn(page):
+        page.locator("#candidates img").nth(1).click()
+    before = page.locator("#frame img").get_attribute("src")
+    click(page, "draws a box", 10, 10)
+    with redrawn(page):
+        page.click("#undo")
+    assert page.locator("#frame img").get_attribute("src") == before
+    assert (mask_after(page, "candidate 2 of 2") == RIGHT).all()
+    page.click("#undo")
+    assert (mask_after(page, "candidate 1 of 2") == LEFT).all()
+    page.locator("#candidates img").nth(1).click()  # an undone pick can be made again
+    says(page, "candidate 2 of 2")
+
+
+def test_files_stay_while_the_visitor_works_and_all_go_afterwards(
+    tracker, browser, clip, tmp_path, monkeypatch
+):
+    def files():
+        return {path for path in kept.rglob("*.*") if path.is_file()}
+
+    age, kept = 12, tmp_path / "kept"
+    monkeypatch.setattr("losh.video_tool.demo.page.MAX_AGE", age)
+    with serving(clip, kept, monkeypatch) as url, visiting(browser, url) as page:
+        upload(page, path := other_clip(tmp_path))
+        shows_clip(page, path)
+        mask_it(page)
+        exported(page, "COCO")
+        needed = {one for one in files() if one.suffix in (".mp4", ".zip", ".json")}
+        assert {path.name, "overlay.mp4", "masks.zip", "coco.json"} <= {x.name for x in needed}
+        for step in range(age + 3):
+            page.locator(SLIDER).fill(str(1 + step % 2))
+            time.sleep(1)
+        assert needed <= files()
+        deadline = time.monotonic() + 5 * age
+        while files() and time.monotonic() < deadline:
+            time.sleep(0.5)
+        assert not files() and clip.exists()
+        page.click("#export")
+        says(page, "other.mp4 has expired")
+
+
+def test_clicks_act_on_the_shown_mask_of_an_inverse(page):
+    mask_it(page, "everything except the square")
+    assert (mask_after(page, "candidate 1 of 2") == RIGHT).all()
+    press(page, "adds", 20, 48)
+    assert (mask_after(page, "1 point") == RIGHT | ~TOP).all()
+    press(page, "removes", 60, 16)
+    assert not mask_after(page, "2 points")[16, 60]
+    page.locator("#invert input").check()
+    [category] = json.loads(exported(page, "COCO").read_text())["categories"]
+    assert category["name"] == "the square"
+
+
+def test_nothing_stale_is_offered_or_used(page, tmp_path):
+    upload(page, first := write_clip(tmp_path / "first.mp4", [picture(64, 80, 0)] * 6))
+    shows_clip(page, first)
+    page.locator(SHORT).fill("the box")
+    mask_it(page, "the red square")
+    assert page.locator(SHORT).input_value() == ""
+    exported(page, "COCO")
+    page.locator("#invert input").check()
+    offers_no_export(page)
+    exported(page, "COCO")
+
+    upload(page, other_clip(tmp_path))
+    offers_no_export(page)
+    page.locator("#masks a[download]").wait_for(state="detached")
+    page.click("#export")
+    says(page, "the masks are those of first.mp4")
+    box = page.locator("#message").bounding_box()
+    assert 0 <= box["y"] <= 900 - box["height"], "in sight of who presses the button"
+    upload(page, first)
+    assert (mask_after(page, "candidate 1 of 2") == LEFT).all()

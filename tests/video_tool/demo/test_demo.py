@@ -15,6 +15,7 @@ from fixtures.repository import WHOLE_PARAMS
 from PIL import Image
 
 import losh
+from losh.errors import UserError
 from losh.video_tool.demo.masking import FORMATS, export, mask_clip, open_upload
 from losh.video_tool.predict.outputs import OutputPaths
 from losh.video_tool.predict.predict import predict
@@ -108,3 +109,9 @@ def test_what_cannot_be_used_is_one_line(model, clip, tmp_path, sentence, short,
 def test_frames_beyond_the_longest_side_are_refused(model, clip, tmp_path):
     with one_line_error("80 x 64"):
         mask_clip(model, clip, SENTENCE, "", tmp_path, 9, max_side=79)
+
+
+def test_a_file_that_is_no_video_gets_advice_that_the_page_takes(tmp_path):
+    (path := tmp_path / "notes.mp4").write_text("no video")
+    with pytest.raises(UserError, match=r"notes\.mp4.*\. Upload a video file$"):
+        open_upload(path, 9, None)

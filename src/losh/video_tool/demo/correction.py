@@ -1,12 +1,15 @@
 """The demo's panel for corrections: clicks on candidates, and on the object in any frame."""
 
+import html
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import count
 from typing import Any
 
 import cv2
 import gradio as gr
 import numpy as np
+from PIL import Image
 
 from losh.core.media.drawing import overlay
 from losh.core.media.masks import area, decode
@@ -17,11 +20,17 @@ from losh.video_tool.demo.masking import stored_masks
 from losh.video_tool.demo.search import Search
 from losh.video_tool.predict.candidate_picture import draw_tiles
 from losh.video_tool.predict.clips import Clip
-from losh.video_tool.predict.corrections import Choice, Part
+from losh.video_tool.predict.corrections import Part
 from losh.video_tool.predict.video import COLOURS
 from losh.video_tool.pretrained.prompts import Prompt
 
 ADD, REMOVE, BOX, ANEW = "adds", "removes", "draws a box", "selects another object"
+JOIN = {False: "Add it to the mask", True: "Leave it out too"}
+HINT = {
+    False: "A box takes two clicks, on opposite corners.",
+    True: "A box (two clicks, on opposite corners) and another object are left out of the mask.",
+}
+"""Both by `Search.is_inverse`."""
 GREEN, RED, WHITE = COLOURS[3], COLOURS[1], (255, 255, 255)
 Values = dict[Any, Any]
 """Component -> its new value."""
@@ -32,14 +41,15 @@ class CorrectionPanel:
 
     Args:
         open_clip: opens an upload by its path.
-        search: the state that holds the visitor's `Search`; None: its own, among its `outputs`.
+        search: the state that holds the visitor's `Search`.
     """
 
-    def __init__(self, open_clip: Callable[[str], Clip], search: Any = None) -> None:
-        self.open_clip, self.shown_frame = open_clip, gr.State(0)
-        self.search = gr.State() if search is None else search
-        self.corner = gr.State()
-        """The first click of a box, as a Prompt."""
+    def __init__(self, open_clip: Callable[[str], Clip], search: Any) -> None:
+        self.open_clip, self.search = open_clip, search
+        self.shown_frame = gr.Number(0, precision=0, visible="hidden")
+        """Kept by the browser: a click that waits in the queue belongs to the frame that it hit."""
+        self.revision, self._revisions = gr.Number(0, visible="hidden"), count(1)
+        """Changes with the search."""
         with gr.Row():
             with gr.Column():
                 gr.Markdown("**Wrong object?** Click the right candidate.")
@@ -51,7 +61,7 @@ class CorrectionPanel:
                     interactive=False,
                     elem_id="candidates",
                 )
-                self.join = gr.Checkbox(label="Add it to the mask", elem_id="join")
+                self.join = gr.Checkbox(label=JOIN[False], elem_id="join")
             with gr.Column():
                 gr.Markdown("**Wrong outline?** Click in any frame. The clicks add up.")
                 self.frame = gr.Image(
@@ -64,51 +74,26 @@ class CorrectionPanel:
                     [ADD, REMOVE, BOX, ANEW],
                     value=ADD,
                     label="A click",
-                    info="A box takes two clicks, on opposite corners.",
+                    info=HINT[False],
                     interactive=True,
                     elem_id="mode",
                 )
                 self.undo = gr.Button("Undo", elem_id="undo")
-        self.outputs = [
-            *(self.gallery, self.slider, self.mode),
-            *(self.frame, self.shown_frame, self.corner),
-            *([self.search] if search is None else []),
-        ]
-
-    def show(self, search: Search, clip: Clip) -> Values:
-        """Return `after_search`, and the search as the value of its state."""
-        return self.after_search(search, clip) | {self.search: search}
-
-    def on_click(self, run: Callable[..., Any], **event: Any) -> None:
-        """Call `run(path, sentence, short, progress, choice)` with each click alone.
-
-        For a page that keeps no results. Clicks add up only with `connect`.
-
-        Args:
-            event: Gradio's arguments of that call, such as `outputs`.
-        """
-        bar = gr.Progress()  # Gradio finds it among a function's defaults
-
-        def call(search: Search | None, t: int, click: gr.SelectData, progress: Any = bar) -> Any:
-            if search is None:
-                return gr.skip()
-            at = click.index
-            part = at + 1 if isinstance(at, int) else Prompt(t, point=(at[0], at[1]))
-            choice = Choice.of(search.ranking, part)
-            return run(search.path, search.sentence, search.short, progress, choice)
-
-        self.join.visible = self.mode.visible = self.undo.visible = False
-        for clicked in self.gallery, self.frame:
-            clicked.select(call, [self.search, self.shown_frame], **event)
-        self._connect_slider()
+        self.outputs = [self.gallery, self.join, self.slider, self.mode, self.revision]
 
     def after_search(self, search: Search, clip: Clip) -> Values:
         """Return the components' values after a search."""
         assert search.ranking is not None
-        t = _frame_with_mask(search)
-        return self._draw(search, t) | {
-            self.gallery: gr.Gallery(draw_tiles(clip, search.ranking.options), selected_index=None),
-            self.slider: gr.Slider(maximum=max(1, clip.count - 1), value=t),
+        tiles = []
+        for number, tile in enumerate(draw_tiles(clip, search.ranking.options), 1):
+            # Beside the masks, so that they expire with them.
+            tiles.append(search.results[0].folder / f"candidate-{number}.webp")
+            Image.fromarray(tile).save(tiles[-1])
+        return self._redrawn(search) | {
+            self.gallery: gr.Gallery([*map(str, tiles)], selected_index=None),
+            self.join: gr.Checkbox(label=JOIN[search.is_inverse]),
+            self.mode: gr.Radio(info=HINT[search.is_inverse]),
+            self.slider: gr.Slider(maximum=max(1, clip.count - 1), value=_frame_with_mask(search)),
         }
 
     def connect(
@@ -126,16 +111,17 @@ class CorrectionPanel:
         bar = gr.Progress()  # Gradio finds it among a function's defaults
 
         def correct(search: Search, parts: tuple[Part, ...], t: int, progress: Any) -> Values:
+            search = replace(search, corner=None)
             try:
                 if all(isinstance(part, Prompt) and part.exclude for part in parts):
-                    raise UserError("there is no mask to remove from", "Click the object first")
+                    raise UserError("there is no object to correct", "Click the object first")
                 search = track(search, tuple(dict.fromkeys(parts)), progress)
-                if isinstance(parts[-1], Prompt):
-                    return show(search) | self._draw(search, t)
-                t = _frame_with_mask(search, t)  # a candidate may be out of sight in this frame
-                return show(search) | self._draw(search, t) | {self.slider: t}
+                values = show(search) | self._redrawn(search)
+                # A candidate may be out of sight in this frame.
+                seen = t if isinstance(parts[-1], Prompt) else _frame_with_mask(search, t)
+                return values if seen == t else values | {self.slider: seen}
             except UserError as error:
-                return fail(error, search.path) | {self.corner: None}
+                return fail(error, search.path) | self._redrawn(search)
 
         def pick(
             search: Search | None, t: int, join: bool, click: gr.SelectData, progress: Any = bar
@@ -146,81 +132,80 @@ class CorrectionPanel:
             return correct(search, (*kept, click.index + 1), t, progress)
 
         def point(
-            search: Search | None,
-            t: int,
-            mode: str,
-            corner: Prompt | None,
-            click: gr.SelectData,
-            progress: Any = bar,
+            search: Search | None, t: int, mode: str, click: gr.SelectData, progress: Any = bar
         ) -> Any:
             if search is None:
                 return gr.skip()
-            x, y = click.index
-            prompt = Prompt(t, point=(x, y), exclude=mode == REMOVE)
+            (x, y), corner = click.index, search.corner
+            prompt = Prompt(t, point=(x, y), exclude=mode == (ADD if search.is_inverse else REMOVE))
             if mode == BOX:
-                if corner is None or corner.point is None:
-                    return self._seek(search, t, prompt)
+                if corner is None or corner.point is None or corner.frame != t:
+                    return self._redrawn(replace(search, corner=prompt))
                 xs, ys = sorted((x, corner.point[0])), sorted((y, corner.point[1]))
+                if xs[0] == xs[1] or ys[0] == ys[1]:
+                    return fail(UserError("that box is empty", "Click its opposite corner"), "")
                 prompt = Prompt(t, box=(xs[0], ys[0], xs[1], ys[1]))
-            if mode == ANEW:  # and the next click improves that object
-                return correct(search, (prompt,), t, progress) | {self.mode: ADD}
-            return correct(search, (*search.results[-1].parts, prompt), t, progress)
+            kept = () if mode == ANEW else search.results[-1].parts
+            return correct(search, (*kept, prompt), t, progress)
 
-        def undo(search: Search | None, t: int) -> Any:
+        def undo(search: Search | None) -> Any:
             if search is None:
                 return gr.skip()
+            if search.corner:
+                return self._redrawn(replace(search, corner=None))
             search = replace(search, results=search.results[:-1] or search.results)
+            unselected = {self.gallery: gr.Gallery(selected_index=None)}
             try:
-                return show(search) | self._draw(search, t)
+                return show(search) | self._redrawn(search) | unselected
             except UserError as error:
                 return fail(error, search.path)
 
         shown = [self.search, self.shown_frame]
         self.gallery.select(pick, [*shown, self.join], **event)
-        self.frame.select(point, [*shown, self.mode, self.corner], **event)
-        self.undo.click(undo, shown, **event)
-        self._connect_slider()
-
-    def _connect_slider(self) -> None:
-        self.slider.change(
-            lambda search, t: self._seek(search, t),
+        self.frame.select(point, [*shown, self.mode], **event)
+        self.undo.click(undo, self.search, **event)
+        quiet: dict[str, Any] = {"show_progress": "hidden", "api_visibility": "private"}
+        # After another object is selected, the next click improves it.
+        self.frame.select(
+            lambda mode: ADD if mode == ANEW else gr.skip(), self.mode, self.mode, **quiet
+        )
+        # The frame is drawn by this event alone, so it is always the slider's.
+        gr.on(
+            [self.slider.change, self.revision.change],
+            self._draw,
             [self.search, self.slider],
-            [self.frame, self.shown_frame, self.corner],
-            show_progress="hidden",
+            [self.frame, self.shown_frame],
             trigger_mode="always_last",
-            api_visibility="private",
+            **quiet,
         )
 
-    def _seek(self, search: Search | None, t: float | None, corner: Prompt | None = None) -> Any:
-        if search is None or t is None:
+    def _redrawn(self, search: Search) -> Values:
+        """Return the values that store a search, and make the page ask for its frame."""
+        return {self.search: search, self.revision: next(self._revisions)}
+
+    def _draw(self, search: Search | None, moment: float | None) -> Any:
+        """Show a frame with its mask, its boxes and points, and the first corner of a box."""
+        if search is None or moment is None:
             return gr.skip()
         try:
-            return self._draw(search, int(t), corner)
-        except UserError:
-            raise gr.Error("The clip or its masks have been deleted. Upload it again.") from None
-
-    def _draw(self, search: Search, t: int, corner: Prompt | None = None) -> Values:
-        """Show a frame with its mask, its boxes and points, and the first corner of a box."""
-        clip, parts = (
-            self.open_clip(search.path),
-            search.results[-1].parts if search.results else (),
-        )
-        t = min(max(t, 0), clip.count - 1)
-        image = next(frames_from(clip, t)).image
-        if search.results:
-            mask = decode(stored_masks(search.results[-1].folder)[t])
-            image = overlay(image, resize_mask(mask, clip.size), COLOURS[0], 0.3)
-        for part in (*parts, corner):
+            clip, masks = self.open_clip(search.path), stored_masks(search.results[-1].folder)
+        except UserError as error:
+            raise gr.Error(html.escape(str(error)), print_exception=False) from None
+        t = min(max(int(moment), 0), clip.count - 1)
+        mask = resize_mask(decode(masks[t]), clip.size)
+        image = overlay(next(frames_from(clip, t)).image, mask, COLOURS[0], 0.3)
+        for part in (*search.results[-1].parts, search.corner):
             if isinstance(part, Prompt) and part.frame == t:
-                _mark(image, part, WHITE if part is corner else RED if part.exclude else GREEN)
-        return {self.frame: image, self.shown_frame: t, self.corner: corner}
+                colour = GREEN if part.exclude == search.is_inverse else RED
+                _mark(image, part, WHITE if part is search.corner else colour)
+        return {self.frame: image, self.shown_frame: t}
 
 
 def _frame_with_mask(search: Search, shown: int | None = None) -> int:
     """Return `shown` if it has a mask, else the first frame with half of the largest or more."""
-    masks = stored_masks(search.results[-1].folder) if search.results else []
-    areas = [area(mask) for mask in masks] or [0]
-    if shown is not None and (areas[shown] or not any(areas)):
+    masks = stored_masks(search.results[-1].folder)
+    areas = [area(mask) for mask in masks]
+    if shown is not None and (any(areas[shown : shown + 1]) or not any(areas)):
         return shown
     half = max(areas) / 2
     return next(t for t, pixels in enumerate(areas) if pixels >= half)

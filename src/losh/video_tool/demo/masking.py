@@ -13,11 +13,12 @@ import cv2
 import numpy as np
 import pandas as pd
 
+from losh.core.media.decoding import VideoDecoder
 from losh.core.media.drawing import overlay
 from losh.core.media.masks import Rle
 from losh.core.media.resizing import resize_frame
 from losh.errors import UserError
-from losh.video_tool.predict.clips import Clip, VideoFile
+from losh.video_tool.predict.clips import PLAYABLE, Clip, VideoFile
 from losh.video_tool.predict.corrections import Choice
 from losh.video_tool.predict.inverse import Subjects
 from losh.video_tool.predict.job import Job
@@ -40,15 +41,24 @@ FORMATS = {
     "YOLO segmentation": ("yolo", "yolo"),
 }
 """Label -> the field of OutputPaths, and the file; one without an ending is a zipped folder."""
+IN_BROWSERS = {(".mp4", "h264"), (".webm", "vp8"), (".webm", "vp9")}
+"""The endings and codecs of the files that all browsers play."""
 
 
 def open_upload(path: Path, max_seconds: float, max_side: int | None) -> VideoFile:
     """Open a visitor's clip.
 
     Raises:
-        UserError: it is no video, too long or too large.
+        UserError: it has expired, or is no video, too long or too large.
     """
-    clip = VideoFile(path, max_seconds)
+    if not path.exists():
+        raise UserError(f"{path.name} has expired after an idle hour", "Upload it again")
+    try:
+        clip = VideoFile(path, max_seconds)
+    except UserError as error:
+        if PLAYABLE in str(error):  # the page takes no folder
+            raise UserError(error.what, "Upload a video file") from None
+        raise
     clip.name = path.name  # where it lies on this machine is not the visitor's business
     if max_side is not None and max(clip.size) > max_side:
         raise UserError(
@@ -57,6 +67,27 @@ def open_upload(path: Path, max_seconds: float, max_side: int | None) -> VideoFi
         )
     OVERLAY.check("the overlay", *clip.size)
     return clip
+
+
+def playable(clip: VideoFile, folder: Path) -> Path:
+    """Return the clip's file if browsers play it, else a small copy that is written to `folder`."""
+    if (clip.path.suffix, VideoDecoder(clip.path).codec) in IN_BROWSERS:
+        return clip.path
+    path, size = folder / f"{clip.path.stem}.mp4", _panel_size(clip)
+    with video_writer(path, clip) as writer:
+        for frame in clip.frames():
+            writer.write(resize_frame(frame.image, size), frame)
+    return path
+
+
+def _panel_size(clip: Clip) -> tuple[int, int]:
+    height, width = (2 * max(1, round(n * PANEL / max(clip.size) / 2)) for n in clip.size)
+    return height, width
+
+
+def shows_streams(model: Model) -> bool:
+    """Whether a model's mask is joined from those of the long and the short stream."""
+    return model.settings.rule != "long" and model.reads_short and not model.settings.refine
 
 
 def mask_clip(
@@ -88,12 +119,10 @@ def mask_clip(
     expressions = model.expressions(subjects.searched, short.strip() or None)
     clip, masks = open_upload(path, max_seconds, max_side), folder / "masks"
     texts = {"long": sentence}
-    has_streams = model.settings.rule != "long" and model.reads_short and not model.settings.refine
-    if has_streams and not subjects.inverted:
+    if shows_streams(model) and not subjects.inverted:
         texts |= {"short": expressions[0].short}
         texts |= {"joint": f"both, by the rule {model.settings.rule}"}
-    scale = PANEL / max(clip.size)
-    height, width = (2 * max(1, round(n * scale / 2)) for n in clip.size)
+    height, width = _panel_size(clip)
     captions = [f"{name}: {text}" for name, text in texts.items()]
     colours = [STREAMS[name] for name in texts]
     # Twice the picture's height: the page shows the wide video small.
@@ -143,7 +172,7 @@ def stored(folder: Path, name: str = "masks") -> dict[str, Any]:
         with zipfile.ZipFile(folder / "masks.zip") as archive:
             return json.loads(archive.read(f"{name}.json"))
     except FileNotFoundError:
-        raise UserError("the result has been deleted", "Mask the clip again") from None
+        raise UserError("the masks have expired after an idle hour", 'Click "Mask it"') from None
 
 
 def stored_masks(folder: Path) -> list[Rle]:
@@ -164,7 +193,8 @@ def export(
     subjects = Subjects([said.long], invert, [said.long], [0])
     field, name = FORMATS[label]
     path = Path(tempfile.mkdtemp(dir=folder)) / name
-    job = Job(clip, subjects.named([said]), made_by)
+    # The stored masks are the sentence's own, but an inverse of an inverse has its object's name.
+    job = Job(clip, Subjects.of([said.long], invert, False).named([said]), made_by)
     write_stream(job, subjects.apply(stream), replace(OutputPaths(), **{field: path}))  # type: ignore[arg-type]
     if path.is_dir():
         archive = shutil.make_archive(str(path), "zip", path)

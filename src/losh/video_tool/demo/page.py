@@ -1,9 +1,6 @@
 """The demo's page: its components, and what each button and click does."""
 
 import html
-import shutil
-import tempfile
-import time
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -11,8 +8,18 @@ from typing import Any
 from losh.core.runtime.layout import ROOT
 from losh.core.runtime.progress import listening
 from losh.errors import UserError
-from losh.video_tool.demo.masking import FORMATS, STREAMS, export, mask_clip, open_upload, stored
-from losh.video_tool.demo.search import Result, Search
+from losh.video_tool.demo.masking import (
+    FORMATS,
+    STREAMS,
+    export,
+    mask_clip,
+    open_upload,
+    playable,
+    shows_streams,
+    stored,
+)
+from losh.video_tool.demo.search import Result, Search, Upload
+from losh.video_tool.demo.storage import Storage
 from losh.video_tool.predict.clips import VideoFile
 from losh.video_tool.predict.corrections import Choice, Part
 from losh.video_tool.predict.inverse import Subjects, rank
@@ -24,11 +31,18 @@ EXAMPLE = ROOT / "examples" / "shapes.mp4"
 REAL_EXAMPLE = ROOT / "examples" / "people.mp4", "the man in black walking to the table"
 """The clip and the sentence for zero-shot models."""
 MAX_AGE = 3600
-"""After which uploads and results are deleted."""
+"""Seconds without any action of a visitor, after which their uploads and results are deleted."""
 CSS = """
 /* Trimming in the browser fetches its code from the network. */
 #clip button[aria-label^="Trim video"] {display: none}
+/* Messages and progress stay in sight of every button. */
+.gradio-container {overflow: clip !important}
+#message {position: sticky; bottom: 0; z-index: 100; background: var(--background-fill-secondary)}
+#message .html-container {min-height: 3.5rem; max-height: 25vh; overflow-y: auto}
+#message {border-top: 2px solid var(--color-accent) !important; border-radius: 0}
+#message p {margin: 0}
 #message .error {color: #b91c1c; font-weight: 600}
+.dark #message .error {color: #fca5a5}
 """
 
 
@@ -43,16 +57,16 @@ def build_page(
     """Return the page, a gradio.Blocks whose `look` holds further arguments of `launch`.
 
     Args:
-        results: folder for results. Those older than an hour go when the next ones come.
+        results: folder for results.
         made_by: the model's name, for exported labels.
     """
     import gradio as gr
 
     from losh.video_tool.demo.correction import CorrectionPanel
 
-    results.mkdir(parents=True, exist_ok=True)
     shown, wording = (EXAMPLE, SENTENCE) if model.segmenter.network else REAL_EXAMPLE
     example = str(shown) if shown.exists() else None
+    storage = Storage(results, MAX_AGE, shown)
     gr.set_static_paths([results, shown] if example else [results])
 
     def parse(sentence: str) -> Any:
@@ -65,16 +79,38 @@ def build_page(
     def open_clip(path: str) -> VideoFile:
         return open_upload(Path(path), max_seconds, max_side)
 
+    def keep(*owners: Search | Upload | None) -> None:
+        storage.keep(path for one in owners if one for path in one.files)
+
+    def keeping(files: list[Path], progress: Any) -> Any:
+        """Show the progress of a block, during which these files do not expire."""
+
+        def listener(done: float, line: str) -> None:
+            storage.keep(files)
+            progress(done, line)
+
+        return listening(listener)
+
+    def take(path: str, search: Search | None) -> dict[Any, Any]:
+        """Show an upload. The work on an earlier clip stays, but its files are not offered."""
+        try:
+            folder = storage.new_folder()
+            preview = playable(open_clip(path), folder)
+        except UserError as error:
+            return {source: Upload(path, is_refused=True), clip: None} | fail(error, path)
+        values = {source: Upload(path, folder), clip: str(preview)}
+        if search and search.path == path and search.results[-1].folder.exists():
+            return values | show(search)
+        note = _html([f'click "Mask it" to mask {path}'], path)
+        return values | {message: note, archive: None, exported: None}
+
     def track(search: Search, parts: tuple[Part, ...], progress: Any) -> Search:
         """Mask the clip, and add the result to the search."""
-        for folder in results.iterdir():
-            if time.time() - folder.stat().st_mtime > MAX_AGE:
-                shutil.rmtree(folder, ignore_errors=True)
-        folder = Path(tempfile.mkdtemp(dir=results))
+        folder = storage.new_folder()
         correction = parts if search.results else None  # the first result is the model's own
         choice = Choice.of(search.ranking, correction) if search.ranking else None
         given = Path(search.path), search.sentence, search.short, folder, max_seconds
-        with listening(progress):
+        with keeping([*search.files, folder], progress):
             notes, table = mask_clip(model, *given, max_side=max_side, choice=choice)
         return replace(search, results=(*search.results, Result(parts, folder, notes, table)))
 
@@ -87,34 +123,39 @@ def build_page(
         return dict(zip(outputs, values, strict=True)) | {state: search}
 
     def run(
-        clip: str | None,
+        last: Search | None,
+        given: Upload | None,
         sentence: str,
         short: str,
         progress: Any = gr.Progress(),  # noqa: B008  # how Gradio finds it
     ) -> dict[Any, Any]:
         try:
-            if not clip:
+            if not given:
                 raise UserError("there is no clip", "Upload one")
-            search = Search(clip, sentence, short)
+            search = Search(given.path, sentence, short)
+            if last and last.is_fresh(search):  # a double click
+                return show(last)
             progress(0, "reading the clip and the sentence")
+            model.check_wording([sentence])
             if not panel:
                 return show(track(search, (), progress))
-            video = open_clip(clip)
-            searched = Subjects.of([sentence], False, True).searched
-            expressions = model.expressions(searched, short.strip() or None)
-            with listening(progress):
+            video, subjects = open_clip(given.path), Subjects.of([sentence], False, True)
+            expressions = model.expressions(subjects.searched, short.strip() or None)
+            with keeping(given.files, progress):
                 (ranking,) = rank(model, video, expressions)
+            search = replace(search, ranking=ranking, is_inverse=bool(subjects.inverted))
             chosen = tuple(range(1, len(ranking.chosen) + 1))
-            search = track(replace(search, ranking=ranking), chosen, progress)
+            search = track(search, chosen, progress)
             return show(search) | panel.after_search(search, video)
         except UserError as error:
-            return dict.fromkeys([*outputs, state]) | fail(error, clip or "")
+            return fail(error, given.path if given else "")
 
     def fail(error: UserError, path: str) -> dict[Any, Any]:
         return {message: _html([str(error)], path, "error")}
 
     def save(
         search: Search | None,
+        given: Upload | None,
         label: str,
         invert: bool,
         progress: Any = gr.Progress(),  # noqa: B008
@@ -122,15 +163,20 @@ def build_page(
         try:
             if search is None:
                 raise UserError("there are no masks yet", 'Click "Mask it" first')
-            with listening(progress):
-                video, folder = open_clip(search.path), search.results[-1].folder
+            if given and given.path != search.path and not given.is_refused:
+                raise UserError(
+                    f"the masks are those of {search.path}, and another clip is chosen",
+                    'Click "Mask it", or upload that clip again',
+                )
+            video, folder = open_clip(search.path), search.results[-1].folder
+            with keeping(search.files, progress):
                 file, notes = export(video, folder, label, invert, made_by)
         except UserError as error:
             return fail(error, search.path if search else "")
         return {exported: str(file), message: _html([f"wrote {file.name}", *notes], search.path)}
 
     with gr.Blocks(
-        title="LoSh", analytics_enabled=False, delete_cache=(MAX_AGE // 12, MAX_AGE)
+        title="LoSh", analytics_enabled=False, delete_cache=(storage.period, MAX_AGE)
     ) as page:
         gr.Markdown(f"# LoSh\n**The weights:** {html.escape(model.trained_on)}.")
         with gr.Row():
@@ -151,9 +197,8 @@ def build_page(
                 start = gr.Button("Mask it", variant="primary", elem_id="run")
                 gr.Markdown(
                     f"At most {max_megabytes:g} MB and {max_seconds:g} s. "
-                    "An upload is deleted after an hour."
+                    "Uploads and results are deleted after an idle hour."
                 )
-                message = gr.HTML(elem_id="message")
         with gr.Row():
             overlaid = gr.Video(label="Overlay", interactive=False, elem_id="overlay")
             with gr.Column():
@@ -169,10 +214,13 @@ def build_page(
                     title="Masked part of the frame, %",
                     height=200,
                 )
-        state = gr.State()
+        state, source = gr.State(), gr.State()
         panel = CorrectionPanel(open_clip, state) if model.correctable else None
         streams = gr.Video(
-            label="Stream by stream", visible=not panel, interactive=False, elem_id="streams"
+            label="Stream by stream",
+            visible=not panel and shows_streams(model),
+            interactive=False,
+            elem_id="streams",
         )
         archive = gr.File(label="Masks: PNG, COCO RLE, scores", elem_id="masks")
         with gr.Row():
@@ -183,6 +231,7 @@ def build_page(
                 invert = gr.Checkbox(label="Invert: everything but the object", elem_id="invert")
                 write = gr.Button("Export", elem_id="export")
             exported = gr.File(label="Export", interactive=False, elem_id="exported")
+        message = gr.HTML(elem_id="message")
         gr.on(
             # Not `sentence.input`: Gradio 6 sends it for typed keys, not for a pasted text.
             [page.load, sentence.change],
@@ -193,24 +242,38 @@ def build_page(
             trigger_mode="always_last",
             api_visibility="private",
         )
-        upload.upload(lambda path: path, upload, clip, api_visibility="private")
+        sentence.change(None, None, short, js="() => ''")
         outputs = [message, overlaid, streams, archive, scores, covered, exported]
         event: dict[str, Any] = {
             "outputs": [*outputs, state, *(panel.outputs if panel else ())],
             "concurrency_id": "model",  # one queue for the button and the clicks
             "concurrency_limit": 1,
-            "trigger_mode": "once",
-            "show_progress_on": overlaid,
+            "trigger_mode": "multiple",  # what comes during the work waits, in its order
+            "show_progress_on": message,
             "api_visibility": "private",
         }
-        gr.on([start.click, sentence.submit], run, [clip, sentence, short], **event)
-        write.click(
-            save,
-            [state, form, invert],
-            **event | {"outputs": [message, exported], "show_progress_on": exported},
-        )
+        # What changes the clip or outdates an export waits for the work that was asked before it.
+        in_turn = event | {"show_progress": "hidden"}
+        page.load(lambda: example and Upload(example), **in_turn | {"outputs": source})
+        clip.clear(lambda: None, **in_turn | {"outputs": source})
+        for sent in (upload, clip):
+            taken = {"outputs": [source, clip, state, *outputs], "show_progress": "full"}
+            sent.upload(take, [sent, state], **in_turn | taken)
+        gr.on([form.change, invert.change], lambda: None, **in_turn | {"outputs": exported})
+        gr.on([start.click, sentence.submit], run, [state, source, sentence, short], **event)
+        write.click(save, [state, source, form, invert], **event | {"outputs": [message, exported]})
+        actions = [
+            start.click,
+            write.click,
+            sentence.change,
+            short.change,
+            clip.play,
+            overlaid.play,
+        ]
         if panel:
             panel.connect(track, show, fail, **event)
+            actions += [panel.slider.change, panel.revision.change]
+        gr.on(actions, keep, [state, source], queue=False, api_visibility="private")
     # Fonts of the reader's system: none is fetched.
     fonts: dict[str, Any] = {
         "font": ["system-ui", "sans-serif"],

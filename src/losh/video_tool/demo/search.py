@@ -8,6 +8,22 @@ import pandas as pd
 
 from losh.video_tool.candidates.candidate import Ranking
 from losh.video_tool.predict.corrections import Part
+from losh.video_tool.pretrained.prompts import Prompt
+
+
+class Upload(NamedTuple):
+    """The clip that "Mask it" takes."""
+
+    path: str
+    """The file as it was sent, not what the player shows."""
+    folder: Path | None = None
+    """Holds a copy for the player, if browsers cannot play the file."""
+    is_refused: bool = False
+
+    @property
+    def files(self) -> list[Path]:
+        """What it has on the server."""
+        return [Path(self.path), *filter(None, [self.folder])]
 
 
 class Result(NamedTuple):
@@ -31,3 +47,17 @@ class Search:
     """None with a model that takes no corrections."""
     results: tuple[Result, ...] = ()
     """One for the search and one for each correction since: "Undo" drops the last."""
+    is_inverse: bool = False
+    """Whether the mask is all but the tracked object, as of "everything except the man"."""
+    corner: Prompt | None = None
+    """The first click of a box."""
+
+    @property
+    def files(self) -> list[Path]:
+        """What it has on the server."""
+        return [Path(self.path), *(result.folder for result in self.results)]
+
+    def is_fresh(self, request: "Search") -> bool:
+        """Whether it answers that request, is uncorrected, and still has its files."""
+        asked = [(one.path, one.sentence, one.short) for one in (self, request)]
+        return asked[0] == asked[1] and len(self.results) == 1 and all(map(Path.exists, self.files))
