@@ -95,6 +95,19 @@ def test_a_trivial_predictor_takes_one_visible_object():
     assert set(trivial_objects("a", {"1": 0}, []).values()) == {""}
 
 
+def test_a_case_of_one_frame_has_its_sentence_s_course_and_worst_frame():
+    prepare(FEW)
+    score(given(FEW, false_in=2), pictures=6)
+    cases = json.loads((OUT / "cases/cases.json").read_text())
+    assert len(cases) == 6
+    for case in cases:
+        fails = case["text"] == "the right square"
+        assert case["over_time"] == [[0, 1], [2, 0 if fails else 1]]
+        assert case["absent"] == ([2] if fails else [])
+        worst = [(tile["frame"], tile["iou"]) for tile in case["tiles"] if tile.get("worst")]
+        assert worst == ([(2, 0)] if fails and case["frame"] == 0 else [])
+
+
 def test_a_whole_video_s_case_has_its_course_and_its_worst_frame():
     prepare(WHOLE)
     model = given(WHOLE, false_in=3)

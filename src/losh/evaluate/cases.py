@@ -2,13 +2,14 @@
 
 Each case is one overlay in pictures/, and up to nine are also a strip of pictures in cases/, which
 the page of the stage `report` shows. Of one annotated frame these are the frames around it, the
-truth, and what each stream masked. Of a whole video they are its first, middle and worst frame,
-with the masks that were scored. A pair of clips also shows its other sentence. Where sentences have
-outcomes, the worst of each kind get a strip too.
+truth, what each stream masked, and the sentence's worst frame. Of a whole video they are its first,
+middle and worst frame, with the masks that were scored. A pair of clips also shows its other
+sentence. Where sentences have outcomes, the worst of each kind get a strip too.
 """
 
 import shutil
 from collections.abc import Iterator
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
@@ -66,7 +67,9 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
             if row.over_time
             else draw_strip(setup, row, shown)
         )
-        for tile, picture in (*strip, *_partner(setup.store, row, ranked)):
+        frames = [one for one in ranked if one.frame is not None and _same_sentence(one, row)]
+        further = *_worse_frame(setup.store, row, frames), *_partner(setup.store, row, ranked)
+        for tile, picture in (*strip, *further):
             moment = f"-{tile['frame']}" if "frame" in tile else ""
             file = f"{number}-{tile['name']}{moment}.jpg"
             _write_picture(folder / file, picture, quality=85)
@@ -85,20 +88,40 @@ def write_cases(setup: DatasetSetup, rows: list[ExpressionRow]) -> None:
                 "short_text": row.short_text,
                 "kind": row.kind,
             }
-            | _over_time(row)
+            | _over_time(row, frames)
         )
     if ranked:
         write_json(folder / "cases.json", cases)
 
 
-def _over_time(row: ExpressionRow) -> dict[str, Any]:
-    """Return a whole video's IoU in each scored frame, and the frames that lack the object."""
-    if not row.over_time:
-        return {}
+def _same_sentence(one: ExpressionRow, other: ExpressionRow) -> bool:
+    fields = attrgetter("video", "split", "expression_set", "expression_id")
+    return fields(one) == fields(other)
+
+
+def _over_time(row: ExpressionRow, frames: list[ExpressionRow]) -> dict[str, Any]:
+    """Return a sentence's IoU in each scored frame, and the frames that lack the object.
+
+    Args:
+        frames: the sentence's rows, where each is of one annotated frame.
+    """
+    course = row.over_time or sorted((x.frame or 0, x.quality, not x.is_absent) for x in frames)
     return {
-        "over_time": [[t, round(j, DIGITS)] for t, j, _ in row.over_time],
-        "absent": [t for t, _, is_visible in row.over_time if not is_visible],
+        "over_time": [[t, round(j, DIGITS)] for t, j, _ in course],
+        "absent": [t for t, _, is_visible in course if not is_visible],
     }
+
+
+def _worse_frame(
+    store: FrameStore, row: ExpressionRow, frames: list[ExpressionRow]
+) -> Iterator[tuple[dict[str, Any], np.ndarray]]:
+    """Yield the first of a sentence's annotated `frames`, its worst, if `row` is better."""
+    if frames and frames[0].quality < row.quality and (shown := frames[0].shown):
+        t, overlap = shown.frame, round(frames[0].quality, DIGITS)
+        frame, truth = _small(store.frame(row.video, t)), store.annotation(row.video, t)
+        entry = {"name": "frame-worst", "label": f"frame {t}", "frame": t, "iou": overlap}
+        picture = draw_masks(frame, decode(shown.scored), truth.get(row.instance))
+        yield entry | {"worst": True}, picture
 
 
 def write_comparison(

@@ -14,6 +14,8 @@ JPEG_FULL_COLOUR = (cv2.IMWRITE_JPEG_SAMPLING_FACTOR, cv2.IMWRITE_JPEG_SAMPLING_
 """Options of `cv2.imencode`: chroma subsampling would fade the outlines."""
 _HEIGHT = 360
 """Pixels; smaller frames are enlarged to about this height."""
+_WIDEST = 7
+"""How far the lines reach into a mask, in pixels at that height."""
 
 
 def enlarged(frame: np.ndarray) -> np.ndarray:
@@ -52,7 +54,10 @@ def draw_masks(
 def _outline(
     picture: np.ndarray, mask: np.ndarray, colour: tuple[int, int, int], outside: int, inside: int
 ) -> None:
-    """Draw a line with black edges in place, so many px outside and inside a mask's boundary."""
+    """Draw a line with black edges in place, so many px outside and inside a mask's boundary.
+
+    Nothing is drawn inside a small or thin mask, of which the line would hide most.
+    """
     pixels = mask.astype(np.uint8)
     # Large frames are shown smaller, but a small object must not become all outline.
     unit = max(1, min(min(mask.shape) // _HEIGHT, max(cv2.boundingRect(pixels)[2:]) // 60))
@@ -60,6 +65,10 @@ def _outline(
     def disc(radius: int) -> np.ndarray:
         return cv2.getStructuringElement(cv2.MORPH_ELLIPSE, (2 * radius * unit + 1,) * 2)
 
+    def core(radius: int) -> np.ndarray:
+        return cv2.erode(pixels, disc(radius), borderValue=(0,))
+
+    is_thin = np.count_nonzero(core(_WIDEST)) < 0.6 * np.count_nonzero(pixels)
     for edge, paint in ((1, (0, 0, 0)), (0, colour)):
         grown = cv2.dilate(pixels, disc(outside + edge))
-        picture[grown > cv2.erode(pixels, disc(inside + edge), borderValue=(0,))] = paint
+        picture[grown > (pixels if is_thin else core(inside + edge))] = paint

@@ -2,7 +2,8 @@
 
 import io
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from itertools import groupby
 from typing import Any
 
 import matplotlib
@@ -14,7 +15,7 @@ from matplotlib.ticker import MaxNLocator
 
 from losh.evaluate.report.scores import ScoreRow
 
-BLUE, GREY = "#1f77b4", "#9a9a9a"
+BLUE, GREY, RED = "#1f77b4", "#9a9a9a", "#d62728"
 MARKERS = "sD^v"
 SMALL = (3.3, 2.1)
 """Inches; two stand side by side on a desktop."""
@@ -68,6 +69,27 @@ def line_chart(
             axis.set_ylim(*limits)
         if len(lines) > 1:
             axis.legend(fontsize=7)
+        return _inline(figure, title)
+
+
+def time_chart(ious: Points, shown: Collection[int], absent: Collection[int]) -> Markup:
+    """Draw one sentence's IoU by frame.
+
+    Args:
+        shown: the frames that have a picture.
+        absent: the frames that lack the object.
+    """
+    with matplotlib.rc_context(STYLE):
+        figure, axis = _axis((3.6, 2.1), title := "IoU over time", "frame")
+        axis.plot(*zip(*ious, strict=True), color=BLUE, marker="." if len(ious) <= 30 else "")
+        pictured = [(t, iou) for t, iou in ious if t in shown]
+        axis.plot(*zip(*pictured, strict=True), "o", color=RED, mfc="none", label="pictured")
+        runs = [[t for t, _ in run] for _, run in groupby(ious, lambda one: one[0] in absent)]
+        if spans := [(run[0] - 0.5, run[-1] - run[0] + 1) for run in runs if run[0] in absent]:
+            axis.broken_barh(spans, (-1, 3), color=GREY, alpha=0.3, label="object absent")
+        axis.xaxis.set_major_locator(MaxNLocator(integer=True, min_n_ticks=1))
+        axis.set_ylim(-0.05, 1.05)
+        figure.legend(fontsize=7, loc="upper right", ncols=2, frameon=False, borderaxespad=0)
         return _inline(figure, title)
 
 

@@ -11,10 +11,13 @@ from markupsafe import Markup
 
 from losh.core.params.unread import unread_keys, unread_notes
 from losh.core.runtime.files import read_json
+from losh.evaluate.bootstrap import read_table
 from losh.evaluate.main_scores import GIVEN, SUBSET, main_keys, marks_of
-from losh.evaluate.report.charts import Points, bar_chart, interval_chart, line_chart
+from losh.evaluate.report.by_video import VideoTable, video_table
+from losh.evaluate.report.charts import interval_chart, time_chart
 from losh.evaluate.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
 from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
+from losh.evaluate.report.precision import overlap_charts
 from losh.evaluate.report.provenance import Provenance
 from losh.evaluate.report.scores import (
     KINDS,
@@ -33,6 +36,7 @@ from losh.evaluate.report.scores import (
     partial_start,
     score_rows,
     splits_of,
+    trivial_scores,
 )
 from losh.evaluate.report.subjects import SubjectTable, subject_table
 
@@ -76,6 +80,20 @@ class Case:
     def is_pair(self) -> bool:
         """Whether it shows a pair of joined clips, whose pictures are wider."""
         return any(tile.get("name") == "other" for tile, _ in self.tiles)
+
+    @property
+    def context(self) -> list[tuple[dict[str, Any], str]]:
+        """The tiles of bare frames around the scored one."""
+        bare = ("frame-1", "frame-2", "frame-3")
+        return [(tile, uri) for tile, uri in self.tiles if tile.get("name") in bare]
+
+    @property
+    def chart(self) -> Markup:
+        """Its sentence's IoU over time; empty for a single frame, and up to 0.17.0."""
+        if len(points := self.about.get("over_time", ())) < 2:
+            return Markup()
+        shown = {self.about["frame"], *(tile.get("frame") for tile, _ in self.tiles)}
+        return time_chart(points, shown, set(self.about["absent"]))
 
 
 @dataclass(frozen=True)
@@ -138,6 +156,7 @@ class DatasetSection:
     """Heading of a kind of sample -> the oracle's mean IoU."""
     repeated: Earlier | None = None
     """The committed run, if it has this run's inputs."""
+    videos: VideoTable | None = None
 
     @property
     def committed_headline(self) -> float | None:
@@ -240,15 +259,18 @@ def dataset_section(
         notes = [say(earlier.training) for say in (dropped_start, partial_start, code_changes)]
         confounders += [f"the {label} run was {note}" for note in notes if note]
         confounders += [f"the {label} scores {mark}" for mark in marks_of(before)]
+    table, plots = evaluated / "expressions.csv", places.root / places.metrics / "plots" / name
+    samples = read_table(table) if table.is_file() else None
+    points = (read_points(plots / file) for file in ("precision.csv", "iou_histogram.csv"))
     return DatasetSection(
         name=name,
         samples=scores["samples"],
         skipped=scores["skipped"],
         rows=_with_caveats(score_rows(scores, before, intervals, paired or {}), data, other),
-        predictors=list(scores.get("trivial", {})),
+        predictors=list(trivial_scores(scores)),
         kinds=kinds,
         kind_predictors=predictors,
-        charts=_charts(places.root / places.metrics / "plots" / name, earlier),
+        charts=overlap_charts(scores, earlier, *points),
         kinds_chart=interval_chart(kinds, predictors, title, label) if kinds else Markup(),
         cases=read_cases(evaluated / "cases"),
         steps=read_examples(places.root / places.data / "short_text" / f"{name}.csv"),
@@ -256,7 +278,7 @@ def dataset_section(
         changed=changed,
         unlike=data.unlike(other),
         splits=splits,
-        one_clip=_of_one_clip(evaluated / "expressions.csv", splits),
+        one_clip=[] if samples is None else _of_one_clip(samples, splits),
         subset=scores.get(SUBSET, ""),
         untrained=numbers(scores.get(UNTRAINED, {})),
         subjects=subject_table(evaluated),
@@ -268,6 +290,7 @@ def dataset_section(
         changed_code=earlier.changed_code(places.root) if earlier else [],
         upper_bounds=upper_bounds,
         repeated=repeated,
+        videos=None if samples is None else video_table(samples),
     )
 
 
@@ -306,11 +329,8 @@ def _with_caveats(rows: list[ScoreRow], data: RunData, other: RunData) -> list[S
     ]
 
 
-def _of_one_clip(path: Path, splits: list[str]) -> list[str]:
+def _of_one_clip(table: pd.DataFrame, splits: list[str]) -> list[str]:
     """Return `DatasetSection.one_clip`, by the table of samples."""
-    if not path.is_file():
-        return []
-    table = pd.read_csv(path, dtype=str, keep_default_na=False)
     if not splits:
         return [""] if table["video"].nunique() == 1 else []
     return [split for split in splits if table["video"][table["split"] == split].nunique() == 1]
@@ -363,26 +383,6 @@ def read_points(path: Path, separator: str = ",") -> list[tuple[float, float]]:
         return []
     table = pd.read_csv(path, sep=separator)
     return [(float(x), float(y)) for x, y in zip(table.iloc[:, 0], table.iloc[:, -1], strict=True)]
-
-
-def _charts(folder: Path, earlier: Earlier | None) -> list[Markup]:
-    precision = read_points(folder / "precision.csv")
-    counts = read_points(folder / "iou_histogram.csv")
-    charts = []
-    if precision:
-        lines: dict[str, Points] = {"this run": precision}
-        # Of whole videos precision_at_* counts frames, and this chart sentences.
-        before, label = (earlier.scores, earlier.label) if earlier else ({}, "")
-        before = {} if "j" in before else before
-        values = [(t, before.get(f"precision_at_{round(100 * t)}")) for t, _ in precision]
-        if old := [(t, value) for t, value in values if value is not None]:
-            lines[label] = old
-        title = "Precision at thresholds"
-        charts.append(line_chart(lines, title, "IoU threshold", (0, 1), grey=label))
-    if counts:
-        width = counts[1][0] - counts[0][0] if len(counts) > 1 else 1
-        charts.append(bar_chart(counts, width, "Samples by IoU", "IoU"))
-    return charts
 
 
 def _data_uri(path: Path) -> str:

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from losh.evaluate.main_scores import ABSENT_FRAMES, ABSENT_SAMPLES
+
 SCORED, TRAINED = "scored_samples", "training_data"
 """Sections of metrics/eval/D.json and of metrics/train.json, made by `losh.data.identity`."""
 OTHER_SAMPLES, OTHER_TRAINING = "the scored samples differ", "the training data differ"
@@ -20,11 +22,14 @@ class RunData:
     trained: Mapping[str, str] = field(default_factory=dict)
     """Dataset -> the name of its training data; empty for a model that was not trained here."""
     samples: int | None = None
+    scores_absent: bool | None = None
+    """Whether frames that lack the object were scored; None if none is recorded."""
 
     @classmethod
     def of(cls, scores: Mapping[str, Any], training: Mapping[str, Any]) -> RunData:
         """Read it from the contents of metrics/eval/D.json and metrics/train.json."""
-        return cls(scores.get(SCORED, {}), training.get(TRAINED, {}), scores.get("samples"))
+        absent = True if ABSENT_SAMPLES in scores else False if ABSENT_FRAMES in scores else None
+        return cls(scores.get(SCORED, {}), training.get(TRAINED, {}), scores.get("samples"), absent)
 
     def unlike(self, other: RunData, split: str = "") -> dict[str, str]:
         """Return which of OTHER_SAMPLES and OTHER_TRAINING hold, each with both sides' data.
@@ -40,6 +45,8 @@ class RunData:
                 found[OTHER_SAMPLES] = _both(ours, theirs or other.scored)
         elif None not in (self.samples, other.samples) and self.samples != other.samples:
             found[OTHER_SAMPLES] = f"{self.samples} samples against {other.samples}"
+        if OTHER_SAMPLES in found and {self.scores_absent, other.scores_absent} == {True, False}:
+            found[OTHER_SAMPLES] += "; 0.17.0 did not score frames where the object is absent"
         trained = [sorted(run.trained.values()) for run in (self, other)]
         if all(trained) and trained[0] != trained[1]:
             found[OTHER_TRAINING] = _both(self.trained, other.trained)

@@ -7,6 +7,7 @@ from typing import Any
 
 from losh.core.configuration import add_defaults
 from losh.core.dotted import flat
+from losh.evaluate.main_scores import ABSENT_SAMPLES
 from losh.evaluate.report.likeness import OTHER_SAMPLES, SCORED
 
 SCORES = {
@@ -123,7 +124,7 @@ def score_rows(
     """
     values, before = numbers(scores), numbers(earlier)
     order = {key: i for i, key in enumerate(SCORES)}
-    trivial = [numbers(predictor) for predictor in scores.get("trivial", {}).values()]
+    trivial = trivial_scores(scores).values()
     return [
         ScoreRow(
             key,
@@ -136,6 +137,15 @@ def score_rows(
         )
         for key in sorted(values, key=lambda key: (order.get(key, len(order)), key))
     ]
+
+
+def trivial_scores(scores: dict[str, Any]) -> dict[str, dict[str, float]]:
+    """Return trivial predictor -> its scores, by the dotted keys of the model's."""
+    found = dict(scores.get("trivial", {}))
+    for split, part in splits_of(scores).items():
+        for name, values in part.get("trivial", {}).items():
+            found[name] = found.get(name, {}) | {split: values}
+    return {name: numbers(values) for name, values in found.items()}
 
 
 def kind_rows(
@@ -189,11 +199,13 @@ def splits_of(scores: dict[str, Any]) -> dict[str, dict[str, Any]]:
 def numbers(values: dict[str, Any]) -> dict[str, float]:
     """Return the scores of all samples by dotted key."""
     scores = {key: value for key, value in values.items() if key not in NO_SCORES}
+    baselines = tuple(f"{split}.trivial." for split in splits_of(values))
     return {
         key: value
         for key, value in flat(scores).items()
         if isinstance(value, int | float)
-        and not key.endswith((f"{INTERVAL}.low", f"{INTERVAL}.high", ".samples"))
+        and not key.endswith((f"{INTERVAL}.low", f"{INTERVAL}.high", ".samples", ABSENT_SAMPLES))
+        and not key.startswith(baselines)
     }
 
 
