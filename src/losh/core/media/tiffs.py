@@ -8,13 +8,10 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-import cv2
 import numpy as np
 import tifffile
-from PIL import Image
 from tifffile import PHOTOMETRIC
 
-from losh.core.media.decoding import quiet_opencv
 from losh.core.runtime.limits import MAX_TIFF_FRAME_BYTES, check_pixels, check_size
 from losh.errors import UserError, first_line
 
@@ -150,45 +147,7 @@ class Tiff:
         segments = zip(page.dataoffsets, page.databytecounts, strict=False)
         if any(size and start + size > page.parent.filehandle.size for start, size in segments):
             raise ValueError("the file is cut short")
-        try:
-            return page.asarray()
-        except (ValueError, NotImplementedError, ImportError) as error:
-            if "imagecodecs" not in str(error) and not isinstance(error, ImportError):
-                raise
-        kind = page.keyframe
-        # Both bring libtiff along, with LZW and JPEG; both would turn the page.
-        for other in (self._by_opencv, self._by_pillow) if self._orientation == 1 else ():
-            values = other(kind, page.index)
-            if values is not None and (values.shape, values.nbytes) == (kind.shape, kind.nbytes):
-                return values.astype(self.dtype)
-        raise UserError(
-            f"{self.path} does not decode (compression {kind.compression.name}): run "
-            "`pip install imagecodecs`, or save it without compression"
-        )
-
-    def _by_pillow(self, kind: Any, number: int) -> np.ndarray | None:
-        if self.dtype.itemsize > 1 and (kind.samplesperpixel > 1 or self._file.byteorder == ">"):
-            return None  # Pillow would drop bits, or swap bytes
-        try:
-            with Image.open(self.path) as image:
-                image.seek(number)
-                values = np.asarray(image.convert("RGB") if image.mode == "YCbCr" else image)
-        except (OSError, SyntaxError, EOFError, ValueError):
-            return None
-        values = ~values if self.is_inverted and self.dtype.itemsize == 1 else values
-        return np.moveaxis(values, -1, 0) if kind.axes.startswith("S") else values
-
-    def _by_opencv(self, kind: Any, number: int) -> np.ndarray | None:
-        is_rgb = kind.photometric == PHOTOMETRIC.RGB and kind.axes.endswith("S")
-        if self.dtype.itemsize == 1 or not (is_rgb or kind.samplesperpixel == 1):
-            return None  # OpenCV would convert it
-        data, pages = np.memmap(self.path, mode="r"), (number, number + 1)
-        with quiet_opencv():
-            done, images = cv2.imdecodemulti(data, cv2.IMREAD_UNCHANGED, None, pages)
-        if not done:
-            return None
-        values = images[0] >> (16 - bits) if (bits := kind.bitspersample) < 16 else images[0]
-        return values[..., [2, 1, 0, 3][: values.shape[2]]] if values.ndim == 3 else values
+        return page.asarray()
 
 
 @contextmanager
@@ -196,7 +155,7 @@ def open_tiff(path: Path) -> Iterator[Tiff]:
     """Open a TIFF. One of an OME set of files gives its own pages.
 
     Raises:
-        UserError: it is damaged or too large, or its compression needs another package.
+        UserError: it is damaged or too large.
     """
     with ExitStack() as stack:
         with _reading(path) as complaints:

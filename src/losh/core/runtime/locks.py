@@ -1,12 +1,11 @@
 """Lock and clear the folders in scratch/, which several runs may share."""
 
 import contextlib
-import fcntl
-import os
 import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import IO
+
+from filelock import FileLock, Timeout
 
 
 def prune(folder: Path, keep: set[str]) -> None:
@@ -33,34 +32,23 @@ def keep_newest(folders: Iterable[Path], count: int) -> None:
 def locked(folder: Path, wait: bool = False) -> Iterator[bool]:
     """Lock a folder during the block, or until this process dies; yield whether that worked.
 
-    A POSIX lock belongs to this process alone: forked workers do not keep it. It never works where
-    the file system has no locks, so that nothing is removed there.
+    Forked workers do not keep the lock, and its holder may take it again. It never works where the
+    file system has no locks, so that nothing is removed there.
 
     Args:
         wait: for another process that has locked it.
     """
     folder.parent.mkdir(parents=True, exist_ok=True)
-    for is_last in (False, False, True):
-        with _lock_of(folder).open("a") as file:
-            is_ours = _lock(file, fcntl.LOCK_NB)
-            if wait and is_ours is False:
-                print(f"waiting for another process that works in {folder}", flush=True)
-                is_ours = _lock(file)
-            # Whoever removes a folder removes its lock, which then keeps nobody out.
-            if not is_ours or os.fstat(file.fileno()).st_nlink or is_last:
-                yield bool(is_ours)
-                return
-
-
-def _lock(file: IO[str], option: int = 0) -> bool | None:
-    """Lock a file; return False if another process has, None if the file system has no locks."""
-    try:
-        fcntl.lockf(file, fcntl.LOCK_EX | option)
-    except (BlockingIOError, PermissionError):
-        return False
-    except OSError:
-        return None
-    return True
+    lock = FileLock(_lock_of(folder).absolute(), is_singleton=True, fallback_to_soft=False)
+    with contextlib.ExitStack() as held:
+        with contextlib.suppress(OSError):
+            try:
+                held.enter_context(lock.acquire(blocking=False))
+            except Timeout:
+                if wait:
+                    print(f"waiting for another process that works in {folder}", flush=True)
+                    held.enter_context(lock.acquire())
+        yield lock.is_locked
 
 
 def _lock_of(folder: Path) -> Path:
