@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from losh.core.runtime.spreadsheets import write_table
-from losh.core.tables import read_typed_table, tidy
+from losh.core.tables import Table, read_text, read_typed_table, tidy
 
 seeded = settings(derandomize=True, database=None, deadline=None, max_examples=100)
 TEXTS = st.text("aé猫1 ,;|\t\n\r\"'=-+@", max_size=8).map(lambda text: text.strip(" "))
@@ -72,10 +72,23 @@ def test_a_guessed_encoding_is_a_note(path, encoding):
 
 
 @pytest.mark.parametrize(
+    ("text", "encoding"), [("白色的汽车", "gbk"), ("白い車", "cp932"), ("белая машина", "cp1251")]
+)
+def test_other_scripts_are_read_in_their_code_pages(path, text, encoding):
+    table = read(path, f"long,short\n{text},{text}".encode(encoding))
+    assert table.rows == {2: [text, text]} and table.notes[0][0] == 2
+
+
+@seeded
+@given(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=20))
+def test_utf_8_is_never_taken_for_another_encoding(path, text):
+    path.write_bytes(f"query\n{text}".encode())
+    assert read_text(path) == (f"query\n{text}", Table())
+
+
+@pytest.mark.parametrize(
     ("data", "what"),
     [
-        ("long,short\n白色的汽车,车".encode("gbk"), "is not UTF-8"),
-        ("long,short\n白い車,車".encode("cp932"), "is not UTF-8"),
         ("long,short\ncafé,".encode() + b"caf\xe9", "is not UTF-8"),
         (b"PK\x03\x04", "is a workbook"),
         (b'long,short\n"the "big" dog",dog', "has a stray quotation mark"),

@@ -1,6 +1,5 @@
 """Read a table as people type it and as spreadsheets save it."""
 
-import codecs
 import csv
 import io
 import re
@@ -9,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
+
+import chardet
 
 from losh.core.runtime.limits import MAX_CELLS, MAX_CHARACTERS, MAX_LINES, MAX_TEXT_BYTES
 from losh.core.runtime.spreadsheets import unescaped
@@ -23,12 +24,12 @@ HEADER_WITHIN = 50
 """Rows that are searched for the header."""
 WORKBOOKS = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 """The first bytes of .xlsx and .ods, and of .xls."""
-CODE_PAGES = {"cp1252": "Windows-1252", "mac_roman": "Mac Roman", "cp850": "DOS 850"}
-"""Of Excel's "CSV", "CSV (Macintosh)" and "CSV (MS-DOS)" in western languages."""
-GARBLED = re.compile(
-    r"[^\x00-\x7f\xa0-\xffŒœŠšŽž‘’“”„–—…€•™]|[¤¦¨¬¯¶¸]|[a-z][À-ÖØ-ÞŒŠŽ]|[\xa1-\xff]{4}|Ã[\xa1-\xbf]"
-)
-"""Signs of a wrong code page: rare symbols, a capital within a word, a word of accents alone."""
+UNICODE = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")
+CODE_PAGES = ("cp1252", "mac-roman", "cp850", "cp1251", "gb18030", "cp932")
+"""Excel's "CSV" for western languages (Windows, Mac, DOS), Russian, Chinese and Japanese.
+
+Among all that it knows, chardet takes short tables in cp1252 for others.
+"""
 SAVE_AGAIN = "save the file as CSV UTF-8"
 
 
@@ -116,25 +117,21 @@ def _decode(data: bytes, table: Table) -> str:
     if data.startswith(WORKBOOKS):
         table.faults.append((0, f"is a workbook; {SAVE_AGAIN}"))
         return ""
-    encoding = "utf-8-sig"
-    if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
-        encoding = "utf-32"
-    elif data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        encoding = "utf-16"
-    elif 0 in data[:2]:
-        encoding = "utf-16-le" if data[0] else "utf-16-be"
+    guess = chardet.detect(
+        data, max_bytes=MAX_TEXT_BYTES, include_encodings=UNICODE + CODE_PAGES, compat_names=False
+    )
+    encoding = guess["encoding"] or "utf-8-sig"  # it names none for text with control characters
     try:
-        return data.decode(encoding)
+        text = data.decode(encoding)
     except UnicodeDecodeError as error:
         line = len(error.object[: error.start + 1].splitlines())
-    for page, name in CODE_PAGES.items() if encoding == "utf-8-sig" else ():
-        text = data.decode(page, "replace")
-        if not GARBLED.search(text):
-            word = next(word for word in re.split("[ \r\n\t,;]", text) if not word.isascii())[:80]
-            table.notes.append((line, f"is read as {name}; if {word!r} is wrong, {SAVE_AGAIN}"))
-            return text
-    table.faults.append((line, f"is not UTF-8; {SAVE_AGAIN}"))
-    return ""
+        table.faults.append((line, f"is not UTF-8; {SAVE_AGAIN}"))
+        return ""
+    if encoding in CODE_PAGES and not text.isascii():
+        line = next(n for n, one in enumerate(data.splitlines(), 1) if not one.isascii())
+        word = next(word for word in re.split("[ \r\n\t,;]", text) if not word.isascii())[:80]
+        table.notes.append((line, f"is read as {encoding}; if {word!r} is wrong, {SAVE_AGAIN}"))
+    return text
 
 
 def _find_header(lines: list[str], separators: str, required: Sequence[str], table: Table) -> int:
