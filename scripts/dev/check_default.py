@@ -15,9 +15,7 @@ from fnmatch import fnmatch
 from pathlib import Path
 from uuid import uuid4
 
-import yaml
-
-from losh.core.configuration import load_params
+from losh.core.configuration import load_params, read_yaml
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, friendly
 from losh.evaluate.report.provenance import Provenance
@@ -51,7 +49,7 @@ def out_of_date() -> list[str]:
     if found:
         return found
     # A clone lacks the outputs, but the lock tells if a stage ran again and its readers did not.
-    stages = yaml.safe_load(Path("dvc.lock").read_text(encoding="utf-8"))["stages"]
+    stages = read_yaml(Path("dvc.lock"))["stages"]
     written = {out["path"]: out["md5"] for stage in stages.values() for out in stage["outs"]}
     found = [
         f"{name}: {dep['path']}"
@@ -84,7 +82,7 @@ def train_control() -> float:
 
 def recorded_control() -> float:
     """Return the base's recorded mean IoU with this seed and its best rate; NaN without one."""
-    seed = yaml.safe_load(Path("params.yaml").read_text(encoding="utf-8"))["train"]["seed"]
+    seed = read_yaml(Path("params.yaml"))["train"]["seed"]
     runs = read_table(RECORDED)
     runs = runs[(runs["base"] == "sgmg") & (runs["dataset"] == SCORES.stem)]  # users add theirs
     is_of_rates = runs["changes"].str.fullmatch(r"(\S*learning_rate=\S+ ?)*")

@@ -12,7 +12,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-import yaml
+from ruamel.yaml import YAMLError
+
+from losh.core.configuration import parse_yaml
 
 UNREAD = re.compile(r"(^|/)(\.|__pycache__/|(thumbs\.db|desktop\.ini)$)", re.IGNORECASE)
 """Hidden files, and those of Windows' Explorer. An earlier project's .dvcignore lacks them."""
@@ -102,8 +104,8 @@ class Added:
 
     def digest_in(self, text: bytes) -> str | None:
         """Return what a text of the .dvc file records; None for a damaged one."""
-        with suppress(yaml.YAMLError, LookupError, TypeError):
-            outs = {one["path"]: one for one in yaml.safe_load(text)["outs"]}
+        with suppress(YAMLError, UnicodeError, LookupError, TypeError):
+            outs = {one["path"]: one for one in parse_yaml(text.decode())["outs"]}
             return str(outs[self.out.def_path]["md5"])
         return None
 

@@ -7,6 +7,7 @@ CPU runs one clip and counts its activations, since the system kills a process t
 
 import math
 import os
+import shlex
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -68,7 +69,8 @@ class MicroBatching:
     ) -> None:
         self.task, self.dataset, self.share = task, dataset, share
         self.params, self.processes, self.record = params, processes, record
-        found = read_json(record, f"rm {record}") if processes.is_main and record.exists() else {}
+        remove = shlex.join(["rm", str(record)])
+        found = read_json(record, remove) if processes.is_main and record.exists() else {}
         self._record: dict[str, Any] = processes.gather(found)[0]
         self.chosen = {key: value for key, value in self._record.items() if key in _FIELDS}
         """The setting in use, as the record and metrics/train.json have it."""

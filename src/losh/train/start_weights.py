@@ -1,5 +1,6 @@
 """Give a new model the weights of `train.start_from`, or say why they do not fit."""
 
+import shlex
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
@@ -335,7 +336,8 @@ def _require_same_text_encoder(
     else:
         other, keep = theirs, f"set {_ENCODER} to {theirs}"
     if "imported" in config:
-        keep += f", or, if it was trained from {ours}, import it with `--text-encoder {ours}`"
+        option = shlex.join(["--text-encoder", ours])
+        keep += f", or, if it was trained from {ours}, import it with `{option}`"
     raise UserError(
         f"{_ENCODER} names {ours}, but train.start_from would replace its weights: the text "
         f"encoder of {path} was made from {other}",

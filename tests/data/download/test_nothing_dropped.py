@@ -39,6 +39,7 @@ def test_a_frame_given_twice_in_run_lengths_is_a_fault(own):
 def test_a_frame_of_another_format_is_a_fault_unless_it_is_there_twice(own):
     frame = Image.fromarray(clip_of("ride").frames[0])
     frame.save(own / "videos/ride/1.tif")
+    frame.save(own / "videos/ride/preview.gif")
     assert not faults(own)
     frame.save(own / "videos/ride/3.bmp")
     (fault,) = faults(own)

@@ -1,5 +1,6 @@
 """Look through one video of a user's folder: decode its frames and masks, and name their faults."""
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from copy import deepcopy
@@ -111,10 +112,16 @@ def frames_in(folder: Path) -> list[str]:
 
 
 def unread_pictures(folder: Path, frames: Sequence[str]) -> list[str]:
-    """Return the pictures in a video's folder that are none of its `frames`, in any format."""
+    """Return the pictures in another format that are numbered as the `frames`, and are none."""
     read = {PurePosixPath(name).stem for name in frames}
-    paths = (path for path in visible(folder) if path.stem not in read)
-    return [path.name for path in paths if path.suffix.lower() in _OTHER_PICTURES]
+    patterns = {re.sub(r"\d+", "0", stem) for stem in read}
+    return [
+        path.name
+        for path in visible(folder)
+        if path.suffix.lower() in _OTHER_PICTURES
+        and path.stem not in read
+        and re.sub(r"\d+", "0", path.stem) in patterns
+    ]
 
 
 def label_files(root: Path, name: str) -> list[Path]:
