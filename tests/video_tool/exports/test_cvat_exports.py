@@ -19,9 +19,9 @@ def track(frames=(0, 1), shape="", head='id="0" label="dog"', outside=None):
     return f"<track {head}>{''.join(rows)}</track>"
 
 
-def run(root, meta, *rows):
+def run(root, meta, *rows, **options):
     put(root / "annotations.xml", f"<annotations><meta>{meta}</meta>{''.join(rows)}</annotations>")
-    return imported("cvat", root)
+    return imported("cvat", root, **options)
 
 
 def test_only_the_frames_of_a_job_are_annotated_and_not_a_deleted_one(tmp_path):
@@ -113,7 +113,7 @@ def test_colour_masks_keep_their_instances(tmp_path):
 
 
 @pytest.mark.parametrize("tool", ["coco", "cvat"])
-def test_a_project_that_marks_no_end_of_a_video_is_parted_by_size_and_warned_of(tmp_path, tool):
+def test_a_project_that_marks_no_end_of_a_video_is_refused_until_told(tmp_path, tool):
     names, widths = [f"frame_{t:06d}.png" for t in range(5)], [64, 64, 80, 80, 80]
     if tool == "coco":
         put(tmp_path / "annotations/instances_default.json", coco(names, width=widths))
@@ -122,11 +122,24 @@ def test_a_project_that_marks_no_end_of_a_video_is_parted_by_size_and_warned_of(
         (tmp_path / "SegmentationClass").mkdir()
         for name, width in zip(names, widths, strict=True):
             Image.new("RGB", (width, 48), (9, 0, 0)).save(tmp_path / "SegmentationClass" / name)
-    found = imported(tool, tmp_path)
+    with one_line_error("several videos", "--one-task"):
+        imported(tool, tmp_path)
+    found = imported(tool, tmp_path, one_task=True)
     assert [len(frames) for frames in found.areas.values()] == [2, 3]
-    assert "told apart by the sizes" in found.notes and "several videos may now be" in found.notes
+    assert "told apart by the sizes" in found.notes
 
 
-def test_images_that_a_project_renamed_are_warned_of(tmp_path):
+def test_images_that_a_project_renamed_are_refused(tmp_path):
     put(tmp_path / "a.json", coco(["01.png", "02.png", "01_1.png", "02_1.png"]))
-    assert "a second 01" in imported("coco", tmp_path).notes
+    with one_line_error("a second 01", "--one-task"):
+        imported("coco", tmp_path)
+    assert sum(map(len, imported("coco", tmp_path, one_task=True).areas.values())) == 4
+
+
+@pytest.mark.parametrize(("order", "shown"), [("natural", "9"), ("lexicographical", "10")])
+def test_the_order_of_unnamed_images_is_not_guessed(tmp_path, order, shown):
+    export = "<task><size>2</size></task>", track([0])
+    stills(tmp_path, ["images/v/9.png", "images/v/10.png"])
+    with one_line_error("--order"):
+        run(tmp_path, *export)
+    assert [*run(tmp_path, *export, order=order).areas["v"]] == [shown]

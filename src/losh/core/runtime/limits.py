@@ -22,6 +22,10 @@ MAX_TIFF_FRAME_BYTES = 16 * 10**9
 """Of one frame with all its planes and channels, unpacked."""
 MAX_UNPACKED_BYTES = 10**12
 MAX_ARCHIVE_FILES = 10_000_000
+MAX_TRACKED_FRAMES = 1_000_000
+"""Of an export of CVAT's tracks, which lists only frames with shapes: 11 hours at 25 a second."""
+MAX_OUTLINE = 5_000_000
+"""Pixels along an imported shape's polygons; pycocotools takes 40 bytes for each."""
 
 
 def check_pixels(name: object, height: int, width: int) -> None:

@@ -291,13 +291,28 @@ def import_masks(
     class_name: Annotated[
         str, typer.Option("--class", metavar="NAME", help="what all objects are, such as nucleus")
     ] = "",
+    one_task: Annotated[
+        bool, typer.Option("--one-task", help="no exported file is of a whole CVAT project")
+    ] = False,
+    order: Annotated[
+        Literal["lexicographical", "natural"] | None,
+        typer.Option(help="how a CVAT task sorted its images, if the export does not name them"),
+    ] = None,
 ) -> None:
     """Turn an annotation tool's masks, or label images, into a folder of your own data."""
     from losh.video_tool.commands.import_masks import import_masks as run
 
     (name,) = _as_typed([class_name.strip()])
     for note in run(
-        tool, source, folder, join_labels, stills=stills, keep_empty=keep_empty, class_name=name
+        tool,
+        source,
+        folder,
+        join_labels,
+        stills=stills,
+        keep_empty=keep_empty,
+        class_name=name,
+        one_task=one_task,
+        order=order,
     ):
         print(f"note: {note}", file=sys.stderr)
     is_ready = stills or tool in ("label-images", "yolo")

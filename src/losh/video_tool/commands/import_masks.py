@@ -17,7 +17,7 @@ from losh.data.download.check_folder import MADE_BY, TABLE, sentence_for
 from losh.data.download.folder_media import IMAGES
 from losh.errors import UserError, first_line, reason
 from losh.video_tool.exports.coco import read_coco
-from losh.video_tool.exports.cvat import read_cvat
+from losh.video_tool.exports.cvat import Order, read_cvat
 from losh.video_tool.exports.export import MALFORMED, Code, Export, Frame, Shape, is_background
 from losh.video_tool.exports.label_images import read_label_images
 from losh.video_tool.exports.label_studio import read_label_studio
@@ -48,6 +48,8 @@ def import_masks(
     stills: bool | None = None,
     keep_empty: bool = False,
     class_name: str = "",
+    one_task: bool = False,
+    order: Order | None = None,
 ) -> list[str]:
     """Write an export as a folder of your own data: videos, masks, and labels as expressions.
 
@@ -59,6 +61,8 @@ def import_masks(
         stills: whether each picture stands alone; None: only in label images and YOLO.
         keep_empty: whether a frame without a shape shows no object; else it is not annotated.
         class_name: the label of all shapes, in place of the export's.
+        one_task: whether no exported file is of a whole CVAT project.
+        order: of the images of a CVAT task whose export does not name them.
 
     Returns:
         Notes: annotations that were left out, what was guessed, videos that were not found.
@@ -73,9 +77,10 @@ def import_masks(
     if source.is_file() and source.suffix.lower() == ".zip":
         raise UserError(f"{source} is an archive", "Unpack it, and name the folder")
     try:
-        export = TOOLS[tool](source)
+        export = read_cvat(source, order) if tool == "cvat" else TOOLS[tool](source)
         _amend(export, keep_empty, class_name)
-        videos = sort_into_videos(export, export.is_of_classes if stills is None else stills)
+        are_stills = True if stills is None and export.is_of_classes else stills
+        videos = sort_into_videos(export, are_stills, one_task)
         export.notes += _assumed(export, videos, stills)
         videos = {name: video for name, video in videos.items() if _is_used(export, video)}
         objects = {
@@ -86,7 +91,7 @@ def import_masks(
         why = f"it lacks {error}" if isinstance(error, KeyError) else first_line(error)
         raise UserError(
             f"{source} is not an export of {tool} ({why})",
-            "docs/reference/own_data.md names the formats",
+            "docs/video_tool/own_clips.md names the formats",
         ) from None
     counts = ", ".join(f"{kind} ({count})" for kind, count in sorted((+export.left_out).items()))
     notes = [f"left out: {counts}"] if counts else []

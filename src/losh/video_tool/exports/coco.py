@@ -8,7 +8,7 @@ from typing import Any
 from losh.data.datasets.formats import checked_code
 from losh.data.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
-from losh.video_tool.exports.export import Code, Export, Frame, Shape, draw_polygons, track_of
+from losh.video_tool.exports.export import Code, Export, Frame, Shape, track_of
 from losh.video_tool.exports.files import MOVIES, NUMBERED, stem_of
 
 NUMBER_KEYS = ("frame_id", "frame_index", "frame_idx", "frame_number", "frame")
@@ -28,7 +28,8 @@ def read_coco(source: Path) -> Export:
     for file, data in documents.items():
         if any("segments_info" in row for row in data["annotations"] or ()):
             raise UserError(f"{file} is COCO's panoptic format", "Export instances instead")
-        labels = {str(row["id"]): str(row["name"]) for row in data.get("categories") or ()}
+        named = (row for row in data.get("categories") or () if row["name"] is not None)
+        labels = {str(row["id"]): str(row["name"]) for row in named}
         read = _read_images if data.get("images") else _read_videos
         read(export, data, labels, export.subset_of(file))
     return export
@@ -76,7 +77,11 @@ def _read_images(export: Export, data: dict[str, Any], labels: dict[str, str], s
                 tracks = (track_of(values) for values in fields if isinstance(values, dict))
                 code = _code(export, row["segmentation"], image)
                 shape = Shape(next(filter(None, tracks), ""), _label(row, labels), code)
-                said = tuple(map(str, row.get("expressions", ()))) if made_by else ()
+                said = (
+                    tuple(str(one) for one in row.get("expressions") or () if one)
+                    if made_by
+                    else ()
+                )
                 export.add(frame, "segmentation", shape._replace(sentences=said))
     export.left_out["annotation of an unlisted image"] += sum(map(len, rows.values()))
 
@@ -117,7 +122,7 @@ def _by(rows: list[dict[str, Any]] | None, key: str) -> dict[str, list[dict[str,
 
 
 def _label(row: dict[str, Any], labels: dict[str, str]) -> str:
-    category = str(row.get("category_id", ""))
+    category = "" if row.get("category_id") is None else str(row["category_id"])
     return labels.get(category, category)
 
 
@@ -128,4 +133,4 @@ def _code(export: Export, segmentation: Any, image: dict[str, Any]) -> Code:
         return checked_code(segmentation | {"size": list(size)})
     if all(not isinstance(part, list) or len(part) == 2 for part in segmentation):
         segmentation = [segmentation]  # one polygon, without the list around it
-    return draw_polygons(segmentation, export.size(image["height"], image["width"]))
+    return export.draw(segmentation, export.size(image["height"], image["width"]))

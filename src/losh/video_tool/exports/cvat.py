@@ -1,17 +1,21 @@
 """Read CVAT's XML for video or for images, of a job, a task or a project, and its colour masks."""
 
+import io
 from collections import Counter
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
-from xml.etree import ElementTree
-from xml.etree.ElementTree import Element
+from typing import Literal
+from xml.etree.ElementTree import Element, iterparse
 
 import numpy as np
 from PIL import Image
 
 from losh.core.media.decoding import image_size, natural
+from losh.core.media.images import open_image
 from losh.core.media.masks import encode_mask
+from losh.core.runtime.limits import MAX_NESTING, MAX_TRACKED_FRAMES, too_deep
+from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError
 from losh.video_tool.exports.export import (
     Code,
@@ -19,9 +23,9 @@ from losh.video_tool.exports.export import (
     Frame,
     Shape,
     Size,
-    draw_ellipse,
-    draw_polygons,
+    ellipse,
     is_background,
+    text_of,
     track_of,
     turned,
 )
@@ -29,6 +33,8 @@ from losh.video_tool.exports.files import STILLS
 
 AREAS = ("polygon", "mask", "ellipse")
 LABEL_MAP = "labelmap.txt"
+Order = Literal["lexicographical", "natural"]
+"""CVAT's "sorting method" of a task's images: 10 before 2, or after it."""
 
 
 @dataclass(frozen=True)
@@ -47,14 +53,14 @@ class Task:
     """Of its video; a task of images has none."""
 
 
-def read_cvat(source: Path) -> Export:
-    """Read one XML, or a folder's exports."""
+def read_cvat(source: Path, order: Order | None = None) -> Export:
+    """Read one XML, or a folder's exports; `order` sorts images that the XML does not name."""
     export = Export(source)
     maps = [file for file in export.files(".txt") if file.name == LABEL_MAP]
     for file in maps:
         _read_colours(export, file)
     for file in () if maps else export.files(".xml"):
-        root = ElementTree.parse(file).getroot()
+        root = _read_xml(file)
         if root.tag != "annotations":
             export.left_out["XML file of another kind"] += 1
             continue
@@ -68,10 +74,21 @@ def read_cvat(source: Path) -> Export:
         for key, task in tasks.items():
             _read_images(export, task, [row for row in rows[key] if row.tag == "image"])
             if tracks := [row for row in rows[key] if row.tag == "track"]:
-                _read_tracks(export, task, tracks, file.parent)
+                _read_tracks(export, task, tracks, file, order)
     if not (maps or export.files(".xml")):
         raise ValueError(f"no annotations.xml and no {LABEL_MAP}")
     return export
+
+
+def _read_xml(file: Path) -> Element:
+    """Return an XML's root, within the limits of size and nesting."""
+    depth = 0
+    for event, element in iterparse(io.BytesIO(read_limited(file)), ("start", "end")):
+        depth += 1 if event == "start" else -1
+        if depth > MAX_NESTING:
+            raise too_deep(file)
+        root: Element = element  # which ends last
+    return root
 
 
 def _tasks(export: Export, root: Element, file: Path) -> dict[str, Task]:
@@ -122,10 +139,20 @@ def _read_images(export: Export, task: Task, images: list[Element]) -> None:
         _draw(export, frame, size, [(row, row, "") for row in image])
 
 
-def _read_tracks(export: Export, task: Task, tracks: list[Element], folder: Path) -> None:
+def _read_tracks(
+    export: Export, task: Task, tracks: list[Element], xml: Path, order: Order | None
+) -> None:
     drawn: dict[int, list[tuple[Element, Element, str]]] = {}
     groups: dict[tuple[str, str], str] = {}
-    offset = _offset(task, [int(r.attrib["frame"]) for t in tracks for r in t.findall("*[@frame]")])
+    numbers = [int(row.attrib["frame"]) for one in tracks for row in one.findall("*[@frame]")]
+    offset = _offset(task, numbers)
+    count = max([task.frames.stop, *(t - offset + 1 for t in numbers)])
+    count -= min([0, task.frames.start, task.frames.stop, *numbers])
+    if len(export.frames) + count > MAX_TRACKED_FRAMES:
+        raise UserError(
+            f"{xml} has tracks on frames above the limit of {MAX_TRACKED_FRAMES:,}",
+            "Export shorter tasks, and import them one by one",
+        )
     occupied: set[int] = set()
     for track in tracks:
         rows = {int(row.attrib["frame"]) - offset: row for row in track.findall("*[@frame]")}
@@ -140,7 +167,8 @@ def _read_tracks(export: Export, task: Task, tracks: list[Element], folder: Path
                 occupied.update(range(t, following) if t in visible else ())
         for t, row in visible.items():
             drawn.setdefault(t, []).append((row, track, name))
-    stills = {} if task.size else _stills(export, task, folder, tracks[0].get("subset", ""))
+    subset = tracks[0].get("subset", "")
+    stills = {} if task.size else _stills(export, task, xml.parent, subset, order)
     for t in sorted({*task.frames, *drawn}):
         file = (
             stills[t].relative_to(export.root).as_posix() if stills else f"frame_{t + offset:06d}"
@@ -150,7 +178,9 @@ def _read_tracks(export: Export, task: Task, tracks: list[Element], folder: Path
         _draw(export, frame, task.size or export.size(*image_size(stills[t])), drawn.get(t, []))
 
 
-def _stills(export: Export, task: Task, folder: Path, subset: str) -> dict[int, Path]:
+def _stills(
+    export: Export, task: Task, folder: Path, subset: str, order: Order | None
+) -> dict[int, Path]:
     """Return the images of a task by frame: "CVAT for video" has neither their names nor sizes."""
     places = folder / "images" / subset, folder / "images", folder
     place = folder.resolve() / next(path for path in places if path.is_dir()).relative_to(folder)
@@ -161,12 +191,14 @@ def _stills(export: Export, task: Task, folder: Path, subset: str) -> dict[int, 
             f"sizes, and {len(files)} images lie next to it",
             'Export the task with "Save images", or as "COCO 1.0"',
         )
-    if files != sorted(files, key=lambda path: natural(str(path))):
-        export.notes.append(
-            "the export does not name its images; they are taken in CVAT's default order, 10 "
-            'before 2. If the task was sorted in another way, export it as "COCO 1.0"'
+    by_value = sorted(files, key=lambda path: natural(str(path)))
+    if order is None and files != by_value:
+        raise UserError(
+            f"{export.source} does not name its images, and 10 may come before 2 or after it",
+            "Give the task's sorting method: --order lexicographical (CVAT's default) or --order "
+            'natural. Export a task of any other as "COCO 1.0"',
         )
-    return dict(zip(task.frames, files, strict=True))
+    return dict(zip(task.frames, by_value if order == "natural" else files, strict=True))
 
 
 def _group(row: Element) -> str:
@@ -194,12 +226,14 @@ def _code(export: Export, row: Element, size: Size) -> Code:
 
     degrees = float(row.get("rotation", 0))
     if row.tag == "polygon":
-        return draw_polygons([[p.split(",") for p in row.attrib["points"].split(";") if p]], size)
+        points = [point.split(",") for point in row.attrib["points"].split(";") if point]
+        return export.draw([points], size)
     if row.tag == "ellipse":
-        return draw_ellipse(numbers("cx", "cy"), numbers("rx", "ry"), degrees, size)
+        return export.draw([ellipse(numbers("cx", "cy"), numbers("rx", "ry"), degrees)], size)
     if row.tag == "box":
         corners = numbers("xtl", "ytl", "xbr", "ytl", "xbr", "ybr", "xtl", "ybr").reshape(4, 2)
-        return draw_polygons([corners.mean(0) + turned(corners - corners.mean(0), degrees)], size)
+        centre = corners.mean(0)
+        return export.draw([centre + turned(corners - centre, degrees)], size)
     # Runs of 0 and 1 in turn, row by row, within a box that may reach beyond the frame.
     left, top, width, height = map(int, numbers("left", "top", "width", "height"))
     runs = [int(length) for length in row.attrib["rle"].split(",")]
@@ -219,7 +253,7 @@ def _read_colours(export: Export, label_map: Path) -> None:
     root = label_map.parent.resolve()
     labels = []
     named: dict[int, list[str]] = {}
-    for line in label_map.read_text(encoding="utf-8-sig").splitlines():
+    for line in text_of(label_map).splitlines():
         if line.strip() and not line.startswith("#"):
             label, colour, *_ = line.rsplit(":", 3)
             labels.append(label)
@@ -233,7 +267,7 @@ def _read_colours(export: Export, label_map: Path) -> None:
     subsets = {
         name.strip(): file.stem
         for file in sorted(root.glob("ImageSets/Segmentation/[!.]*.txt"))
-        for name in file.read_text(encoding="utf-8-sig").splitlines()
+        for name in text_of(file).splitlines()
     }
     folder = root / "SegmentationClass" if (root / "SegmentationClass").is_dir() else root
     for path in sorted(folder.rglob("[!.]*.[pP][nN][gG]")):
@@ -262,6 +296,6 @@ def _read_colours(export: Export, label_map: Path) -> None:
 def _colours_of(export: Export, path: Path) -> tuple[np.ndarray, bool]:
     """Return a picture's colours as 0xRRGGBB, int32 [H, W], and whether it is grey."""
     export.size(*image_size(path))
-    with Image.open(path) as image:
+    with open_image(path) as image:
         colours = np.asarray(image.convert("RGB")) @ np.array([1 << 16, 1 << 8, 1], np.int32)
         return colours, image.mode == "L"

@@ -1,6 +1,5 @@
 """What the readers of all tools return, and how they draw shapes."""
 
-import json
 import math
 import re
 from collections import Counter
@@ -14,6 +13,9 @@ import numpy as np
 from pycocotools import mask as coco_mask
 
 from losh.core.media.masks import area, union
+from losh.core.runtime.limits import MAX_OUTLINE
+from losh.core.runtime.user_files import read_limited_json
+from losh.core.tables import read_text
 from losh.data.datasets.formats import size_fault
 from losh.data.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
@@ -139,6 +141,23 @@ class Export:
         else:
             self.left_out[f"{kind} without area"] += 1
 
+    def draw(self, polygons: list[Any], size: Size) -> Code:
+        """Fill polygons as `draw_polygons` does, if they are near the frame and within the limit.
+
+        Raises:
+            UserError: their outline is beyond the limit.
+            ValueError: they are not points near the frame.
+        """
+        outlines = [np.array(polygon, float).reshape(-1, 2) for polygon in polygons]
+        if not all((np.abs(points) < 100 * max(size)).all() for points in outlines):
+            raise ValueError("a point is far outside of its frame")
+        if sum(np.hypot(*(one - np.roll(one, 1, 0)).T).sum() for one in outlines) > MAX_OUTLINE:
+            raise UserError(
+                f"{self.source}: a shape's outline is above the limit of {MAX_OUTLINE:,} pixels",
+                "Draw it again, or export it as a mask",
+            )
+        return draw_polygons(outlines, size)
+
     def picture(self, file: Path, size: Size) -> Frame:
         """Return a frame without shapes for one of `files`; its folders may name its split."""
         path = file.relative_to(self.root)
@@ -166,8 +185,8 @@ class Export:
         found = {}
         for file in self.files(".json"):
             try:
-                data = json.loads(file.read_bytes())
-            except (ValueError, RecursionError) as error:
+                data = read_limited_json(file)
+            except ValueError as error:
                 raise UserError(
                     f"{file} is not JSON in UTF-8 ({error})", "Export it again"
                 ) from None
@@ -178,6 +197,17 @@ class Export:
         if not found:
             raise ValueError(f"no JSON with {what}")
         return found
+
+
+def text_of(file: Path) -> str:
+    """Return a text file of an export; raise a UserError if it is none, or beyond a limit."""
+    text, table = read_text(file)
+    for _, what in table.faults:
+        advice = (
+            "Check that it is the right file" if "limit" in what else "Save it as text in UTF-8"
+        )
+        raise UserError(f"{file} {what.partition(';')[0]}", advice)
+    return text
 
 
 def is_background(label: str) -> bool:
@@ -193,16 +223,8 @@ def track_of(values: Mapping[str, Any]) -> str:
 
 
 def draw_polygons(polygons: list[Any], size: Size) -> Code:
-    """Fill polygons of x, y in px, flat or in pairs, as COCO does; under three points fill nothing.
-
-    Raises:
-        ValueError: they are not points near the frame.
-    """
-    outlines = [np.array(polygon, float).reshape(-1, 2) for polygon in polygons]
-    # pycocotools takes memory by the length of an outline.
-    if not all((np.abs(points) < 100 * max(size)).all() for points in outlines):
-        raise ValueError("a point is far outside of its frame")
-    flat = [points.ravel().tolist() for points in outlines if len(points) > 2]
+    """Fill polygons of x, y in px, flat or in pairs, as COCO does; two points fill nothing."""
+    flat = [np.ravel(points).tolist() for points in polygons if np.size(points) > 4]
     return union(coco_mask.frPyObjects(flat or [[0] * 6], *size))
 
 
@@ -212,8 +234,8 @@ def turned(points: np.ndarray, degrees: float) -> np.ndarray:
     return points @ np.array([[cos, sin], [-sin, cos]])
 
 
-def draw_ellipse(centre: np.ndarray, radii: np.ndarray, degrees: float, size: Size) -> Code:
-    """Fill an ellipse; `centre` and `radii` are x, y in px."""
+def ellipse(centre: np.ndarray, radii: np.ndarray, degrees: float) -> np.ndarray:
+    """Return an ellipse as a polygon [360, 2]; `centre` and `radii` are x, y in px."""
     angles = np.radians(np.arange(360))
     outline = np.stack([np.cos(angles), np.sin(angles)], axis=1) * radii
-    return draw_polygons([centre + turned(outline, degrees)], size)
+    return centre + turned(outline, degrees)

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import cv2
 import numpy as np
-from PIL import Image
 
+from losh.core.media.images import open_image
 from losh.core.media.masks import decode
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import frame_count, picture_size, read_labels
@@ -17,6 +17,7 @@ from losh.data.download.folder_media import has_soft_edges
 from losh.errors import UserError
 from losh.video_tool.exports.export import Export, Frame, Shape
 from losh.video_tool.exports.files import STILLS
+from losh.video_tool.predict.ownership import MARK, is_own
 
 _LABELS = r"(cp_)?masks?|labels?|lbls?|seg|segmentations?|instances?|gt|ground_?truth|annotations?"
 _PICTURES = r"images?|imgs?|raw|frames?|pictures?|videos"
@@ -102,6 +103,7 @@ def _frames(export: Export, picture: Path, labels: Path) -> Iterator[Frame]:
     if frame_count(labels) != count:
         what = f"{labels} has {frame_count(labels)} frame(s), but {picture.name} has {count}"
         raise UserError(what, "Give a label image for each frame")
+    made_by = MARK if is_own(labels) else ""
     for t, values in enumerate(_numbers(export, labels, count)):
         if values.shape != size:
             sizes = [f"{width} x {height}" for height, width in (values.shape, size)]
@@ -110,7 +112,7 @@ def _frames(export: Export, picture: Path, labels: Path) -> Iterator[Frame]:
         if has_soft_edges(values):
             raise UserError(f"{labels} has greys between black and white", "Make them 0 or 255")
         frame = export.picture(picture, size)
-        frame.complete = True
+        frame.complete, frame.made_by = True, made_by
         if count > 1:
             frame.video = frame.video_id = frame.file
             frame.file, frame.number, frame.in_video_file = f"frame_{t:06d}", t, True
@@ -127,7 +129,7 @@ def _numbers(export: Export, file: Path, count: int) -> Iterator[np.ndarray]:
     if file.suffix.lower() not in (".png", *TIFFS):
         raise UserError(f"{file} is neither PNG nor TIFF", "Save label images as one of these")
     if file.suffix.lower() == ".png":
-        with Image.open(file) as image:
+        with open_image(file) as image:
             colours = np.asarray(image.convert("RGB")) if len(image.getbands()) > 1 else None
         if colours is not None:
             is_grey = (colours == colours[..., :1]).all()

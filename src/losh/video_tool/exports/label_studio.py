@@ -1,16 +1,15 @@
 """Read Label Studio's JSON and JSON-MIN: brushes, bitmasks, polygons and ellipses on images."""
 
 import base64
-import io
 from pathlib import Path, PurePosixPath
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import numpy as np
-from PIL import Image
 
+from losh.core.media.images import open_image
 from losh.core.media.masks import encode_mask
-from losh.video_tool.exports.export import Code, Export, Frame, Shape, draw_ellipse, draw_polygons
+from losh.video_tool.exports.export import Code, Export, Frame, Shape, ellipse
 from losh.video_tool.exports.files import STILLS
 
 AREAS = {"rle": "brush", "imageDataURL": "bitmask", "points": "polygon", "radiusX": "ellipse"}
@@ -71,7 +70,9 @@ def _read_task(export: Export, task: dict[str, Any], subset: str) -> None:
                 labels = (
                     names[0] for key, names in region.items() if key.endswith("labels") and names
                 )
-                shape = Shape("", str(next(labels, "object")), _code(export, kind, region))
+                shape = Shape(
+                    "", str(next(filter(None, labels), "object")), _code(export, kind, region)
+                )
                 export.add(frames[region.get("item_index") or 0], kind, shape)
 
 
@@ -129,15 +130,16 @@ def _code(export: Export, kind: str, region: dict[str, Any]) -> Code:
         return encode_mask(decode_brush(region["rle"], *size))
     if kind == "bitmask":
         data = base64.b64decode(region["imageDataURL"].partition(",")[2])
-        with Image.open(io.BytesIO(data), formats=["PNG"]) as image:
+        with open_image(data, f"{export.source}: a bitmask", ["PNG"]) as image:
             export.size(image.height, image.width)
             return encode_mask(np.asarray(image.getchannel("A")) > 0)
     per_cent = np.array(size[::-1]) / 100
     if kind == "polygon":
-        return draw_polygons([np.array(region["points"], float).reshape(-1, 2) * per_cent], size)
+        points = np.array(region["points"], float).reshape(-1, 2)
+        return export.draw([points * per_cent], size)
     # The editor writes the centre as x and y, though its manual says the corner.
     centre, radii = per_cent * [[region["x"], region["y"]], [region["radiusX"], region["radiusY"]]]
-    return draw_ellipse(centre, radii, region.get("rotation") or 0, size)
+    return export.draw([ellipse(centre, radii, region.get("rotation") or 0)], size)
 
 
 def decode_brush(data: list[int], height: int, width: int) -> np.ndarray:

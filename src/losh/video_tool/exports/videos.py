@@ -23,7 +23,6 @@ FILLER = re.compile(r"([_.](mp4|mov|avi|mkv|webm))?([-_. ]+frame)?[-_. (#]*$", r
 UPLOAD_FOLDER = re.compile(r"(^|/)upload(/\d+)?$")
 COPY = re.compile(r"(.*\d)_[1-9]\d?")
 """CVAT's name of an image whose own an earlier task of the project has."""
-ONE_BY_ONE = 'export the project as "CVAT for video 1.1", or its tasks one by one'
 
 
 @dataclass
@@ -46,14 +45,17 @@ class Video:
     """Whether it is a picture that stands alone."""
 
 
-def sort_into_videos(export: Export, stills: bool = False) -> dict[str, Video]:
+def sort_into_videos(
+    export: Export, stills: bool | None = None, one_task: bool = False
+) -> dict[str, Video]:
     """Return an export's videos by name; what is guessed goes into its notes.
 
     Args:
-        stills: each picture is a video of its own.
+        stills: whether each picture is a video of its own; None: they are frames if they look so.
+        one_task: no file of the export is of a whole CVAT project.
 
     Raises:
-        UserError: frames cannot be told apart.
+        UserError: frames cannot be told apart, or may be of several videos.
     """
     frames = _listed_once(export)
     stems = _original_stems(frames)
@@ -66,7 +68,10 @@ def sort_into_videos(export: Export, stills: bool = False) -> dict[str, Video]:
         _find_media(export, video, files)
     _refuse_shared_files(export, videos)
     named = _named(videos)
-    export.notes += [] if stills else _may_be_joined(named, stems)
+    if stills is None:
+        _refuse_uncounted(videos, stems)
+    if not (stills or one_task):
+        _refuse_joined(named, stems)
     if len({_split_of(frame) for frame in frames}) > 1 or any(frame.split for frame in frames):
         for name, video in named.items():
             splits = Counter(map(_split_of, video.frames.values()))
@@ -115,6 +120,11 @@ def _folder(frame: Frame) -> PurePosixPath:
     return PurePosixPath() if UPLOAD_FOLDER.search(str(folder)) else folder
 
 
+def _title(stem: str) -> str:
+    """Return what stands before the counter of a frame's name; nothing if it has none."""
+    return FILLER.sub("", stem[: match.start()]) if (match := COUNTER.search(stem)) else ""
+
+
 def _groups(
     export: Export, frames: list[Frame], stems: dict[str, str]
 ) -> list[tuple[list[str], list[Frame]]]:
@@ -126,25 +136,17 @@ def _groups(
         else:
             folders[_folder(frame)].append(frame)
 
-    def title(frame: Frame) -> str:
-        stem = stems[frame.file]
-        return FILLER.sub("", stem[: match.start()]) if (match := COUNTER.search(stem)) else ""
-
     groups = []
     for group in declared.values():
         first = group[0]
         name = stem_of(first.origin) or export.root.name
-        groups.append(([name, title(first), *_longer_names(name, first)], group))
+        groups.append(([name, _title(stems[first.file]), *_longer_names(name, first)], group))
     for folder, listed in folders.items():
         titled = defaultdict(list)
         for frame in listed:
-            titled[title(frame)].append(frame)
+            titled[_title(stems[frame.file])].append(frame)
         from_roboflow = bool(ROBOFLOW.search(stem_of(listed[0].path)))
         if len(titled) > 1 and 2 * sum(len(group) == 1 for group in titled.values()) > len(listed):
-            export.notes.append(
-                f"the names of {listed[0].file} and the images beside it have no common counter; "
-                "they are taken as one video, in the order of their names"
-            )
             titled = defaultdict(list, {"": listed})
         elif len(titled) > 1:
             export.notes.append(f"{len(titled)} videos are told apart by the names of their frames")
@@ -219,20 +221,41 @@ def _parted(export: Export, video: Video, stems: dict[str, str]) -> list[Video]:
     return [_still(frame, stems) for frame in frames]
 
 
-def _may_be_joined(videos: dict[str, Video], stems: dict[str, str]) -> list[str]:
-    """Return notes on what may be several videos of a CVAT project, which marks no video's end."""
-    notes = []
-    if endless := [name for name, video in videos.items() if _has_no_end(video)]:
-        notes.append(
-            f"{', '.join(endless)}: the export does not say where a video ends. If it is of a CVAT "
-            f"project, several videos may now be one; then {ONE_BY_ONE}"
-        )
+def _refuse_uncounted(videos: list[Video], stems: dict[str, str]) -> None:
+    """Raise a UserError if only the alphabet would join pictures and give them an order."""
+    for video in videos:
+        frames = [*video.frames.values()]
+        if len(frames) < 2 or frames[0].video_id or all(one.number is not None for one in frames):
+            continue
+        names = [stems[frame.file] for frame in frames]
+        # A title without letters, such as a date, counts too.
+        titles = {title for title in map(_title, names) if any(map(str.isalpha, title))}
+        if len(titles) > 1 or 2 * sum(bool(COUNTER.search(name)) for name in names) <= len(names):
+            raise UserError(
+                f"the names of {frames[0].file} and the images beside it have no common counter",
+                "Add --stills if they are unrelated, or --videos if they are one video's frames in "
+                "the order of their names",
+            )
+
+
+def _refuse_joined(videos: dict[str, Video], stems: dict[str, str]) -> None:
+    """Raise a UserError for what may be a CVAT project, whose export marks no video's end."""
+    # The check of a folder refuses masks past the end of a video file.
+    whys = [
+        f"{name} may be several videos: the export does not say where one ends"
+        for name, video in videos.items()
+        if _has_no_end(video) and not video.file
+    ]
     known = {(PurePosixPath(file).parent, stem) for file, stem in stems.items()}
     for file, stem in stems.items():
         if (copy := COPY.fullmatch(stem)) and (PurePosixPath(file).parent, copy[1]) in known:
-            what = f"{file} looks like CVAT's name for a second {copy[1]}"
-            return [*notes, f"{what}, so videos may be mixed up; then {ONE_BY_ONE}"]
-    return notes
+            whys.append(f"{file} looks like CVAT's name for a second {copy[1]}, of another video")
+    if whys:
+        raise UserError(
+            whys[0],
+            'Export a CVAT project as "CVAT for video 1.1", or task by task. If this is no '
+            "project's export, add --one-task",
+        )
 
 
 def _find_media(export: Export, video: Video, files: Files) -> None:

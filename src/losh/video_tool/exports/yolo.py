@@ -6,11 +6,11 @@ import cv2
 import numpy as np
 import yaml
 
+from losh.core.configuration import check_yaml
 from losh.core.media.patches import Patch
 from losh.core.media.pictures import frame_count, picture_size
-from losh.core.tables import read_text
 from losh.errors import UserError, first_line
-from losh.video_tool.exports.export import Code, Export, Frame, Shape, Size
+from losh.video_tool.exports.export import Code, Export, Frame, Shape, Size, text_of
 from losh.video_tool.exports.files import STILLS
 
 _NAME_LISTS = ("classes.txt", "obj.names")
@@ -24,11 +24,12 @@ def read_yolo(source: Path) -> Export:
         UserError: no picture has labels, or a file is no text.
     """
     export = Export(source if source.is_dir() else source.parent, is_of_classes=True)
-    names, unused = _class_names(export, source), {*export.files(".txt")}
+    (names, made_by), unused = _classes_and_model(export, source), {*export.files(".txt")}
     for picture in export.files(*STILLS):
         if frame_count(picture) > 1:
             raise UserError(f"{picture} has several frames", "YOLO's labels are of single pictures")
         frame = export.picture(picture, picture_size(picture))
+        frame.made_by = made_by
         export.frames.append(frame)
         places = (_beside(export, picture, "labels"), picture.with_suffix(".txt"))
         if file := next((place for place in places if place.is_file()), None):
@@ -53,36 +54,31 @@ def _beside(export: Export, picture: Path, folder: str) -> Path:
     return export.root.joinpath(*parts)
 
 
-def _text(file: Path) -> str:
-    text, table = read_text(file)
-    for _, what in table.faults:
-        raise UserError(f"{file} {what.partition(';')[0]}", "Save it as text in UTF-8")
-    return text
-
-
-def _class_names(export: Export, source: Path) -> dict[int, str]:
+def _classes_and_model(export: Export, source: Path) -> tuple[dict[int, str], str]:
+    """Return the classes' names, and the model that made the labels if `losh predict` did."""
     is_yaml = source.suffix.lower() in (".yaml", ".yml") and source.is_file()
     for file in [source] if is_yaml else export.files(".yaml", ".yml"):
+        check_yaml(text := text_of(file), file)
         try:
-            about = yaml.load(_text(file), yaml.BaseLoader)  # a class called `no` stays a word
+            about = yaml.load(text, yaml.BaseLoader)  # a class called `no` stays a word
         except yaml.YAMLError as error:
             raise UserError(f"{file} is not YAML ({first_line(error)})", "Correct it") from None
         if isinstance(about, dict) and (names := about.get("names")):
             pairs = names.items() if isinstance(names, dict) else enumerate(np.ravel(names))
-            return {int(number): str(name) for number, name in pairs}
+            return {int(number): str(name) for number, name in pairs}, str(about.get("made_by", ""))
     for file in export.files(".txt", ".names"):
         if file.name in _NAME_LISTS:
-            return dict(enumerate(line for line in _text(file).splitlines() if line.strip()))
-    return {}
+            return dict(enumerate(line for line in text_of(file).splitlines() if line.strip())), ""
+    return {}, ""
 
 
 def _read_shapes(export: Export, frame: Frame, file: Path, names: dict[int, str]) -> None:
     """Read lines of a class and x, y as shares of the picture; a score may follow."""
     assert frame.size and frame.image
-    lines = [line.split() for line in _text(file).splitlines() if line.strip()]
+    lines = [line.split() for line in text_of(file).splitlines() if line.strip()]
     frame.complete = not lines
     tracked = _beside(export, frame.image, "tracks")  # `losh predict` writes the ids there
-    ids = _text(tracked).split()[5::6] if tracked != file and tracked.is_file() else []
+    ids = text_of(tracked).split()[5::6] if tracked != file and tracked.is_file() else []
     for words, track in zip(
         lines, ids if len(ids) == len(lines) else [""] * len(lines), strict=True
     ):
