@@ -12,17 +12,21 @@ import pytest
 import yaml
 from dvc.repo import Repo
 from fixtures.dataset_fixtures import make_a2d, make_refer_youtube_vos, one_line_error
-from fixtures.own_folder_fixture import make_own_folder
-from fixtures.tiny_training import tiny_raw
+from fixtures.frozen_encoders import save_frozen_encoders
+from fixtures.own_folder_fixture import make_own_folder, make_squares
+from fixtures.tiny_training import store_dataset, tiny_raw
+from safetensors.numpy import load_file
 
 from losh.checks.check import check_inputs
 from losh.checks.disk import check_disk
 from losh.checks.sizes import dataset_sizes, training_sizes
+from losh.core.media.stores import FrameStore
 from losh.core.params import check_params
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
 from losh.networks.losh.checkpoint import build_model
+from losh.train.features.compute import compute_features
 
 SOURCE, RAW, FRAMES = (Path("data", folder, "mine") for folder in ("sources", "raw", "frames"))
 MAKERS = {
@@ -196,3 +200,17 @@ def test_check_frees_the_items_of_an_experiment_that_gc_has_removed():
     shutil.rmtree(cache)
     check_disk(params_of())
     assert stored("scratch") == own > 0 and stopped.exists()
+
+
+@pytest.mark.parametrize("kind", ["folder", "refer_youtube_vos"])
+def test_the_estimate_counts_the_features_of_test_frames(kind, tmp_path):
+    if kind == "folder":
+        make_squares(SOURCE, "a,one,1,train,", "bb,two,1,test,", "ccc,three,1,test,")
+    else:
+        MAKERS[kind](SOURCE)
+    params = params_of(kind, **save_frozen_encoders(tmp_path / "encoders"))
+    store_dataset(Path("data").absolute(), Path("data"), "mine", params.datasets["mine"])
+    assert compute_features("mine", params)["videos"].keys() == FrameStore(FRAMES).videos.keys()
+    files = Path("data/features/mine/videos").iterdir()
+    written = sum(x.nbytes for file in files for x in load_file(file).values())
+    assert dataset_sizes("mine", params).features == pytest.approx(written, rel=0.05)

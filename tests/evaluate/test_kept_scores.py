@@ -169,3 +169,15 @@ def test_a_frozen_encoder_sees_a_test_frame_once(tmp_path, monkeypatch):
     one = Path("data/features/d/videos/bb.safetensors").stat().st_size
     monkeypatch.setattr(plan, "MOST_SCORED_BYTES", one)
     assert [*plan.wanted_frames(index, params)] == ["bb", "dddd"]
+
+
+def test_a_training_after_a_mere_scoring_gets_its_features(tmp_path):
+    # With a text encoder that is not cached: its cache alone would tell the two runs apart.
+    frozen = save_frozen_encoders(tmp_path / "encoders")["model__backbone__checkpoint"]
+    changes = {"model__backbone__name": "dinov2", "model__backbone__checkpoint": frozen}
+    changes["train__flip"] = 0.0
+    params, model = tiny_params(**changes), tmp_path / "model.safetensors"
+    save_model(model, build_model(params.model, params.pipeline), model_config(params, 4))
+    scoring = tiny_params(**changes | {"train__epochs": 0, "train__start_from": str(model)})
+    # DVC runs compute_features again only if these differ.
+    assert "frames" in plan.recipes(scoring) and plan.recipes(scoring) != plan.recipes(params)

@@ -48,6 +48,8 @@ def _encoder_recipes(params: Params) -> dict[str, Any]:
     found: dict[str, Any] = {}
     if caches_frames(params):
         found["frames"] = VisionRecipe(params.model.backbone).as_json(input_size(params))
+        if not params.train.epochs:
+            found["training_videos"] = False
         if params.fallback_model:
             found["whole_videos"] = True
         if params.fallback_model and params.train.scale:
