@@ -69,7 +69,7 @@ class Case:
 
 def read_params(case: Case) -> Any:
     """Return params.yaml with the case's base, without pretrained weights of the backbone."""
-    from losh.core.params import check_params, parse_yaml
+    from losh.core.configuration import check_params, parse_yaml
     from losh.core.recipes import merge, read_recipe
 
     recipes = Path(case.checkout) / "recipes"
@@ -116,9 +116,10 @@ def build(
     from fixtures.small_models import random_flow, random_targets, roberta_config
 
     from losh.bases import pipeline_class
+    from losh.legacy.steps import TrainingStep
     from losh.networks.losh.checkpoint import build_model
     from losh.networks.losh.structures import Clips, TextFeats, TextIds
-    from losh.train.criterion import Criterion, TrainingStep
+    from losh.train.criterion import Criterion
     from losh.train.trainer import make_optimizer
 
     torch.manual_seed(0)

@@ -1,13 +1,10 @@
 """No import runs upwards: a package imports only from its own layer and from those below."""
 
 import ast
-import shutil
 import subprocess
 import sys
-import tomllib
 from functools import cache
 from graphlib import TopologicalSorter
-from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -156,43 +153,6 @@ def test_only_the_schema_reads_start_from():
         if isinstance(node, ast.Attribute) and node.attr in ("start_from", "start_file")
     }
     assert readers == {"core/params/training.py"}
-
-
-def test_an_earlier_path_gives_the_same_module_and_runs():
-    for old, new in tomllib.loads((PACKAGE / "legacy/packages.toml").read_text()).items():
-        assert import_module(f"losh.{old}") is import_module(f"losh.{new}")
-    assert import_module("losh.media.masks") is import_module("losh.core.media.masks")
-    code = "import runpy; runpy.run_module('losh.project')['write_code_digests']"
-    assert subprocess.run([sys.executable, "-c", code]).returncode == 0
-
-
-@pytest.mark.parametrize(
-    ("package", "name", "new"),
-    [
-        ("masking", "inference", "inference"),
-        ("masking", "tracking", "video_tool.tracking"),
-        ("masking.segmenters", "refined", "video_tool.refined"),
-        ("pretrained", "prompts", "video_tool.pretrained.prompts"),
-        ("commands", "import_masks", "video_tool.commands.import_masks"),
-    ],
-)
-def test_a_package_that_was_split_still_gives_its_modules(package, name, new):
-    found = getattr(__import__(f"losh.{package}", fromlist=[name]), name)
-    assert found is import_module(f"losh.{new}")
-
-
-def test_a_users_module_in_a_folder_that_moved_is_imported_and_watched(tmp_path):
-    package = tmp_path / "losh"
-    shutil.copytree(PACKAGE, package, ignore=shutil.ignore_patterns("*.safetensors", "*.pyc"))
-    (package / "masking/tracking").mkdir(parents=True)
-    (package / "masking/tracking/mine.py").write_text("WEIGHT = 2\n")
-    (tmp_path / "stage.py").write_text(
-        "from pathlib import Path\n"
-        "from losh.core.reuse.code import stage_code\n"
-        "from losh.masking.tracking.mine import WEIGHT\n"
-        "assert WEIGHT == 2 and 'masking/tracking/mine.py' in stage_code(Path(__file__), [])\n"
-    )
-    assert subprocess.run([sys.executable, tmp_path / "stage.py"]).returncode == 0
 
 
 def test_no_code_imports_a_module_that_has_moved():

@@ -14,8 +14,9 @@ from fixtures.repository import recipe_text, tracked
 from fixtures.tiny_training import changed
 
 from losh.commands.app import _recipe_names
+from losh.core.configuration import check_params, load_params, parse_yaml
 from losh.core.dotted import flat
-from losh.core.params import Params, check_params, load_params, parse_yaml
+from losh.core.params import Params
 from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.params.write import as_dvc_writes
 from losh.core.recipes import FIRST, TEMPLATE, list_recipes, read_recipe, recipe_values, use_recipe

@@ -113,10 +113,9 @@ def is_on(mask: np.ndarray, box: list[float]) -> bool:
 
 def measure(model: Any, case: Case) -> dict[str, Any]:
     """Run one case; scoring its masks does not count as time."""
-    from losh.predict.clips import open_clip
-
     from losh import Prompt
     from losh.evaluate.davis import j_and_f
+    from losh.video_tool.predict.clips import open_clip
 
     path, boxes = Path(case["clip"]), {}
     if "track" in case:
@@ -156,12 +155,11 @@ def measure(model: Any, case: Case) -> dict[str, Any]:
 
 def work(section: dict[str, str]) -> None:
     """Answer each case on stdin with a line of JSON."""
-    from losh.predict.clips import open_clip
-
     import losh
+    from losh.video_tool.predict.clips import open_clip
 
     # As `losh predict` does; by the path that earlier releases have too.
-    import_module("losh.runtime.machine").keep_freed_memory()
+    import_module("losh.core.runtime.machine").keep_freed_memory()
     model = losh.load("losh_sam2", device="cpu", settings=losh.Settings(zero_shot=section))
     for i, case in enumerate(map(json.loads, sys.stdin)):
         if i == 0:

@@ -20,7 +20,7 @@ from scipy.optimize import minimize
 from scipy.special import expit
 
 import losh
-from losh.core.media.decoding import read_image
+from losh.core.media.pictures import read_image
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError, friendly
 from losh.video_tool.chooser.presence import Evidence

@@ -16,8 +16,6 @@ if sys.version_info < (3, 11):  # noqa: UP036  (DVC starts a stage with any `pyt
         "as `source .venv/bin/activate` does (docs/install.md)"
     )
 
-from losh.legacy.imports import keep_old_paths
-
 if TYPE_CHECKING:
     from losh.core.params import Params
     from losh.data.clips.dataset import LoadedClip
@@ -94,8 +92,6 @@ _PLACES = {
     "Settings": "losh.video_tool.predict.settings",
     "load": "losh.video_tool.predict.model",
 }
-
-keep_old_paths()
 
 
 def __getattr__(name: str) -> Any:

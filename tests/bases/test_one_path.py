@@ -24,8 +24,9 @@ from torchvision.models.resnet import Bottleneck, ResNet
 from losh.core.media.resizing import InputSize
 from losh.inference.predictor import Predictor
 from losh.inference.tracker import WholeVideoTracker
+from losh.legacy.steps import TrainingStep
 from losh.networks.backbones.backbone import RESNETS
-from losh.train.criterion import Criterion, TrainingStep
+from losh.train.criterion import Criterion
 
 SIZE = 40, 40
 EXCEPTIONS = {

@@ -13,8 +13,8 @@ import numpy as np
 import pytest
 from fixtures.parity_runs import FOLDER, Record, recipe_values, scaled_down, whole_run
 
+from losh.core.configuration import check_params
 from losh.core.dotted import flat
-from losh.core.params import check_params
 from losh.data.clips.transform import distort
 from losh.train.trainer import rate_factor
 

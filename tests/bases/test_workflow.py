@@ -18,8 +18,9 @@ from fixtures.tiny_training import tiny_raw
 from safetensors.torch import load_file
 
 from losh import bases
+from losh.core.configuration import check_params
 from losh.core.media.resizing import InputSize
-from losh.core.params import Params, check_params
+from losh.core.params import Params
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate

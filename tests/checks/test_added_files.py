@@ -18,7 +18,7 @@ from losh.checks import check
 from losh.checks.added import require_stored
 from losh.checks.added_missing import way_to_restore
 from losh.commands.merging import merged
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 from losh.data.download import download
 from losh.errors import UserError
 

@@ -15,8 +15,9 @@ from fixtures.own_folder_fixture import ROWS, clip_of, make_own_folder, write_ro
 from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES, shipped
 
 from losh.checks.check import watch_sources
+from losh.core.configuration import check_params
 from losh.core.media.stores import FrameStore
-from losh.core.params import ZeroShotParams, check_params
+from losh.core.params import ZeroShotParams
 from losh.core.reuse import digests
 from losh.data.download import download, prepare
 from losh.data.flow import compute as flow

@@ -11,7 +11,7 @@ from fixtures.tiny_training import shipped
 from safetensors.numpy import save_file
 
 from losh.checks.check import STAGES, check_inputs
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import content_digest
 from losh.core.runtime.hub import cached_model, fetch_model

@@ -20,8 +20,8 @@ from safetensors.numpy import load_file
 from losh.checks.check import check_inputs
 from losh.checks.disk import check_disk
 from losh.checks.sizes import dataset_sizes, training_sizes
+from losh.core.configuration import check_params
 from losh.core.media.stores import FrameStore
-from losh.core.params import check_params
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError

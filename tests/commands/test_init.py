@@ -93,11 +93,14 @@ def test_a_new_graph_asks_for_an_update_which_loses_no_edit(monkeypatch, capsys)
     for name in ("stages/train.py", "stages/report.py"):
         Path(name).write_text("mine")
     new_graph = Path("dvc.yaml").read_bytes() + b"# new\n"
-    later = project.project_files() | {"dvc.yaml": new_graph, "stages/train.py": b"new"}
+    later = project.project_files() | {"dvc.yaml": new_graph}
     for module in (project, init):
         monkeypatch.setattr(module, "project_files", lambda: later)
     project.write_code_digests()  # its stages still read and write the same
     assert "--update" in capsys.readouterr().out
+    later["stages/train.py"] = b"new"
+    with pytest.raises(UserError, match=r"stages/train.py is of another version.*losh upgrade"):
+        project.write_code_digests()
     graph = project.project_graph()
     graph["stages"]["train"]["params"].append("flow")
     monkeypatch.setattr(project, "project_graph", lambda: graph)

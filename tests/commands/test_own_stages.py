@@ -16,8 +16,8 @@ from losh.checks.check import require_watched_params
 from losh.cli import main
 from losh.commands import project
 from losh.commands.merging import merged
-from losh.core.params import load_params
-from losh.core.runtime import stage
+from losh.core.configuration import load_params
+from losh.core.reuse.dvc_files import STAGES, written_entry
 
 MINE = """\
   # For the paper
@@ -67,14 +67,14 @@ def stages_of_dvc():
 def test_in_a_clone_they_pass_the_checks_and_stay_out_of_new_projects(tmp_path, monkeypatch):
     shutil.copy(ROOT / "params.yaml", ".")
     Path("dvc.yaml").write_text((ROOT / "dvc.yaml").read_text() + MINE)
-    assert set(stage.STAGES) == set(yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"])
+    assert set(STAGES) == set(yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"])
     expected, params = project.project_graph(), load_params()
     monkeypatch.setattr(project, "ROOT", tmp_path)
     require_watched_params()
     assert project.project_graph() == expected
     append("params.yaml", SECTIONS)
     assert load_params() == params
-    assert stage.stage_params("second_file", export={"size": 3}) == {"export.size": 3}
+    assert list(written_entry("second_file", "").params) == ["export.size"]
     append("params.yaml", "evalute: {rule: mean}\n")
     with one_line_error("evalute"):
         load_params()
@@ -89,8 +89,8 @@ def test_upgrade_mends_an_earlier_project_and_keeps_what_its_user_added(capsys):
     Path(".gitignore").write_text("/checkpoints/\n/data/*\n!/data/README.md\n/paper.pdf\n")
     append("dvc.yaml", f"{MINE}metrics: [mine.json]\n")
     append("params.yaml", SECTIONS)
-    project.write_code_digests()
-    assert "may miss changes of your data. Run `losh upgrade`" in capsys.readouterr().out
+    with one_line_error("losh upgrade"):
+        project.write_code_digests()
     main(["upgrade"])
     graph = yaml.safe_load(Path("dvc.yaml").read_text())
     assert graph["stages"] == project.project_graph()["stages"] | yaml.safe_load(MINE)
@@ -104,6 +104,13 @@ def test_upgrade_mends_an_earlier_project_and_keeps_what_its_user_added(capsys):
     project.write_code_digests()
     main(["upgrade"])
     assert capsys.readouterr().out == "params.yaml is up to date\n"
+
+
+def test_an_own_script_that_imports_a_missing_module_is_named():
+    main(["init", "."])
+    Path("stages/mine.py").write_text("from losh.media.stores import FrameStore\n")
+    with one_line_error("stages/mine.py imports losh.media.stores"):
+        project.write_code_digests()
 
 
 @pytest.mark.parametrize("recipe", ["my_clips", "my_videos", "fine_tune_my_clips"])

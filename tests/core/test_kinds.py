@@ -4,7 +4,7 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import tiny_raw
 
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 
 
 @pytest.mark.parametrize("entry", [None, {}, "folder", {"source": "clips"}, {"kind": None}])

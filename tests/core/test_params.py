@@ -7,8 +7,8 @@ from fixtures.repository import WHOLE_PARAMS, default_params, git
 from fixtures.tiny_training import ROOT, shipped
 
 from losh import bases
-from losh.core.configuration import print_notes
-from losh.core.params import BackboneParams, check_params, load_params, parse_yaml
+from losh.core.configuration import check_params, load_params, parse_yaml, print_notes
+from losh.core.params import BackboneParams
 from losh.core.params.write import PARAMS, generated
 from losh.errors import UserError
 

@@ -4,7 +4,7 @@ import pandas as pd
 import pytest
 from fixtures.tiny_training import tiny_raw
 
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 from losh.data.validation import held_out_videos
 
 TRAIN = {f"v{i}": "train" for i in range(40)}

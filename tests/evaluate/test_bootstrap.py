@@ -19,7 +19,7 @@ from losh.evaluate.bootstrap import (
     read_table,
     score_intervals,
 )
-from losh.evaluate.evaluation import write_rows
+from losh.evaluate.result_files import write_rows
 from losh.evaluate.setup import ExpressionRow
 
 A2D = ["mean_iou", "overall_iou", *(f"precision_at_{k}" for k in (50, 60, 70, 80, 90))]

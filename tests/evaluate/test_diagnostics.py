@@ -7,7 +7,8 @@ from fixtures.tiny_training import tiny_params
 
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
-from losh.evaluate.evaluation import evaluate, write_rows
+from losh.evaluate.evaluation import evaluate
+from losh.evaluate.result_files import write_rows
 from losh.evaluate.setup import ExpressionRow
 
 

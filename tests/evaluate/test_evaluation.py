@@ -14,8 +14,9 @@ from losh.core.params import MovingShapesParams
 from losh.core.runtime.files import quoted
 from losh.errors import UserError
 from losh.evaluate.bootstrap import read_table
-from losh.evaluate.evaluation import evaluate, write_plots, write_rows
+from losh.evaluate.evaluation import evaluate
 from losh.evaluate.oracles import GROUPS
+from losh.evaluate.result_files import write_plots, write_rows
 from losh.evaluate.setup import ExpressionRow
 from losh.networks.losh.checkpoint import load_model, save_model
 

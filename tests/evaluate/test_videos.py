@@ -31,7 +31,6 @@ from losh.core.runtime.distributed import Processes
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
-from losh.evaluate.setup import EvaluationSetup
 from losh.evaluate.videos import (
     Submission,
     evaluate_davis,
@@ -39,6 +38,7 @@ from losh.evaluate.videos import (
     evaluate_youtube_vos,
     merge_submissions,
 )
+from losh.legacy.evaluation import EvaluationSetup
 
 Setup = Callable[..., tuple[EvaluationSetup, pd.DataFrame]]
 

@@ -11,8 +11,8 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import default_params, git, recipe_text
 from fixtures.tiny_training import changed, shipped, tiny_params
 
+from losh.core.configuration import check_params, parse_yaml
 from losh.core.dotted import flat
-from losh.core.params import check_params, parse_yaml
 from losh.experiments.ablation.comparison import differences, gain_text, summarise
 from losh.experiments.ablation.picture import draw
 from losh.experiments.ablation.results import newest, params_digest, read_table, runs_of

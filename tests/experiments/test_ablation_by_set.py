@@ -11,8 +11,8 @@ from fixtures.repository import git
 from fixtures.tiny_training import shipped
 from PIL import Image
 
+from losh.core.configuration import check_params
 from losh.core.dotted import flat
-from losh.core.params import check_params
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
 from losh.experiments.model_file import experiment_model

@@ -13,7 +13,7 @@ from evaluate.report.made_by_hand import Page, make_root, put
 from fixtures import fork_server
 
 from losh.cli import main
-from losh.evaluate.evaluation import write_rows
+from losh.evaluate.result_files import write_rows
 from losh.evaluate.setup import ExpressionRow
 from losh.experiments.runs import cached_output
 

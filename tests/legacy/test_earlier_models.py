@@ -9,7 +9,7 @@ from fixtures.releases.record import outputs
 from fixtures.tiny_training import ROOT, shipped
 from safetensors.torch import load_file, save_file
 
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 from losh.networks.losh.checkpoint import (
     FORMAT,
     load_model,
@@ -17,7 +17,7 @@ from losh.networks.losh.checkpoint import (
     read_model_file,
     save_model,
 )
-from losh.train.inputs import start_from
+from losh.train.start_weights import start_from
 
 RELEASES = sorted((ROOT / "tests/fixtures/releases").glob("format_*"))
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)

@@ -1,62 +1,18 @@
 """Commands and import paths of earlier releases."""
 
 import json
-from dataclasses import replace
-from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
-from pkgutil import resolve_name
 
 import numpy as np
 import pytest
 from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import TINY_SHAPES, store_dataset
-from losh.candidates.candidate import Candidate
-from losh.media.stores import FrameStore
-from losh.params import MovingShapesParams
-from losh.segmenters.segmenter import SamplePrediction
 
 from losh.cli import main
+from losh.core.media.stores import FrameStore
+from losh.core.params import MovingShapesParams
+from losh.inference.segmenter import SamplePrediction
 from losh.legacy import probe
-from losh.legacy.imports import successors
-
-
-@pytest.mark.parametrize(
-    ("old", "new"),
-    [
-        ("frames.FrameStore", "media.stores.FrameStore"),
-        ("flow.FlowStore", "media.stores.FlowStore"),
-        ("files.atomic_write", "runtime.files.atomic_write"),
-        ("model.pipeline.RVOSPipeline", "bases.contract.RVOSPipeline"),
-        ("pipelines.sgmg.parameters.Parameters", "bases.sgmg.parameters.Parameters"),
-        ("params.load_params", "configuration.load_params"),
-        ("cli.console", "cli.main"),
-        ("media.videos.Tracker", "inference.interface.Tracker"),
-        ("predict.model.ZeroShotModel", "predict.model.Model"),
-        ("zero_shot.candidates.encode", "media.masks.encode"),
-        ("zero_shot.find.live_tracker", "zero_shot.find.make_model"),
-        ("zero_shot.prompts.Prompt", "Prompt"),
-        ("zero_shot.views.View", "candidates.regions.Region"),
-    ],
-)
-def test_an_old_path_gives_the_same_object(old, new):
-    assert resolve_name(f"losh.{old}") is resolve_name(f"losh.{new}")
-
-
-def test_moved_modules_import_and_have_successors_and_others_do_not():
-    for old, new in successors().items():
-        assert not hasattr(import_module(f"losh.{old}"), "_absent")
-        assert all(find_spec(f"losh.{name}").origin for name in new), old
-    assert find_spec("losh.pipelines.absent") is None
-
-
-def test_an_option_is_a_candidate_and_a_candidate_an_option():
-    from losh.zero_shot.prompts import Option, Prompt, Ranking
-
-    option = Option(0.5, (Prompt(3, mask={"counts": "x"}),))
-    assert (option.frame, Ranking("a", [option], True).best.mask) == (3, {"counts": "x"})
-    assert replace(option, score=1).prompts == option.prompts
-    assert isinstance(option, Candidate) and isinstance(Candidate(1, []), Option)
 
 
 def test_check_is_doctor_and_hidden(monkeypatch, capsys):

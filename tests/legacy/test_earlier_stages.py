@@ -13,7 +13,6 @@ import yaml
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.releases.record_stages import DATA, candidate_scores, light_outputs
 from fixtures.tiny_training import ROOT
-from losh.masking.candidates.stored import read_candidates, write_candidates
 from safetensors.torch import load_file
 
 from losh.cli import main
@@ -22,6 +21,7 @@ from losh.networks.pretrained.frozen.store import FeatureStore
 from losh.networks.pretrained.frozen.text import TextTower
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.networks.pretrained.frozen.weights import text_weights
+from losh.video_tool.candidates.stored import read_candidates, write_candidates
 
 RELEASE = ROOT / "tests/fixtures/releases/format_4"
 
@@ -56,19 +56,15 @@ def test_candidates_give_each_rules_score_and_are_written_as_they_were():
     assert gzip.decompress(Path("again").read_bytes()) == gzip.decompress(file.read_bytes())
 
 
-def test_a_project_imports_its_old_names_and_runs_after_its_update(monkeypatch):
+def test_a_project_is_told_to_upgrade_and_runs_afterwards(monkeypatch):
     Path("stages").mkdir()
     for name, text in json.loads(Path("project.json").read_text()).items():
         Path(name).write_text(text)
     shutil.copy(RELEASE / "params.yaml", "params.yaml")
     monkeypatch.setattr(sys, "path", [*sys.path])  # each script changes it
-    for script in Path("stages").iterdir():
-        runpy.run_path(str(script))
     graph = Path("dvc.yaml").read_bytes()
-    if graph != project.project_files()["dvc.yaml"]:
-        with one_line_error("losh init . --update"):
-            project.write_code_digests()
-    main(["init", ".", "--update"])
+    with one_line_error("losh upgrade"):
+        project.write_code_digests()
     main(["upgrade"])
     project.write_code_digests()
     for text in graph, Path("dvc.yaml").read_bytes():

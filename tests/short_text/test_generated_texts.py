@@ -5,7 +5,8 @@ import pytest
 from fixtures.tiny_training import TINY_SHAPES, shipped, tiny_params
 
 from losh.checks import check
-from losh.core.params import MovingShapesParams, ShortTextParams, check_params
+from losh.core.configuration import check_params
+from losh.core.params import MovingShapesParams, ShortTextParams
 from losh.core.runtime import tagger
 from losh.data.download import download
 from losh.errors import UserError

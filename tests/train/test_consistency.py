@@ -7,8 +7,9 @@ import torch
 from fixtures.small_models import consistency_params
 
 from losh.errors import UserError
+from losh.legacy.consistency import to_stride, visible
 from losh.networks.losh.structures import ClipFlow, VideoFeats
-from losh.train.consistency import consistency_loss, to_stride, visible
+from losh.train.consistency import consistency_loss
 
 SIZE = (16, 24)  # cells of the stride-4 level, which are the flow's pixels
 STEP = (3, -2)  # what moves (right, down) from the annotated frame to the next, in those

@@ -9,7 +9,8 @@ from fixtures.repository import ROOT, WHOLE_PARAMS, default_params, git, recipe_
 from fixtures.tiny_training import changed
 from safetensors.torch import load_file
 
-from losh.core.params import EMBEDDED_START, check_params, parse_yaml
+from losh.core.configuration import check_params, parse_yaml
+from losh.core.params import EMBEDDED_START
 from losh.core.params.start import EMBEDDED_RECIPES, Start
 from losh.core.runtime.files import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
@@ -18,8 +19,7 @@ from losh.experiments.ablation.results import params_digest
 from losh.experiments.ablation.rows import plan
 from losh.legacy.unread import as_stored
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
-from losh.train.inputs import start_file, start_from
-from losh.train.start_weights import start_remarks
+from losh.train.start_weights import start_file, start_from, start_remarks
 
 START = Start("embedded_three_colours").file
 LONG = "`losh recipe moving_shapes`"

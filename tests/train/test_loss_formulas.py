@@ -16,10 +16,11 @@ from fixtures.formulas import consistency, inside, with_gradients
 from fixtures.pretend_gpu import pretend_gpu
 from fixtures.small_models import consistency_params, loss_params, small_model
 
+from losh.legacy.steps import TrainingStep
 from losh.networks.losh.losses import Loss, encoder_loss, frame_chunks, intersection_loss
 from losh.networks.losh.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
 from losh.train.consistency import consistency_loss
-from losh.train.criterion import Criterion, TrainingStep
+from losh.train.criterion import Criterion
 
 ANNOTATED = torch.tensor([[0, 2], [1, 2], [3, 1]])
 """Three clips of four frames."""

@@ -8,7 +8,8 @@ from fixtures.own_folder_fixture import make_squares, square
 from fixtures.tiny_training import constant_flow, store_dataset, tiny_params, tiny_raw
 
 import losh
-from losh.core.params import FolderParams, check_params
+from losh.core.configuration import check_params
+from losh.core.params import FolderParams
 from losh.core.runtime.distributed import Processes
 from losh.data.train_data import describe_train_data
 from losh.short_text.matching import also_fits

@@ -9,7 +9,7 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import tiny_params
 
 from losh.core.runtime.files import write_json
-from losh.train.inputs import training_fingerprint
+from losh.legacy.training import training_fingerprint
 from losh.train.stopped import Run
 from losh.train.trainer import Trainer
 from losh.train.training import train

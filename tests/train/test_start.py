@@ -21,10 +21,12 @@ from losh.core.params import Params
 from losh.core.params.start import EMBEDDED_START, Start
 from losh.core.runtime.files import write_json
 from losh.errors import UserError
+from losh.legacy.training import training_fingerprint
 from losh.networks.losh.checkpoint import build_model
 from losh.networks.losh.text_encoder import EMBEDDED
-from losh.train.inputs import start_from, training_fingerprint
-from losh.train.training import KEPT, train
+from losh.train.run_folder import KEPT
+from losh.train.start_weights import start_from
+from losh.train.training import train
 
 HEAD = "base.class_heads"
 

@@ -16,7 +16,8 @@ from safetensors.torch import load_file, save_file
 from losh.bases.mttr.network import MTTR
 from losh.bases.mttr.parameters import Losses, Parameters
 from losh.checks.check import check_inputs
-from losh.core.params import EMBEDDED_START, check_params, parse_yaml
+from losh.core.configuration import check_params, parse_yaml
+from losh.core.params import EMBEDDED_START
 from losh.errors import UserError
 from losh.networks.backbones.weights import build_backbone
 from losh.networks.losh.checkpoint import build_model, load_model, read_model_file, save_model

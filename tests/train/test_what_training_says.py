@@ -12,7 +12,8 @@ from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.own_folder_fixture import ROWS, make_own_folder, write_rows
 from fixtures.tiny_training import store_dataset, tiny_params, tiny_raw
 
-from losh.core.params import FolderParams, check_params
+from losh.core.configuration import check_params
+from losh.core.params import FolderParams
 from losh.core.runtime.files import write_json
 from losh.data.train_data import describe_train_data
 from losh.train import training

@@ -14,7 +14,7 @@ from dvc.repo import Repo
 from fixtures.tiny_training import tiny_raw
 from project import ROOT
 
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 from losh.errors import UserError
 from losh.experiments.references import references
 from losh.train import criterion

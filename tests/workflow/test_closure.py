@@ -13,7 +13,7 @@ from fixtures.tiny_training import shipped
 from losh import bases
 from losh.core.params import Params
 from losh.core.reuse import cache_key, code
-from losh.core.runtime import stage as stages
+from losh.core.runtime.files import fingerprint
 
 ROOT = Path(__file__).parents[2]
 PIPELINE = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
@@ -55,10 +55,10 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
     found = json.loads(subprocess.check_output([fork_server.python(), "-c", IMPORTS, *scripts]))
     # All stages read the whole of params.yaml.
     shared = ("core/params/", "data/datasets/published/__init__.py")
-    shared += ("legacy/imports.py", "legacy/parameters.py", *code.HARMLESS)
+    shared += ("legacy/parameters.py", *code.HARMLESS)
     for script, files in found.items():
         names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}
-        unwatched = names - code.stage_code(Path(script), [BASE])
+        unwatched = names - code.Imports().follow_stage(Path(script), [BASE]).in_package()
         assert not [name for name in unwatched if not name.startswith(shared)], script
 
 
@@ -70,10 +70,7 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
         ("from ..a.one import TABLE", {"a/one.py", "a/table.csv"}),
         ("from . import two", {"b/two.py"}),
         ("from losh.core.params import Mine", {"core/params/mine.py"}),
-        ("from losh.params import Mine", {"core/params/mine.py"}),  # an earlier path
-        ("from losh.scratch import prune", set()),  # an earlier module, now part of harmless ones
-        ("from losh.media.stores import X", {"core/media/stores.py"}),
-        ("from losh.datasets.media import X", {"core/media/decoding.py"}),
+        ("from losh.core.media.stores import X", {"core/media/stores.py"}),
         ("if TYPE_CHECKING:\n    import losh.a.one\nelse:\n    import losh.b.two", {"b/two.py"}),
         ("import_module('losh.b.two')", {"b/two.py"}),
         ("import losh.a.one,", set()),
@@ -83,7 +80,7 @@ def test_every_form_of_import_is_followed(text, expected, tmp_path, monkeypatch)
     monkeypatch.setattr(code, "PACKAGE", tmp_path)
     files = dict.fromkeys(["a/table.csv", "a/other.csv", "b/two.py", "b/__init__.py"], "")
     files |= dict.fromkeys(["core/params/mine.py", "core/params/other.py"], "")
-    files |= dict.fromkeys(["core/media/stores.py", "core/media/decoding.py"], "X = 1")
+    files |= dict.fromkeys(["core/media/stores.py"], "X = 1")
     files |= {"a/one.py": 'TABLE = "table.csv"', "a/__init__.py": '"""A."""', "b/start.py": text}
     files["core/params/__init__.py"] = "from .mine import Mine\nfrom .other import Other"
     for name, content in files.items():
@@ -106,9 +103,8 @@ def test_an_edit_keeps_the_trainings_of_bases_that_do_not_run_it(file, readers, 
     """A finished one is reused, and a stopped one resumes."""
 
     def digests():
-        return {
-            (name, stages.stage_digest("train", model={"base": name})) for name in bases.names()
-        }
+        keys = {n: cache_key.cache_key("train", "", {"model": {"base": n}}) for n in bases.names()}
+        return {(name, fingerprint(key.files)) for name, key in keys.items()}
 
     monkeypatch.setattr(cache_key, "code_digest", str)
     before, edited = digests(), code.PACKAGE / file

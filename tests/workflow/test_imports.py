@@ -14,8 +14,8 @@ from safetensors.numpy import save_file
 
 from losh.checks import check
 from losh.core.reuse import cache_key, code
-from losh.core.runtime import stage
 from losh.evaluate.evaluation import evaluate
+from losh.legacy.stage import stage_digest
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED
 
@@ -26,7 +26,7 @@ SCHEMA = {"bases/objects/parameters.py"}
 RUN = """
 import json, sys
 from pathlib import Path
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 from losh.evaluate.evaluation import evaluate
 from losh.train.training import train
 
@@ -55,14 +55,14 @@ def test_training_and_evaluating_a_network_import_no_tool(copied_data, tmp_path)
     loaded = {file.relative_to(code.PACKAGE).as_posix() for file in files}
     assert {f"bases/{base}/network.py" for base in BASES} <= loaded
     tiles = "core/media/tiles.py"  # evaluation's tracker imports it, so that stage watches it
-    assert tiles in code.stage_code(ROOT / "stages/evaluate.py", BASES)
+    assert tiles in code.Imports().follow_stage(ROOT / "stages/evaluate.py", BASES).in_package()
     assert {name for name in loaded if name.startswith(TOOL + code.OF_THE_TOOL)} == {*SCHEMA, tiles}
 
 
 @pytest.mark.parametrize("name", ["train", "evaluate"])
 def test_their_stages_depend_on_no_tool(name):
     metrics = cache_key.ONLY_REPORTING["compute_flow"]  # their edits cost no flow
-    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES, metrics)
+    watched = code.Imports(metrics).follow_stage(ROOT / "stages" / f"{name}.py", BASES).in_package()
     assert not [file for file in watched if file.startswith(TOOL)]
 
 
@@ -119,7 +119,7 @@ def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_p
         names = ("train", "evaluate")
         return (
             {(name, Path(f"data/code/{name}.json").read_text()) for name in names},
-            {(name, stage.stage_digest(name, **params.by_section())) for name in names},
+            {(name, stage_digest(name, **params.by_section())) for name in names},
         )
 
     for_dvc, for_scratch = (
@@ -173,5 +173,5 @@ ALLOWED = {
 def test_flow_and_training_import_only_what_is_listed(name):
     """An edit of any file here can cost days of work: think twice before you extend a list."""
     metrics = cache_key.ONLY_REPORTING["compute_flow"]  # their edits cost no flow
-    watched = code.stage_code(ROOT / "stages" / f"{name}.py", BASES, metrics)
+    watched = code.Imports(metrics).follow_stage(ROOT / "stages" / f"{name}.py", BASES).in_package()
     assert not [file for file in watched if not file.startswith(WORKFLOW + ALLOWED[name])]

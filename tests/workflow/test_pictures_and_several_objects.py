@@ -13,9 +13,10 @@ from fixtures.mevis_fixture import make_mevis
 from fixtures.refcoco_fixture import make_refcoco
 from fixtures.tiny_training import store_dataset, tiny_raw
 
+from losh.core.configuration import check_params
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FlowStore, FrameStore
-from losh.core.params import AugmentationParams, Params, check_params
+from losh.core.params import AugmentationParams, Params
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import ClipRequest
 from losh.data.clips.samples import Sample, without_copies

@@ -18,8 +18,8 @@ from project import clone, environment
 from test_whole_pipeline import call
 
 import losh
+from losh.core.configuration import check_params
 from losh.core.dotted import flat
-from losh.core.params import check_params
 from losh.experiments.ablation.rows import row_of
 from losh.networks.pretrained.weights import find_weights
 

@@ -14,9 +14,9 @@ from fixtures.real_weights import needing
 from fixtures.tiny_training import SHARED
 from test_whole_pipeline import call, clone
 
+from losh.core.configuration import load_params
 from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
-from losh.core.params import load_params
 from losh.core.runtime.distributed import start
 from losh.core.runtime.hub import fetch_model
 from losh.data.clips.samples import build_samples, read_expressions
@@ -25,7 +25,7 @@ from losh.evaluate.bootstrap import read_table
 from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import model_from, read_model_file
 from losh.networks.pretrained.frozen.named import frozen_weights
-from losh.train.training import validate
+from losh.train.clip_training import validate
 
 pytestmark = pytest.mark.integration
 

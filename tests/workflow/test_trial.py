@@ -73,11 +73,12 @@ def test_a_trial_that_was_left_in_params_yaml_is_not_taken_for_the_whole_run(mon
     write_params(tiny_raw({"tiny": TINY_SHAPES}, trial=3))
     monkeypatch.delenv(DVC_EXP_BASELINE_REV, raising=False)
     ran = []
-    with pytest.raises(SystemExit):
-        stage.run_stage(ran.append)
+    with pytest.raises(SystemExit), stage.running_stage() as params:
+        ran.append(params)
     assert not ran and "trial is set" in capsys.readouterr().err
     monkeypatch.setenv(DVC_EXP_BASELINE_REV, "0")
-    stage.run_stage(ran.append)
+    with stage.running_stage() as params:
+        ran.append(params)
     assert ran
 
 
@@ -101,7 +102,7 @@ def test_items_are_timed_without_the_start_and_without_inner_bars(tmp_path, monk
                     now[0] += 8
                     bar.update(count)
                 bar.update(3)
-    record = stage.read_records(tmp_path)["evaluate@d"]
+    record = timing.read_records(tmp_path)["evaluate@d"]
     assert (record.seconds, record.item_seconds) == (148, 48)
 
 
@@ -122,7 +123,7 @@ def test_the_estimate_counts_start_up_once_and_scales_the_items(tmp_path, monkey
     changes = {"train__datasets": ["d"], "train__epochs": 10, "train__validation_fraction": 0.0}
     whole = check_params(tiny_raw({"d": given.model_dump()}, **changes))
     names = "download@d", "extract_frames@d", "compute_flow@d", "train", "evaluate@d", "evaluate@x"
-    records = {name: stage.StageRecord(name, 16.0, 1, 1, 4, "GPU", 6.0) for name in names}
+    records = {name: timing.StageRecord(name, 16.0, 1, 1, 4, "GPU", 6.0) for name in names}
     times = estimate(whole, records)["whole"].to_dict()
     frames = 28 - 4 * ("train000001" in set(table["video"]))  # it has 3 frames, the others 7
     assert times == pytest.approx(

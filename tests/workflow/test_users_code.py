@@ -1,8 +1,7 @@
-"""A base and a dataset that a user added to a clone by the manual of 0.3.0 run and are watched."""
+"""A base and a dataset that a user added to a clone run and are watched."""
 
 import re
 import shutil
-import tomllib
 
 import pytest
 import yaml
@@ -13,7 +12,7 @@ from project import Project
 pytestmark = pytest.mark.integration
 
 READER = """
-from losh.datasets.published import a2d_sentences
+from losh.data.datasets.published import a2d_sentences
 
 
 class Reader(a2d_sentences.Reader):
@@ -28,16 +27,13 @@ def project(tmp_path):
     (root := tmp_path / "clone").mkdir()
     project, package = Project(root), root / "src/losh"
     project.environment["PYTHONPATH"] = str(root / "src")
-    moves = tomllib.loads((package / "legacy/packages.toml").read_text())
     (package / "bases/toy").mkdir()
     for file in (ROOT / "tests/bases/elsewhere/toy").glob("*.py"):
-        text = file.read_text() + "\nimport losh.tracking.cuts\n" * (file.stem == "network")
-        for old, new in moves.items():
-            text = text.replace(f"losh.{new}", f"losh.{old}")
+        text = file.read_text() + "\nimport losh.video_tool.tracking.cuts\n" * (
+            file.stem == "network"
+        )
         (package / "bases/toy" / file.name).write_text(text)
-    assert "from losh.model.structures" in (package / "bases/toy/network.py").read_text()
-    (package / "datasets/published").mkdir(parents=True)
-    (package / "datasets/published/mine.py").write_text(READER)
+    (package / "data/datasets/published/mine.py").write_text(READER)
     dataset = {"kind": "mine", "source": str(make_a2d(tmp_path / "source"))}
     changes = {"model__base": "toy", "train__epochs": 1, "train__losses__consistency": 0.0}
     values = tiny_raw({"tiny": dataset}, **changes) | {"toy": SIZES}
@@ -54,7 +50,7 @@ def test_an_edit_of_them_or_of_what_they_import_reruns_their_stages(project):
             opened.write("".join(f"if False: {line}" for line in imports))
     project.repro()
     for file, stages in {
-        "datasets/published/mine.py": {"download@tiny", "extract_frames@tiny"},
+        "data/datasets/published/mine.py": {"download@tiny", "extract_frames@tiny"},
         "bases/toy/network.py": {"train", "evaluate@tiny"},
         "video_tool/tracking/cuts.py": {"train", "evaluate@tiny"},
     }.items():

@@ -8,6 +8,7 @@ from fixtures.tiny_training import shipped
 
 from losh.bases import pipeline_class
 from losh.core import params
+from losh.core.configuration import check_params
 from losh.core.reuse.cache_key import StageCode
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import load_tensors
@@ -29,7 +30,7 @@ DECIDES = {
     params.ModelParams: ["train", "evaluate"],
     params.TrainParams: ["train"],
     params.EvaluateParams: ["evaluate"],
-    params.check_params: ["train"],  # the epochs
+    check_params: ["train"],  # the epochs
     pick_precision: ["find_candidates", "train", "evaluate"],
     pick_device: ["compute_flow", "train", "evaluate"],
     tune_process: ["compute_flow", "train", "evaluate"],

@@ -24,10 +24,12 @@ from pydantic import TypeAdapter, ValidationError
 
 from losh import model_kinds
 from losh.checks import check
-from losh.core.params import Params, Section, check_params, parse_yaml
+from losh.core.configuration import check_params, parse_yaml
+from losh.core.params import Params, Section
 from losh.core.recipes import merge, read_recipe
+from losh.core.reuse import dvc_files
 from losh.core.reuse.code import Imports
-from losh.core.runtime import stage
+from losh.core.runtime import files, stage
 from losh.data.flow import compute as flow
 from losh.errors import UserError
 from losh.train.features import compute, plan
@@ -35,7 +37,7 @@ from losh.train.features import compute, plan
 pytestmark = pytest.mark.integration
 
 GRAPH = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
-STAGES = {name: GRAPH[name].get("do", GRAPH[name]) for name in stage.STAGES[1:]}
+STAGES = {name: GRAPH[name].get("do", GRAPH[name]) for name in dvc_files.STAGES[1:]}
 HARMLESS = {
     # By these, both only refuse early what train would refuse.
     "download": ["train.datasets", "train.epochs"],
@@ -204,7 +206,7 @@ class NewItem(BaseException):
 
 def items_named(name, params, known=None):
     """Run a stage; return the fingerprints that name its work. Stop at one that is not `known`."""
-    real, named = stage.fingerprint, set()
+    real, named = files.fingerprint, set()
 
     def fingerprint(*parts):
         named.add(mark := real(*parts))

@@ -104,7 +104,7 @@ def earlier_project(wheel, folder):
 
 
 @pytest.mark.slow
-def test_a_project_of_the_last_release_runs_before_and_after_its_update(wheel, tmp_path):
+def test_a_project_of_an_early_release_runs_after_its_upgrade(wheel, tmp_path):
     installed = earlier_project(wheel, tmp_path)
     root, run = installed.root, installed.run
     tiny = tiny_raw({"moving_shapes": TINY_SHAPES}, train__datasets=["moving_shapes"])
@@ -112,12 +112,8 @@ def test_a_project_of_the_last_release_runs_before_and_after_its_update(wheel, t
     values |= {key: tiny[key] for key in ("datasets", "frames", "flow", "sgmg")}
     values["train"] |= {"epochs": 1, "short_side": 48, "batch_size": 4, "milestones": []}
     (root / "params.yaml").write_text(yaml.safe_dump(values, sort_keys=False))
-    said = run("dvc", "repro")
-    assert "> python -m losh.project" in said and "--update" in said
-    model = (root / "data/model/model.safetensors").read_bytes()
-    run("losh.cli", "init", ".", "--update")
+    run("losh.cli", "upgrade")
     assert "--update" not in run("dvc", "repro")
-    assert (root / "data/model/model.safetensors").read_bytes() == model
     assert "mean_iou" in run("losh.cli", "summary", "--brief")
 
 

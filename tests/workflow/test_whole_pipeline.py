@@ -119,7 +119,7 @@ SCORE_IN_TWO_PROCESSES = """
 import sys
 from functools import partial
 from losh.evaluate import evaluation
-from losh.core.params import load_params
+from losh.core.configuration import load_params
 from losh.core.runtime.distributed import launch, stop
 
 def score(names):

@@ -17,7 +17,7 @@ from project import clone
 from test_whole_pipeline import call
 
 from losh.checks.models import checks_of
-from losh.core.params import check_params
+from losh.core.configuration import check_params
 from losh.core.reuse.dvc_files import STAGES
 from losh.core.runtime.files import write_json
 

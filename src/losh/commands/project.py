@@ -16,8 +16,9 @@ from losh.checks.models import code_of_stages
 from losh.core.configuration import load_params, read_yaml
 from losh.core.reuse.cache_key import CODE_DIGESTS
 from losh.core.reuse.dvc_files import STAGES
+from losh.core.reuse.program import summary_of
 from losh.core.runtime.files import write_json
-from losh.core.runtime.layout import ROOT, SOURCE
+from losh.core.runtime.layout import PACKAGE, ROOT, SOURCE
 from losh.core.runtime.startup import prepare_process
 from losh.core.runtime.way_back import way_back
 from losh.errors import UserError, friendly
@@ -29,30 +30,6 @@ COPIED = (
 RECORD = ".losh.json"
 """Digests of the files as `losh init` wrote them: they tell an upgrade from the user's edits."""
 HEADER = "# Written by `losh init`. data/code/ holds the digest of each stage's installed code.\n"
-FOR_THE_RECORD = {
-    "data/train_data.json in the deps of report",
-    "data/inputs/evaluate.json in the deps of report",
-    "zero_shot in the params of check",
-    "metrics/data in the deps of report",
-    "metrics/data/${key}/flow.json in the metrics of compute_flow",
-    "metrics/data/${key}/short_text.json in the metrics of parse_text",
-    "metrics/main/${key}.json in the metrics of evaluate",
-    *(
-        f"{section} in the params of train_data"
-        for section in ("datasets", "frames", "flow", "short_text")
-    ),
-}
-"""Without these DVC misses no change."""
-DISPENSABLE = FOR_THE_RECORD | {
-    "data/inputs/download.json in the deps of extract_frames",
-    "data/inputs/sources in the outs of check",
-    "data/inputs/sources/${key}.json in the deps of download",
-    "data/candidates in the deps of train_data",
-    "train.start_from in the params of evaluate",
-    "train.validation_fraction in the params of train_data",
-    "short_text.mode in the params of train",
-}
-"""An earlier project runs without these, as it did with its own version."""
 UPGRADE = "`losh upgrade`, or `losh init . --update`, which leaves params.yaml alone"
 
 
@@ -117,25 +94,42 @@ def write_code_digests() -> None:
     """Write data/code/<stage>.json for each stage of the project in the working folder.
 
     Raises:
-        UserError: the project's graph lacks something that the installed version's has.
+        UserError: its scripts are another version's, or its graph lacks what this version's has.
     """
     before, now = read_record(Path()), digests(project_files())
-    if any(before.get(n) != now[n] for n in now if n.startswith(("dvc.yaml", "stages/"))):
-        lacking = _links(project_graph()) - _links(read_yaml(Path("dvc.yaml")))
-        if lacking - DISPENSABLE:
+    changed = [name for name in now if name.startswith("stages/") and before.get(name) != now[name]]
+    if before.get("dvc.yaml") != now["dvc.yaml"]:
+        if lacking := _links(project_graph()) - _links(read_yaml(Path("dvc.yaml"))):
             raise UserError(
-                f"dvc.yaml is of another version of losh, and lacks {min(lacking - DISPENSABLE)}",
+                f"dvc.yaml is of another version of losh, and lacks {min(lacking)}",
                 f"Run {UPGRADE}",
             )
-        risk = ", and DVC may miss changes of your data" if lacking - FOR_THE_RECORD else ""
-        print(f"note: this project is of another version of losh{risk}. Run {UPGRADE}")
+        if not changed:
+            print(f"note: this project is of another version of losh. Run {UPGRADE}")
+    if changed:  # it may import or call what this version lacks
+        raise UserError(f"{changed[0]} is of another version of losh", f"Run {UPGRADE}")
+    for script in sorted(Path("stages").glob("*.py")):
+        _require_imports(script)
     write_json(Path(_digest_file("check")), {})  # which always runs
     for code in code_of_stages(load_params()).values():
         code.write_digest()
 
 
+def _require_imports(script: Path) -> None:
+    """Refuse a user's script that imports a module which this version of the package lacks."""
+    for module, _, _, _ in summary_of(script).imports:
+        if module.startswith("losh."):
+            path = PACKAGE.joinpath(*module.split(".")[1:])
+            if not (path.with_suffix(".py").is_file() or any(path.glob("*.py"))):
+                raise UserError(
+                    f"{script} imports {module}, which this version of losh lacks",
+                    "Run `losh upgrade`; in a script of your own, change the import "
+                    "(docs/reference/upgrading.md)",
+                )
+
+
 def _links(graph: dict[str, Any]) -> set[str]:
-    """Return what each stage reads and writes. Earlier scripts run, as all earlier imports do."""
+    """Return what each stage reads and writes."""
     found = set()
     for name, entry in graph["stages"].items():
         for kind in ("params", "deps", "outs", "metrics", "plots"):

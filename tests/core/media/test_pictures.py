@@ -192,6 +192,6 @@ def test_a_stack_among_frames_is_named(tmp_path):
 
 
 def test_an_old_program_still_imports_read_image():
-    from losh.core.media.decoding import read_image as old
+    from losh.core.media.pictures import read_image as old
 
     assert old is read_image

@@ -209,7 +209,9 @@ def test_a_copy_of_a_module_in_the_package_changes_no_key(tmp_path, monkeypatch)
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(files.get(name, "X = 1"))
     assert files.keys() == {
-        n for n in code.stage_code(tmp_path / "train.py", ["toy"]) if "core/" not in n
+        n
+        for n in code.Imports().follow_stage(tmp_path / "train.py", ["toy"]).in_package()
+        if "core/" not in n
     }
 
 

@@ -11,6 +11,7 @@ from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, shipped
 
 from losh.core.runtime import stage
+from losh.core.runtime.timing import read_records
 
 
 @pytest.fixture
@@ -22,7 +23,8 @@ def run(tmp_path, monkeypatch):
 
     def run_and_write(command, file, text):
         monkeypatch.setattr(sys, "argv", command.split())
-        stage.run_stage(lambda _: Path(file).write_text(text))
+        with stage.running_stage():
+            Path(file).write_text(text)
 
     return run_and_write
 
@@ -49,13 +51,13 @@ def test_an_edit_of_its_code_fails_the_stage(run, capsys):
 
 def test_comments_and_parameters_of_other_stages_may_be_edited(run):
     run("train.py", "params.yaml", yaml.safe_dump(shipped(evaluate__threshold=0.1)))
-    assert "train" in stage.read_records()
+    assert "train" in read_records()
 
 
 def test_a_comment_may_be_added_while_it_runs(run):
     Path("stages/train.py").write_text("rate = 1\n")
     run("train.py", "stages/train.py", "rate = (1)  # as published\n")
-    assert "train" in stage.read_records()
+    assert "train" in read_records()
 
 
 def test_the_failure_names_the_file_and_does_not_offer_the_finished_training(run, capsys):

@@ -17,10 +17,10 @@ from fixtures.tiny_training import TINY_FLOW, TINY_FRAMES
 from losh.core.params import PublishedParams
 from losh.core.reuse import cache_key
 from losh.core.runtime.locks import keep_newest, locked
-from losh.core.runtime.stage import stage_digest, stage_params
 from losh.data.download import download
 from losh.data.flow import compute
 from losh.data.frames import extract_frames
+from losh.legacy.stage import stage_digest, stage_params
 
 SECTIONS = {"model": {"base": "b"}, "train": {"epochs": 3, "seed": 1}}
 
@@ -64,7 +64,7 @@ def test_the_parameters_are_those_that_the_stage_names(repository: Path):
 HOLD = """
 import sys
 from pathlib import Path
-from losh.core.runtime.stage import locked
+from losh.core.runtime.locks import locked
 with locked(Path("running")) as ours:
     print(ours, flush=True)
     sys.stdin.read()

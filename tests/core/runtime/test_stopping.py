@@ -27,7 +27,7 @@ runpy.run_path(sys.argv[1], run_name="__main__")
 WORKING = """
 import os, time
 {first}
-from losh.core.runtime.stage import run_stage
+from losh.core.runtime.stage import running_stage
 
 def work(seconds=600):
     os.write(1, b"ready\\n")
@@ -43,7 +43,8 @@ def launched(_):
     launch(work, 2)
 
 if __name__ == "__main__":
-    run_stage({run})
+    with running_stage() as params:
+        ({run})(params)
 """
 QUIETLY = "from losh.core.runtime.startup import prepare_process; prepare_process()"
 

@@ -29,8 +29,8 @@ def refused(tmp_path, monkeypatch, capsys):
 
         Path("params.yaml").write_text(yaml.safe_dump(shipped(**changes)))
         monkeypatch.setattr(sys, "argv", command.split())
-        with pytest.raises(SystemExit, match="1"):
-            stage.run_stage(work)
+        with pytest.raises(SystemExit, match="1"), stage.running_stage() as params:
+            work(params)
         [line] = capsys.readouterr().err.splitlines()
         return line
 

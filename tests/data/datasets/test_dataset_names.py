@@ -4,7 +4,8 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import shipped
 
-from losh.core.params import Params, check_params
+from losh.core.configuration import check_params
+from losh.core.params import Params
 
 
 def with_datasets(datasets: dict) -> Params:

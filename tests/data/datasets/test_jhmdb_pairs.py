@@ -10,8 +10,9 @@ from fixtures.dataset_fixtures import make_jhmdb, one_line_error
 from fixtures.tiny_training import ROOT, SHARED
 
 from losh.checks.stage_needs import require_settings
+from losh.core.configuration import check_params
 from losh.core.dotted import with_values
-from losh.core.params import PairsParams, PublishedParams, check_params
+from losh.core.params import PairsParams, PublishedParams
 from losh.core.recipes import recipe_values
 from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs, kind_of
 from losh.data.datasets.published.jhmdb_sentences import part_of, source_of

@@ -14,9 +14,10 @@ from fixtures.dataset_fixtures import make_jhmdb, one_line_error
 from fixtures.tiny_training import shipped
 
 from losh.checks.sizes import download_sizes
+from losh.core.configuration import check_params
 from losh.core.media.decoding import image_size
 from losh.core.media.pictures import read_image
-from losh.core.params import PairsParams, PublishedParams, check_params
+from losh.core.params import PairsParams, PublishedParams
 from losh.core.runtime.files import content_digest
 from losh.data.datasets.published.jhmdb_sentences import Reader
 from losh.data.datasets.sources import downloaded_videos, open_reader

@@ -17,7 +17,8 @@ from fixtures.dataset_fixtures import one_line_error
 from huggingface_hub import file_download
 
 from losh.data.download import fetch as fetching
-from losh.data.download.fetch import fetch, unpack, unpack_all
+from losh.data.download.fetch import fetch, unpack
+from losh.legacy.unpacking import unpack_all
 
 DATA = random.Random(0).randbytes(1_000_000)
 

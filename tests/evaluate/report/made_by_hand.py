@@ -11,7 +11,8 @@ import numpy as np
 import yaml
 from fixtures.tiny_training import TINY_SHAPES, tiny_raw
 
-from losh.core.params import Params, check_params
+from losh.core.configuration import check_params
+from losh.core.params import Params
 from losh.evaluate.report.dataset import Workspace
 from losh.evaluate.report.page import write_report
 

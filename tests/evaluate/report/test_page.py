@@ -20,7 +20,7 @@ from evaluate.report.made_by_hand import (
     put,
 )
 
-from losh.core.params import load_params
+from losh.core.configuration import load_params
 from losh.evaluate.report.dataset import Case, Workspace
 from losh.evaluate.report.page import write_report
 from losh.evaluate.report.scores import numbers

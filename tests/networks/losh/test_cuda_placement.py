@@ -28,8 +28,9 @@ from torch.optim import AdamW
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
+from losh.legacy.steps import TrainingStep
 from losh.networks.losh.structures import copy_to
-from losh.train.criterion import Criterion, TrainingStep
+from losh.train.criterion import Criterion
 from losh.train.trainer import update_weights
 
 CUDA = torch.device("cuda:0")

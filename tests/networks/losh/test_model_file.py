@@ -17,7 +17,7 @@ from safetensors import safe_open
 from safetensors.torch import load_file, save_file
 
 from losh.bases import pipeline_class
-from losh.core.params import load_params
+from losh.core.configuration import load_params
 from losh.errors import UserError
 from losh.networks.losh.checkpoint import build_model, load_model, save_model
 from losh.train.criterion import Criterion

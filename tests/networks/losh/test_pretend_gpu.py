@@ -12,7 +12,6 @@ from fixtures.losh_sam2_models import save_losh_sam2_models
 from fixtures.pretend_gpu import KINDS, pretend_gpu
 from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import TINY_FLOW, prepare_dataset, store_dataset, tiny_params
-from losh.video_tool.zero_shot.candidates import read_candidates
 
 import losh
 from losh.core.params import PublishedParams, ZeroShotParams
@@ -23,6 +22,7 @@ from losh.evaluate.evaluation import evaluate
 from losh.inference.factory import Options, make_segmenter
 from losh.train.features import compute as features
 from losh.train.training import train
+from losh.video_tool.candidates.stored import read_candidates
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.zero_shot.find import find_candidates
 

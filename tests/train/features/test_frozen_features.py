@@ -21,8 +21,8 @@ from safetensors.torch import load_file
 
 import losh
 from losh.bases.light.proposals import link_frames, redundancy
+from losh.core.configuration import check_params, parse_yaml
 from losh.core.media.resizing import InputSize
-from losh.core.params import check_params, parse_yaml
 from losh.core.recipes import use_recipe
 from losh.data.train_data import describe_train_data
 from losh.evaluate.evaluation import evaluate
@@ -104,7 +104,7 @@ def test_only_what_is_missing_or_damaged_is_computed(light, cached, tmp_path, mo
 OTHER_WORKER = """
 import sys
 from pathlib import Path
-from losh.core.runtime.stage import keep_newest
+from losh.core.runtime.locks import keep_newest
 keep_newest(Path(sys.argv[1]).glob("[!.]*"), 0)
 """
 

@@ -5,7 +5,8 @@ from fixtures.phrasings import STREET
 
 from losh.video_tool.chooser.appearance import CUES
 from losh.video_tool.chooser.inputs import Motion, Object, Question
-from losh.video_tool.chooser.kinds import confirmed, contenders, odds_of
+from losh.video_tool.chooser.kinds import confirmed, contenders
+from losh.video_tool.chooser.presence import odds_of
 
 SMALL, AROUND, BESIDE = (0.1, 0.1, 0.2, 0.2), (0, 0, 0.5, 1), (0.5, 0, 1, 1)
 FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)

@@ -13,10 +13,10 @@ from fixtures.tiny_training import ROOT
 
 import losh
 from losh.commands.summary import print_summary
+from losh.core.configuration import load_params
 from losh.core.media.masks import encode
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
-from losh.core.params import load_params
 from losh.core.recipes import use_recipe
 from losh.core.runtime.files import write_json
 from losh.data.clips.samples import read_expressions

@@ -9,6 +9,7 @@ import torch
 
 from losh.core.media.masks import encode
 from losh.core.params import ZeroShotParams
+from losh.legacy.zero_shot import without_strangers
 from losh.video_tool.candidates.key_frames import read_key_frames
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import Prompt
@@ -102,5 +103,5 @@ def test_key_frames_lie_where_things_change_and_meet_a_short_visit():
 def test_an_earlier_program_empties_the_stretches_of_strangers(prompted, expected):
     masks = [encode(SQUARE) if seen == "x" else None for seen in "xx--xx-xx"]
     prompts = [Prompt(t, mask=masks[t]) for t in prompted]
-    kept = follower.without_strangers(ArrayClip(film("rrrrbbrrr")), masks, prompts)
+    kept = without_strangers(ArrayClip(film("rrrrbbrrr")), masks, prompts)
     assert "".join("x" if mask else "-" for mask in kept) == expected

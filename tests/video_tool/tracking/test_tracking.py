@@ -18,6 +18,7 @@ from losh.video_tool.tracking import propagation
 from losh.video_tool.tracking import track as tracking
 from losh.video_tool.tracking.encoder import WINDOWS, Encoder
 from losh.video_tool.tracking.follower import Follower
+from losh.video_tool.tracking.pictures import window_around
 
 CPU = torch.device("cpu")
 CLIP = ArrayClip(np.random.default_rng(0).integers(0, 255, (6, 48, 64, 3), np.uint8))
@@ -41,9 +42,9 @@ def test_a_frame_is_encoded_once_for_objects_that_start_in_different_frames(para
 
 
 def test_a_window_holds_all_objects_and_maps_back_to_the_frame(params):
-    window = tracking.window_around([(5, 40, 30, 50), (60, 45, 80, 90)], (100, 200), 0.1)
+    window = window_around([(5, 40, 30, 50), (60, 45, 80, 90)], (100, 200), 0.1)
     assert window == (0, 20, 100, 100)
-    assert tracking.window_around([BOX, None], (100, 200), 0.1) == (0, 0, 200, 100)
+    assert window_around([BOX, None], (100, 200), 0.1) == (0, 0, 200, 100)
     frame = Encoded((100, 200), window, [], torch.empty(0))
     assert box_of(frame.paste(torch.ones(4, 4))) == window
     assert load_sam2(params, CPU).points(frame, (50, 40))[0].flatten().tolist() == [32, 16]

@@ -129,11 +129,10 @@ def test_any_text_is_read(sentence):
     assert inverse_of(sentence) is None or "all" in sentence or "background" in sentence
 
 
-def test_no_tagger_is_loaded_and_the_earlier_path_works():
+def test_no_tagger_is_loaded():
     code = (
-        "import sys; from losh.short_text import wording; wording.things_of('a dog');"
-        "assert 'spacy' not in sys.modules;"
-        "from losh.short_text.wording import subject_of; assert subject_of is wording.subject_of"
+        "import sys; from losh.video_tool.words import wording; wording.things_of('a dog');"
+        "assert 'spacy' not in sys.modules"
     )
     subprocess.run([sys.executable, "-c", code], check=True)
 

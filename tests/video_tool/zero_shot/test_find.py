@@ -11,7 +11,8 @@ from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import tiny_params
 from huggingface_hub import errors
 
-from losh.core.params import ZeroShotParams, check_params
+from losh.core.configuration import check_params
+from losh.core.params import ZeroShotParams
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
 from losh.networks.pretrained import computing

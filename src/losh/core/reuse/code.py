@@ -18,8 +18,7 @@ from pydantic import BaseModel
 from losh.core.params import Params
 from losh.core.reuse.program import code_digest, summary_of
 from losh.core.runtime.files import project_folder
-from losh.core.runtime.layout import EARLIER_READERS, PACKAGE, SOURCE
-from losh.legacy.imports import current_name, left_behind, successors
+from losh.core.runtime.layout import PACKAGE, SOURCE
 
 _SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/section.py")
 """They gather all sections. The data stages get only checked values from them, and must not depend
@@ -27,7 +26,8 @@ on every section; for the stages `OF_A_BASE` their code counts."""
 HARMLESS = {
     *(f"core/reuse/{name}" for name in os.listdir(dirname(__file__))),
     *(f"core/runtime/{name}.py" for name in ("git", "locks", "progress", "timing", "way_back")),
-    *("errors.py", "core/dotted.py", "legacy/imports.py", "data/datasets/published/__init__.py"),
+    *("core/runtime/limits.py", "core/runtime/user_files.py"),
+    *("errors.py", "core/dotted.py", "data/datasets/published/__init__.py"),
     *_SCHEMA,
 }
 """They track, lock, report or list names. What one only passes on counts where it is defined."""
@@ -125,7 +125,7 @@ class Imports:
                         if not (is_lazy and other[len(self._package) :].startswith(unless_lazy)):
                             waiting.append((other, member))
             if name == READER:
-                folders = Path(file).parent, Path(file).with_name("published"), EARLIER_READERS
+                folders = Path(file).parent, Path(file).with_name("published")
                 readers = (one for folder in folders for one in folder.glob("*.py"))
                 waiting += [(str(one), "") for one in readers if one.stem.isidentifier()]
             if not is_harmless and has_code(Path(file)):
@@ -161,19 +161,9 @@ class Imports:
         return [one for folder in folders for one in self._along(folder, f"{name}.{member}")]
 
     def _files_of(self, module: str, member: str) -> list[str]:
-        """As `_imported_by`, for a module of the package by its name in any release."""
-        if left := left_behind(module[len("losh.") :]):
-            return [str(left)]
-        module = current_name(module[len("losh.") :])
-        inner = current_name(f"{module}.{member}".strip("."))
-        if member and (self._module(str(PACKAGE), inner) or inner in successors()):
-            module, member = inner, ""
-        files = self._along(str(PACKAGE), module) if module else [f"{PACKAGE}/__init__.py"]
-        if moved := successors().get(module):
-            file = self._module(str(PACKAGE), module)
-            if file is None or (member and member not in self._summary(file).names):
-                files += [one for new in moved for one in self._files(f"losh.{new}", "")]
-        return files
+        """As `_imported_by`, for a module of the package."""
+        files = self._along(str(PACKAGE), f"{module.removeprefix('losh')}.{member}")
+        return files or ([f"{PACKAGE}/__init__.py"] if module == "losh" else [])
 
     def _along(self, folder: str, module: str) -> list[str]:
         """Return the files of a module and of the packages above it, as far as they exist."""

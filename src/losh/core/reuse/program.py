@@ -42,8 +42,6 @@ class Summary(NamedTuple):
     function imports it."""
     paths: list[str]
     """The strings that could be relative paths."""
-    names: list[str]
-    """The words of its program."""
     mentions: dict[str, int]
     """How often it has each word as an attribute, or in quotes as the end of a dotted key."""
 
@@ -83,9 +81,9 @@ def _summary(source: bytes) -> Summary:
     text, imports = program_text(source), []
     with suppress(SyntaxError, ValueError):  # importing it says so
         imports = list(_imports(ast.parse(source), is_lazy=False))
-    paths, names = (sorted(set(re.findall(one, text))) for one in (_PATH, r"\$(\w+)"))
+    paths = sorted(set(_PATH.findall(text)))
     digest = hashlib.sha256(text.encode()).hexdigest()
-    summary = Summary(digest, bool(text), imports, paths, names, Counter(_MENTION.findall(text)))
+    summary = Summary(digest, bool(text), imports, paths, Counter(_MENTION.findall(text)))
     with suppress(OSError), atomic_write(kept) as part:
         part.write_text(json.dumps(summary), encoding="ascii")
     return summary

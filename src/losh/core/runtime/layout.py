@@ -15,8 +15,6 @@ SCRATCH = Path("scratch")
 DATA_METRICS = Path("metrics/data")
 """Holds a folder for each dataset, with the metrics of compute_flow and parse_text."""
 PARAMS = Path("params.yaml")
-EARLIER_READERS = PACKAGE / "datasets" / "published"
-"""Where the manual of 0.3.0 and before had users put their readers."""
 
 
 def code_path(root: Path, name: str) -> Path:

@@ -2,10 +2,6 @@
 
 import pkgutil
 
-from losh.core.runtime.layout import EARLIER_READERS
-
-__path__.append(str(EARLIER_READERS))
-
 
 def kinds() -> list[str]:
     """Return the values that `kind` takes for a published dataset; imports none of them."""
