@@ -179,7 +179,7 @@ class TimmBackbone(Backbone):
         self.channels, self.strides = list(info.channels()), list(info.reduction())
         self.ends = [module.replace(".", "_") for module in info.module_name()]
         self.channels_last = getattr(net, "output_fmt", "NCHW") == "NHWC"
-        if not pretrained:
+        if not (pretrained or next(net.parameters()).is_meta):
             _calibrate_norms(net)
         self.net: Any = freeze_batch_norm_2d(net)
         # Such a model runs its children one after the other.

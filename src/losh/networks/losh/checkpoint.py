@@ -10,6 +10,7 @@ A user's base is built by its own code, which may fetch more.
 """
 
 import traceback
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,9 @@ from pydantic import ValidationError
 from torch import Tensor, nn
 
 from losh.bases import pipeline_class
+from losh.core.dotted import value_at
 from losh.core.params import ModelParams, PipelineParams
+from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.hub import explained
 from losh.core.runtime.state_dicts import _uncompiled
 from losh.errors import UserError
@@ -33,6 +36,7 @@ from losh.networks.losh.files import (
 )
 from losh.networks.losh.files import FORMAT as FORMAT
 from losh.networks.losh.files import sections_of as sections_of
+from losh.networks.losh.fitting import build_for
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.header import CHOOSES_FOR, ORIGINS, TOKENIZER, require_base_code
 from losh.networks.losh.header import METADATA as METADATA
@@ -115,6 +119,18 @@ def changed_encoders(config: dict[str, Any], params: ModelParams) -> dict[str, s
 
 def require_same_encoders(config: dict[str, Any], params: ModelParams) -> None:
     """Refuse, by a UserError, other frozen encoders than a model file was trained on."""
+    for key, identity in config.get(FROZEN, {}).items():
+        name = value_at({"model": params.model_dump()}, key)
+        if (
+            "@" not in identity
+            and isinstance(name, str)
+            and not resolve_in_repo(Path(name)).is_dir()
+        ):
+            raise UserError(
+                f"the model needs the folder {name}, with the frozen encoder that it was trained "
+                f"on ({key}). Its file does not hold those weights",
+                "Copy or link that folder there",
+            )
     for key, identity in changed_encoders(config, params).items():
         raise UserError(
             f"{key} is not the frozen encoder that the model file was trained on ({identity})",
@@ -188,7 +204,7 @@ def load_model(path: Path, tokenizer: bool = True) -> tuple[LoSh, dict[str, Any]
         raise other_parameters(path, config, error) from None
     except KeyError as error:
         raise not_ours(path, error) from None
-    model = model_from(config)
+    model = build_for(path, state, partial(model_from, config))
     match_cross_blocks(model, state)
     built, state = model.state_dict(keep_vars=True), _named_as_in(model, state)
     faults = misfits(built, state)

@@ -14,8 +14,9 @@ from losh.bases import names, parameters_class
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.params.section import Section, explain
 from losh.core.runtime.files import atomic_write, note_read
+from losh.core.runtime.limits import check_size
 from losh.errors import UserError
-from losh.networks.losh.header import METADATA, config_in
+from losh.networks.losh.header import MAX_BYTES, METADATA, config_in
 
 FORMAT = 10
 """The configuration's `format`. Formats 1 to 3 lack that key (docs/reference/upgrading.md)."""
@@ -70,17 +71,21 @@ def read_stored(path: Path, weights: bool = True) -> tuple[dict[str, Any], dict[
     if not path.is_file():
         note_read(path)  # it counts once it appears
         raise UserError(f"{path} is missing", ADVICE)
+    with path.open("rb") as raw:
+        length, first = int.from_bytes(raw.read(8), "little"), raw.read(1)
+    if first == b"{" and length < path.stat().st_size:  # else it is no safetensors file
+        check_size(f"the header of {path}", length, MAX_BYTES)
     try:
         with safe_open(path, "pt") as file:
             if METADATA not in (file.metadata() or {}):
                 raise UserError(f"{path} is not a LoSh model file (only weights)", OWN_WEIGHTS)
-            config = config_in(file)
+            config = config_in(file, path)
             if config.get("format", FORMAT) > FORMAT:
                 raise UserError(f"{path} has the newer format {config['format']}", "Upgrade LoSh")
             state = {name: file.get_tensor(name) for name in list(file.keys()) if weights}
             aliases = config.pop(_ALIASES, {})
             state |= {name: state[stored] for name, stored in aliases.items() if weights}
-    except (SafetensorError, KeyError, AttributeError, TypeError, json.JSONDecodeError) as error:
+    except (SafetensorError, KeyError, AttributeError, TypeError, ValueError) as error:
         raise not_ours(path, error) from None
     return config, state
 

@@ -1,13 +1,16 @@
 """What a model file says of itself, read without importing torch."""
 
-import json
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any, Literal
 
+from pydantic import BaseModel, Field, StrictInt, ValidationError, field_validator
 from safetensors import SafetensorError, safe_open
 
 from losh.bases import names
+from losh.core.dotted import flat
+from losh.core.params.section import Scale, Side, explain
+from losh.core.runtime.user_files import parse_json
 from losh.errors import UserError
 
 METADATA = "losh"
@@ -29,18 +32,64 @@ TEXT_CONFIG = "text_encoder_config"
 """Hugging Face's configuration of the text encoder; empty for SigLIP, and None for a base's own."""
 ORIGINS = "origins"
 """The `origin` of `backbone` and `text_encoder`, where it is known."""
+_DAMAGED = "It is damaged or was edited: restore the file"
+MAX_BYTES, MAX_VALUES = 100_000_000, 10_000_000
+"""Of a header. The first is safetensors' own limit; large tokenizers take half of it."""
+_MOST_PARTS = 100_000
+"""Of a text encoder's layers, labels and the like, for each of which transformers makes objects."""
 
 
-def config_in(file: safe_open) -> dict[str, Any]:
-    """Return the configuration of an open model file; KeyError or ValueError if it has none."""
-    return json.loads((file.metadata() or {})[METADATA])
+class _Header(BaseModel, strict=True):
+    """The types and bounds of a configuration; `sections_of` checks inside its two sections."""
+
+    format: int = 0
+    model: dict[str, Any] = {}
+    pipeline: dict[str, Any] = {}
+    window: int = Field(default=1, ge=1, le=64)
+    short_side: Side = 32
+    long_side: Side = 32
+    resize_filter: Literal["area", "pil_bilinear"] = "area"
+    scales: list[Annotated[tuple[StrictInt, StrictInt, Scale | None], Field(strict=False)]] = []
+    datasets: dict[str, Any] | None = None
+    aliases: dict[str, str] = {}
+    frozen_encoders: dict[str, str] = {}
+    imported: dict[str, Any] = {}
+    origins: dict[str, str] = {}
+    text_encoder_config: dict[str, Any] | None = None
+
+    @field_validator("text_encoder_config")
+    @classmethod
+    def _has_few_parts(cls, config: dict[str, Any] | None) -> dict[str, Any] | None:
+        for key, value in flat(config or {}).items():
+            is_count = key.rpartition(".")[2].startswith(("num_", "n_")) and isinstance(value, int)
+            if is_count and value > _MOST_PARTS:
+                raise ValueError(f"{TEXT_CONFIG}.{key:.100} is above the limit of {_MOST_PARTS:,}")
+        return config
+
+
+def config_in(file: safe_open, path: Path) -> dict[str, Any]:
+    """Return the configuration of the open model file at `path`.
+
+    Raises:
+        UserError: it is too large, nested too deeply, or has a value that params.yaml could not.
+        KeyError, TypeError, ValueError: the file has none.
+    """
+    text = (file.metadata() or {})[METADATA]
+    if sum(map(text.count, ",[{")) > MAX_VALUES:
+        raise UserError(f"{path} has a header above the limit of {MAX_VALUES:,} values", _DAMAGED)
+    config = {**parse_json(text, path)}
+    try:
+        _Header.model_validate(config)
+    except ValidationError as error:
+        raise UserError(f"{path} has a wrong header ({explain(error)})", _DAMAGED) from None
+    return config
 
 
 def config_of(path: Path) -> dict[str, Any]:
     """Return a model file's configuration, or nothing: loading says what is wrong with it."""
-    faults = OSError, SafetensorError, KeyError, TypeError, ValueError
+    faults = OSError, SafetensorError, KeyError, TypeError, ValueError, UserError
     with suppress(*faults), safe_open(path, "np") as file:
-        return dict(config_in(file))
+        return config_in(file, path)
     return {}
 
 

@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ from torch import Tensor
 
 from losh.errors import UserError, first_line
 from losh.networks.losh.files import FROZEN, read_stored, sections_of, write_stored
+from losh.networks.losh.fitting import build_for
 from losh.networks.losh.header import CHOOSES_FOR
 from losh.video_tool.chooser.inputs import VERSION
 from losh.video_tool.chooser.network import ChooserNetwork
@@ -64,7 +66,8 @@ def load_chooser(path: Path) -> tuple[ChooserNetwork, dict[str, Any]]:
     with _whole(path):
         sections = sections_of(config)
         widths = len(state["base.centre"]), state["base.probes"].shape[1]
-    model = ChooserNetwork(*sections, *widths)  # an error in its code keeps its traceback
+    # An error in the network's code keeps its traceback.
+    model = build_for(path, state, partial(ChooserNetwork, *sections, *widths))
     with _whole(path):
         model.load_state_dict(state)
     return model.eval(), config
