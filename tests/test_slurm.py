@@ -6,6 +6,7 @@ A job that is told to end passes that on, and queues again. tests/slurm has the 
 import os
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,7 @@ from core.runtime.items_of_workers import wait_for
 ROOT = Path(__file__).parents[1]
 GPUS = {"SLURM_GPUS_PER_NODE": "a100:4", "SLURM_GPUS_ON_NODE": "4"}
 COMMANDS = {
-    "scontrol": 'echo "scontrol $*" >> calls\n[ "$2" = hostnames ] && printf "node1\\nnode2\\n"\n'
+    "scontrol": 'echo "scontrol $*" >> calls\n'
     '[ "$2" = job ] && echo "   PreemptTime=${PREEMPTED:-None}"',
     "python": 'echo "python $*" >> calls\nexit ${CHECK:-0}',
     "squeue": "echo ${STATE:-RUNNING}",
@@ -61,17 +62,44 @@ def test_a_stage_runs_on_all_nodes_and_is_recorded(slurm: dict[str, str]):
     lock.parent.mkdir(parents=True)
     lock.touch()
     assert start(slurm, "stage", "evaluate", "a2d", STEP="true", **GPUS).wait(60) == 0
-    check, _, step, last = calls(slurm)
+    check, step, last = calls(slurm)
     assert check.endswith(" 8 evaluate a2d") and "--nproc-per-node=gpu" in step
     assert not lock.exists()
-    assert "--nnodes=2" in step and "--rdzv-endpoint=node1:29500" in step and "TORCH=1" in step
+    assert "--nnodes=2" in step and "store_type=file" in step and "TORCH=1" in step
     assert step.endswith(" CORES=32")
     assert "stages/evaluate.py a2d" in step and last == "dvc commit -f evaluate@a2d"
 
 
+STAGE = """
+import os, pathlib, psutil
+from losh.core.runtime import distributed
+
+processes = distributed.start()
+ports = {one.laddr.port for one in psutil.Process().net_connections() if one.status == "LISTEN"}
+has_store = int(os.environ["MASTER_PORT"]) in ports or psutil.Process().parent().net_connections()
+is_first = not os.path.exists("failed")
+seen = processes.gather(bool(has_store))
+pathlib.Path("failed" if is_first else "stores").write_text(str(seen))
+processes.wait()
+os._exit(is_first)
+"""
+
+
+@pytest.mark.slow
+def test_real_agents_meet_by_files_also_after_a_failure(slurm, tmp_path):
+    (tmp_path / "stages").mkdir()
+    (tmp_path / "stages/train.py").write_text(STAGE)
+    agent = f'{sys.executable} -m torch.distributed.run --local-addr=127.0.0.1 "${{@:3}}"'
+    (tmp_path / "bin/srun").write_text(f"#!/bin/bash\n{agent} & {agent} && wait $!\n")
+    more = {"SLURM_GPUS_PER_NODE": "0", "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1"}
+    assert start(slurm, "stage", "train", LOSH_DEVICE="cpu", **more).wait(300) == 0
+    assert (tmp_path / "stores").read_text() == "[False, False]"
+    assert not list((tmp_path / ".dvc/tmp").iterdir())
+
+
 def test_a_node_without_gpus_runs_one_process_on_all_its_cores(slurm):
     assert start(slurm, "stage", "train", STEP="true", SLURM_GPUS_PER_NODE="0").wait(60) == 0
-    assert "--nproc-per-node=1 " in calls(slurm)[2] and " THREADS=32 " in calls(slurm)[2]
+    assert "--nproc-per-node=1 " in calls(slurm)[1] and " THREADS=32 " in calls(slurm)[1]
 
 
 def test_a_failed_check_starts_nothing(slurm):
@@ -91,7 +119,7 @@ def test_a_job_that_is_told_to_end_passes_it_on_and_queues_again_unless_cancelle
     os.kill(job.pid, signal.SIGTERM)  # --signal=B: Slurm tells this shell alone
     code, requeue = (0, ["scontrol requeue 7"]) if state == "RUNNING" else (143, [])
     assert job.wait(60) == code
-    assert calls(slurm)[3:] == ["scancel --signal=TERM 7", "told", *requeue]
+    assert calls(slurm)[2:] == ["scancel --signal=TERM 7", "told", *requeue]
 
 
 def test_workers_join_the_scheduler_that_is_named(slurm: dict[str, str]):

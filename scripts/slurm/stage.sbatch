@@ -35,7 +35,11 @@ count=$per_node
 # torchrun would try a mistake four times, in every process.
 python -m losh.commands.submit $((SLURM_NNODES * count)) "$@" || exit
 
-head=$(scontrol show hostnames "$SLURM_JOB_NODELIST" | head -n 1)
+# The nodes meet by files: torchrun's own store would listen on every network, without a password.
+mkdir -p .dvc/tmp
+LOSH_MEETING_FOLDER=$(mktemp -d "$PWD/.dvc/tmp/losh-$SLURM_JOB_ID-XXXXXX") || exit
+export LOSH_MEETING_FOLDER
+trap 'rm -rf "$LOSH_MEETING_FOLDER"' EXIT
 # With torchrun's shared store, an agent that comes back waits for an address that the others gave
 # in an earlier round, and all end after a minute (PyTorch 2.15).
 export TORCH_DISABLE_SHARE_RDZV_TCP_STORE=1
@@ -71,7 +75,8 @@ srun --kill-on-bad-exit=1 torchrun \
     --max-restarts=3 \
     --rdzv-backend=c10d \
     --rdzv-id="$SLURM_JOB_ID" \
-    --rdzv-endpoint="$head:${LOSH_PORT:-29500}" \
+    --rdzv-conf=store_type=file \
+    --rdzv-endpoint="$LOSH_MEETING_FOLDER/agents" \
     "stages/$stage.py" "${@:2}" &
 step=$!
 trap stop_and_queue_again TERM

@@ -158,9 +158,19 @@ def start() -> Processes:
     if world > 1 and not dist.is_initialized():
         backend = "cpu:gloo,cuda:nccl" if device.type == "cuda" else "gloo"
         address, limit = os.environ.get(RENDEZVOUS), timedelta(seconds=stall_limit())
+        store = None
+        if folder := os.environ.get("LOSH_MEETING_FOLDER"):  # of scripts/slurm/stage.sbatch
+            # Each round needs a new file. torchrun draws a port for it, whereas its count of
+            # restarts differs between the nodes.
+            store = dist.FileStore(f"{folder}/round-{os.environ['MASTER_PORT']}", world)
         try:
             dist.init_process_group(
-                backend, timeout=limit, init_method=address, rank=rank, world_size=world
+                backend,
+                timeout=limit,
+                init_method=address,
+                store=store,
+                rank=rank,
+                world_size=world,
             )
             _patient_group = dist.new_group(backend="gloo", timeout=PATIENCE)
         except RuntimeError as error:
