@@ -122,6 +122,17 @@ def test_a_default_that_an_upgrade_wrote_out_is_no_change(params):
     assert "train.tf32" in Provenance().outdated("folder")
 
 
+def test_an_edited_page_is_replaced_only_by_request(params, compared):
+    for _ in range(2):
+        write_comparison("HEAD", page := Path("out.html"))
+    page.write_text("my notes")
+    with one_line_error("was edited", "--overwrite"):
+        write_comparison("HEAD", page)
+    assert page.read_text() == "my notes"
+    write_comparison("HEAD", page, overwrite=True)
+    assert "<table" in page.read_text()
+
+
 def test_a_key_that_no_stage_reads_is_named_with_the_one_that_is(params, compared):
     edit(sgmg__num_queries=9)
     row, notes = compared()

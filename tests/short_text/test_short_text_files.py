@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from fixtures.dataset_fixtures import one_line_error
 
+from losh.commands.app import short_text
 from losh.core.params import ShortTextParams
 from losh.errors import UserError
 from losh.short_text.parse import parse_text, read_overrides, short_text_csv
@@ -115,6 +116,19 @@ def test_an_empty_expression_stops_or_is_left_out(
     summary = parse_text(expressions, tmp_path / "out.csv", params(on_error="skip"))
     assert (summary["expressions"], summary["skipped"]) == (5, 1)
     assert [row["video"] for row in read(tmp_path / "out.csv")] == ["v1", "NA", "v2", "v4"]
+
+
+def test_the_command_replaces_only_its_own_unedited_table(tmp_path: Path) -> None:
+    source, out = write(tmp_path / "in.csv", [["query"], ["a dog is sitting"]]), tmp_path / "o.csv"
+    for target in (out, out, source):
+        short_text(source, target)
+    out.write_text(edited := out.read_text().replace("a dog,", "my dog,"))
+    for given, target, why in ((source, out, "was edited"), (out, source, "may hold your work")):
+        with one_line_error(why, "--overwrite"):
+            short_text(given, target)
+    assert out.read_text() == edited
+    short_text(source, out, overwrite=True)
+    assert "my dog" not in out.read_text()
 
 
 def test_short_text_csv_keeps_every_column_field_and_row(tmp_path: Path) -> None:

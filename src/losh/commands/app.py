@@ -12,6 +12,9 @@ from losh.errors import UserError
 
 app = typer.Typer()
 Out = typer.Option("--out", "-o")
+Overwrite = Annotated[
+    bool, typer.Option("--overwrite", help="also replace a file that may hold your work")
+]
 Mode = Annotated[short_text_modes.Mode, typer.Option(help="what a short expression keeps")]
 
 
@@ -48,11 +51,18 @@ def short_text(
     overrides: Annotated[
         Path | None, typer.Option(help="CSV with columns long,short that wins over the rule")
     ] = None,
+    overwrite: Overwrite = False,
 ) -> None:
     """Add short expressions to a CSV with a `query` column."""
+    from losh.core.runtime.seals import require_replaceable, seal_beside
     from losh.short_text.parse import short_text_csv
 
+    is_in_place = out.resolve() == csv.resolve()
+    if not (overwrite or is_in_place):
+        require_replaceable(out)
     short_text_csv(csv, out, mode, overrides)
+    if not is_in_place:  # the user's own table must not count as ours
+        seal_beside(out)
     print(f"wrote {out}")
 
 
@@ -64,23 +74,36 @@ def import_checkpoint(
         str | None,
         typer.Option(help="folder or hub name, for its tokenizer (default: roberta-base)"),
     ] = None,
-    window: Annotated[int | None, typer.Option(min=1, help="frames of a training window")] = None,
-    short_side: Annotated[int | None, typer.Option(min=32, help="of the input, in px")] = None,
-    long_side: Annotated[int | None, typer.Option(min=32, help="its limit, in px")] = None,
+    window: Annotated[
+        int | None, typer.Option(min=1, max=64, help="frames of a training window")
+    ] = None,
+    short_side: Annotated[
+        int | None, typer.Option(min=32, max=8192, help="of the input, in px")
+    ] = None,
+    long_side: Annotated[
+        int | None, typer.Option(min=32, max=8192, help="its limit, in px")
+    ] = None,
+    overwrite: Overwrite = False,
 ) -> None:
     """Turn a released checkpoint into a model file; sizes not given are as published."""
     from losh.bases.released.convert import import_checkpoint as convert
 
     sizes = {"window": window, "short_side": short_side, "long_side": long_side}
-    print(convert(checkpoint, out, text_encoder, **sizes), f"wrote {out}", sep="\n")
+    print(
+        convert(checkpoint, out, text_encoder, overwrite=overwrite, **sizes),
+        f"wrote {out}",
+        sep="\n",
+    )
 
 
 @app.command()
-def export_checkpoint(checkpoint: Path, out: Annotated[Path, Out]) -> None:
+def export_checkpoint(
+    checkpoint: Path, out: Annotated[Path, Out], overwrite: Overwrite = False
+) -> None:
     """Turn a model file into a checkpoint of the released code."""
     from losh.bases.released.convert import export_checkpoint as convert
 
-    convert(checkpoint, out)
+    convert(checkpoint, out, overwrite)
     print(f"wrote {out}")
 
 
@@ -92,11 +115,14 @@ def push_model(
     dry_run: Annotated[
         Path | None, typer.Option(help="write model and card to this folder, send nothing")
     ] = None,
+    public: Annotated[
+        bool, typer.Option("--public", help="let everyone download it (default: private)")
+    ] = False,
 ) -> None:
     """Put a model on the Hugging Face hub, with a card of its scores and parameters."""
     from losh.commands.push_model import push_model as run
 
-    run(repository, model, licence, dry_run)
+    run(repository, model, licence, dry_run, public)
     print(f"wrote {dry_run or f'https://huggingface.co/{repository}'}")
 
 
@@ -179,12 +205,13 @@ def report(
         list[str] | None,
         typer.Option(help="show both runs' masks of a VIDEO/EXPRESSION/FRAME, or of its beginning"),
     ] = None,
+    overwrite: Overwrite = False,
 ) -> None:
     """Write the report's page, compared with any commit or experiment."""
     require_repository("losh report")
     from losh.experiments.report import write_comparison
 
-    write_comparison(against, out, show or ())
+    write_comparison(against, out, show or (), overwrite)
     print(f"wrote {out}")
 
 

@@ -7,8 +7,9 @@ import yaml
 from huggingface_hub import EvalResult, HfApi, ModelCard, ModelCardData
 from huggingface_hub.errors import HTTPError
 
+from losh.commands.shared_model import without_folders, write_shared
 from losh.commands.summary import recorded_scores
-from losh.core.runtime.files import link
+from losh.core.dotted import flat
 from losh.core.runtime.hub import MODEL
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, first_line
@@ -18,6 +19,7 @@ from losh.evaluate.report.scores import numbers
 from losh.inference.network import describe_training
 from losh.model_kinds import kind_of
 from losh.networks.losh.checkpoint import load_model, read_model_file
+from losh.networks.losh.files import FROZEN
 
 TEXT = """---
 {about}
@@ -37,24 +39,43 @@ Given a video and a sentence, it masks the object that the sentence describes. L
 """
 
 
-def push_model(repository: str, model: Path, licence: str, folder: Path | None = None) -> None:
+def push_model(
+    repository: str, model: Path, licence: str, folder: Path | None = None, public: bool = False
+) -> None:
     """Put a model file on the hub, with a card of its scores, data, licence and parameters.
+
+    Of a local folder, both hold only the last name.
 
     Args:
         repository: `owner/name`; made if it does not exist.
         licence: the hub's name for it, such as apache-2.0.
         folder: written instead, and nothing is sent.
+        public: whether everyone may read a new repository, and an existing one may be public.
 
     Raises:
-        UserError: it is not a model file, or the hub refuses it.
+        UserError: it is not a model file, the repository is public, or the hub refuses it.
     """
-    config, _ = read_model_file(model, weights=False)
+    own, _ = read_model_file(model, weights=False)
+    config = without_folders(own)
     if "model" not in config:
         raise UserError(f"{model} holds no weights, only the name of a model", "Push another")
     if not kind_of(model).runs_tool:
         load_model(model, tokenizer=False)  # nobody could use a file whose weights do not fit
     if folder is not None and (folder / "README.md").exists():
         raise UserError(f"{folder} has a README.md", "Name a new folder for the model's card")
+    # The card may lie beside the model itself, if that needs no change.
+    is_in_place = folder is not None and (folder / MODEL).exists()
+    if (
+        folder is not None
+        and is_in_place
+        and not (config == own and model.samefile(folder / MODEL))
+    ):
+        raise UserError(f"{folder} has a {MODEL}", "Name a new folder for the shared copy")
+    for key in own.get(FROZEN, {}):
+        if (name := flat(config).get(key)) != flat(own).get(key):
+            print(
+                f"note: users of the model need your folder {name} too: the file lacks it ({key})"
+            )
     # The recorded scores are those of the workflow's own model.
     scores = recorded_scores() if model == DEFAULT_MODEL else {}
     provenance = Provenance()
@@ -89,14 +110,29 @@ def push_model(repository: str, model: Path, licence: str, folder: Path | None =
     )
     with TemporaryDirectory() as temporary:
         out = folder or Path(temporary)
-        link(model, out / MODEL)
+        if not is_in_place:
+            write_shared(model, out / MODEL)
         card.save(out / "README.md")
         if folder is None:
-            try:
-                HfApi().create_repo(repository, exist_ok=True)
-                HfApi().upload_folder(repo_id=repository, folder_path=out)
-            except (OSError, ValueError, HTTPError) as error:
-                raise UserError(
-                    f"{repository} cannot be written ({first_line(error)})",
-                    "Give owner/name, and log in with `hf auth login`",
-                ) from None
+            _upload(out, repository, public)
+
+
+def _upload(folder: Path, repository: str, public: bool) -> None:
+    """Send a folder. An existing repository keeps its visibility: it may hold other files."""
+    hub = HfApi()
+    try:
+        hub.create_repo(repository, private=not public, exist_ok=True)
+        is_private = hub.repo_info(repository).private
+        if not (is_private or public):
+            raise UserError(
+                f"{repository} is public, so nothing was sent",
+                "Add --public to publish the model, or name a new repository",
+            )
+        hub.upload_folder(repo_id=repository, folder_path=folder)
+    except (OSError, ValueError, HTTPError) as error:
+        raise UserError(
+            f"{repository} cannot be written ({first_line(error)})",
+            "Give owner/name, and log in with `hf auth login`",
+        ) from None
+    if is_private:
+        print(f"{repository} is private; its settings on the hub can make it public")

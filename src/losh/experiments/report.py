@@ -10,6 +10,7 @@ from losh.core.dotted import flat
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import read_json
 from losh.core.runtime.git import git
+from losh.core.runtime.seals import require_replaceable, seal_beside
 from losh.errors import UserError, reason
 from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.mask_files import MASKS_ZIP, MaskFiles
@@ -23,7 +24,9 @@ from losh.experiments.references import references
 from losh.experiments.runs import cached_output, sample_table
 
 
-def write_comparison(name: str, out: Path, show: Sequence[str] = ()) -> None:
+def write_comparison(
+    name: str, out: Path, show: Sequence[str] = (), overwrite: bool = False
+) -> None:
     """Write the page of what was evaluated here, compared with `name`.
 
     Where the scores of single samples of both are at hand, differences are paired over clips.
@@ -33,17 +36,21 @@ def write_comparison(name: str, out: Path, show: Sequence[str] = ()) -> None:
         name: of a commit, branch, tag or DVC experiment.
         out: the page, .html; not the stage's own.
         show: those samples (`SideBySide.named`); by default the ones that differ most.
+        overwrite: also replace a page that was edited, or that another program wrote.
 
     Raises:
         UserError: `out` cannot be written, nothing is called `name`, one side has no scores, or
             a sample of `show` cannot be shown.
     """
     _check_out(out)
+    if not overwrite:
+        require_replaceable(out)
     chosen, params = find_run(name), load_params()
     paired = {dataset: paired_with(chosen, dataset) for dataset in evaluated_datasets(params)}
     cases = _side_by_side(chosen, list(paired), show)
     try:
         write_report(params, out, chosen=chosen, paired=paired, side_by_side=cases)
+        seal_beside(out)
     except OSError as error:
         raise UserError(
             f"{out} cannot be written ({reason(error)})", "Name another file for -o"

@@ -29,7 +29,7 @@ from losh.checks.check import import_released as import_released_start
 from losh.core.params import ModelParams
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate
-from losh.networks.losh.checkpoint import build_model, load_model, text_config
+from losh.networks.losh.checkpoint import build_model, load_model, save_model, text_config
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import TextIds
 from losh.networks.losh.text_encoder import EMBEDDED
@@ -117,6 +117,32 @@ def test_parity_full_size_manifest_round_trip(base: str, which: str) -> None:
     state.pop(positions, None)
     assert back.keys() == state.keys()
     assert all(back[k].dtype == state[k].dtype and torch.equal(back[k], state[k]) for k in state)
+
+
+def test_a_conversion_replaces_no_other_weights(made: tuple, tmp_path: Path) -> None:
+    base, _, state = made
+    torch.save({FORMATS[base].weights_key: state, "epoch": 3}, source := tmp_path / "in.pth")
+    ours, theirs = tmp_path / "m.safetensors", tmp_path / "out.pth"
+    for window in (4, 5):
+        import_checkpoint(source, ours, str(EMBEDDED), window=window)
+        export_checkpoint(ours, theirs)
+    trained, config = load_model(ours, tokenizer=False)
+    next(trained.parameters()).data.add_(1)
+    save_model(tuned := tmp_path / "tuned.safetensors", trained, config)
+    before = {path: path.read_bytes() for path in tmp_path.iterdir()}
+    for convert, *arguments in (
+        (import_checkpoint, source, tuned, str(EMBEDDED)),
+        (import_checkpoint, source, source, str(EMBEDDED)),
+        (export_checkpoint, tuned, theirs),
+        (export_checkpoint, ours, source),
+        (export_checkpoint, ours, ours),
+    ):
+        with one_line_error("--overwrite"):
+            convert(*arguments)
+    assert before == {path: path.read_bytes() for path in tmp_path.iterdir()}
+    export_checkpoint(tuned, theirs, overwrite=True)
+    import_checkpoint(source, tuned, str(EMBEDDED), overwrite=True)
+    assert all(path.read_bytes() != before[path] for path in (theirs, tuned))
 
 
 @pytest.mark.parametrize(("prefix", "wrapped"), [("", True), ("module.", True), ("", False)])

@@ -6,7 +6,9 @@ DistributedDataParallel's prefix `module.`. Files written with transformers befo
 integer buffer more.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
@@ -21,6 +23,7 @@ from losh.core.runtime.files import (
     reason_of,
     sha256_of,
 )
+from losh.core.runtime.seals import OVERWRITE
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
 from losh.core.runtime.state_dicts import PLAIN as PLAIN
 from losh.errors import UserError
@@ -31,6 +34,7 @@ from losh.networks.losh.files import OWN_WEIGHTS
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import encoder_config
 
+Weights = dict[str, Tensor]
 POSITION_IDS = "embeddings.position_ids"
 TABLE, INDEX = "relative_position_bias_table", "relative_position_index"
 
@@ -153,7 +157,12 @@ def export_released(model: LoSh, form: ReleasedFormat) -> dict[str, Tensor]:
 
 
 def import_checkpoint(
-    source: Path, out: Path, text_encoder: str | None = None, **given: int | None
+    source: Path,
+    out: Path,
+    text_encoder: str | None = None,
+    *,
+    overwrite: bool = False,
+    **given: int | None,
 ) -> str:
     """Convert a released checkpoint file to our model file (`losh import-checkpoint`).
 
@@ -166,11 +175,14 @@ def import_checkpoint(
         text_encoder: folder or name on the Hugging Face hub of the encoder that it was trained
             with: its configuration and its tokenizer are used, its weights are in the file. None:
             roberta-base, or a RoBERTa of the weights' sizes.
+        overwrite: also replace a file `out` that holds other weights.
         given: `window` (frames), `short_side`, `long_side` (px) of the training, which a released
             file does not hold; None: the published ones.
     """
     text_config = None if text_encoder is None else encoder_config(text_encoder).to_diff_dict()
     model, config = import_released(source, text_config)
+    if not overwrite:
+        _refuse_to_lose(out, lambda path: read_model_file(path)[1], model.state_dict())
     if text_encoder is not None:
         config["model"]["text_encoder"] = text_encoder
         with suppress(UserError):  # the tokenizer can still be supplied later, under that name
@@ -188,6 +200,19 @@ def import_checkpoint(
     return f"{config['model']['base']} on {backbone}; {', '.join(sizes)}"
 
 
+def _refuse_to_lose(out: Path, read: Callable[[Path], Weights], new: Weights) -> None:
+    """Raise a UserError if `out` is a file that holds anything but the weights `new`."""
+    if out.is_file():
+        with suppress(UserError):
+            if _same_weights(read(out), new):
+                return
+        raise UserError(f"{out} exists, and is no conversion of these weights", OVERWRITE)
+
+
+def _same_weights(one: Weights, other: Weights) -> bool:
+    return one.keys() == other.keys() and all(_same(one[key], other[key]) for key in one)
+
+
 def is_made_of(source: Path, out: Path) -> bool:
     """Whether the file `out` is a conversion of the released checkpoint `source` as it is now."""
     try:
@@ -201,7 +226,7 @@ def is_made_of(source: Path, out: Path) -> bool:
         theirs = import_released(source, config.get("text_encoder_config"))[0].state_dict()
     except UserError:
         return False
-    return ours.keys() == theirs.keys() and all(_same(ours[key], theirs[key]) for key in ours)
+    return _same_weights(ours, theirs)
 
 
 def refresh_import(source: Path, out: Path) -> bool:
@@ -215,7 +240,7 @@ def refresh_import(source: Path, out: Path) -> bool:
     options.pop("source", None)
     if options.pop("code", None) == _code():
         return False
-    import_checkpoint(source, out, **options)
+    import_checkpoint(source, out, overwrite=True, **options)
     return True
 
 
@@ -223,7 +248,15 @@ def _code() -> str:
     return code_digest(Path(__file__).parent)
 
 
-def export_checkpoint(source: Path, out: Path) -> None:
+def _weights_alone(path: Path, key: str) -> Weights:
+    """Return the weights of a file that `export_checkpoint` could have written; else none."""
+    with suppress(*UNREADABLE):
+        if isinstance(content := read_checkpoint(path), dict) and content.keys() == {key}:
+            return extract_weights(content)
+    return {}
+
+
+def export_checkpoint(source: Path, out: Path, overwrite: bool = False) -> None:
     """Convert our model file to a released checkpoint file (`losh export-checkpoint`)."""
     model, config = load_model(source, tokenizer=False)
     base = config["model"]["base"]
@@ -231,5 +264,7 @@ def export_checkpoint(source: Path, out: Path) -> None:
         raise UserError(f"the base pipeline {base} has no released format", "Keep our model file")
     form = FORMATS[base]
     state = export_released(model, form)
+    if not overwrite:  # a file of the same weights may also hold an optimiser's state
+        _refuse_to_lose(out, partial(_weights_alone, key=form.weights_key), state)
     with atomic_write(out) as part:
         torch.save({form.weights_key: state}, part)

@@ -16,6 +16,7 @@ from pycocotools import mask as coco_mask
 from losh.core.media.decoding import NOTHING, VOID, natural
 from losh.core.media.masks import Rle
 from losh.core.runtime.files import atomic_write, content_digest, copy_file
+from losh.core.runtime.seals import seal_of
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import Table, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, MASKS, VIDEOS, object_name, read_runs
@@ -27,7 +28,7 @@ from losh.video_tool.predict.clips import IMAGES, Clip, spans
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.outputs import FORCE, OutputPaths
-from losh.video_tool.predict.ownership import is_own, seal_of
+from losh.video_tool.predict.ownership import is_own
 
 COLUMNS = ("video", "expression", "object", "split", MADE_BY)
 Row = dict[str, str]

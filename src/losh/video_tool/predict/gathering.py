@@ -21,6 +21,7 @@ from typing import Any
 from losh.core.configuration import read_yaml
 from losh.core.runtime.files import atomic_write, content_digest
 from losh.core.runtime.limits import MAX_TEXT_BYTES
+from losh.core.runtime.seals import seal_of
 from losh.core.runtime.user_files import read_limited, read_limited_json
 from losh.errors import UserError, first_line
 from losh.video_tool.exports.export import MALFORMED
@@ -36,7 +37,7 @@ from losh.video_tool.predict.labels import (
     place_of,
 )
 from losh.video_tool.predict.outputs import FORCE, OutputPaths, json_lists
-from losh.video_tool.predict.ownership import GATHERED, VIDEO_LIST, is_gathered, seal_of
+from losh.video_tool.predict.ownership import GATHERED, VIDEO_LIST, is_gathered
 
 Row = dict[str, Any]
 CLASS = re.compile(r"^\d+", re.MULTILINE)

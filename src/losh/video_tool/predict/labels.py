@@ -14,11 +14,12 @@ import numpy as np
 import yaml
 
 from losh.core.media.masks import areas_of, iou, mask_iou
+from losh.core.runtime.seals import seal_beside
 from losh.video_tool.predict.clips import IMAGES, Frame
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import Boxed, MaskedFrame
 from losh.video_tool.predict.outputs import json_lists
-from losh.video_tool.predict.ownership import MARK, marked_jpeg, seal, seal_beside
+from losh.video_tool.predict.ownership import MARK, marked_jpeg, seal
 from losh.video_tool.predict.polygons import coco_polygon, polygon_of
 
 LONGEST_LABEL = 64

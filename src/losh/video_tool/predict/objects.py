@@ -11,19 +11,13 @@ import tifffile
 
 from losh.core.media.tiffs import TIFFS
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.seals import seal_beside
 from losh.core.runtime.spreadsheets import escaped
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import MaskedFrame
-from losh.video_tool.predict.ownership import (
-    MARK,
-    TRACKS_HEADER,
-    UNSEALED,
-    marked_png,
-    seal,
-    seal_beside,
-)
+from losh.video_tool.predict.ownership import MARK, TRACKS_HEADER, UNSEALED, marked_png, seal
 
 _MOST = 2**16 - 1
 """Track ids that 16 bits hold."""

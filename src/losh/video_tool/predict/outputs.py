@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from losh.core.media.images import open_image
+from losh.core.runtime.seals import seal_of
 from losh.errors import UserError, reason
-from losh.video_tool.predict.ownership import is_gathered, is_marked, marked_png, seal_of, why_kept
+from losh.video_tool.predict.ownership import is_gathered, is_marked, marked_png, why_kept
 from losh.video_tool.predict.video import CUTOUTS, MATTES
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")

@@ -22,6 +22,7 @@ from PIL import Image
 from losh.core.media.containers import open_container
 from losh.core.runtime.files import content_digest
 from losh.core.runtime.limits import MAX_TEXT_BYTES
+from losh.core.runtime.seals import matches_seal, seal_of
 from losh.core.runtime.user_files import parse_json, read_limited
 from losh.errors import UserError
 
@@ -88,16 +89,6 @@ def _digest_around(data: _Bytes, found: re.Match[bytes]) -> bytes:
     return digest.hexdigest().encode()
 
 
-def seal_of(path: Path) -> Path:
-    """Return the hidden file with the digest of a folder, a table or a dataset's masks."""
-    return path / ".losh-predict" if path.is_dir() else path.with_name(f".{path.name}.sha256")
-
-
-def seal_beside(path: Path) -> None:
-    """Write the hidden file with the digest of a complete folder or table."""
-    seal_of(path).write_text(content_digest(path))
-
-
 def receipt_of(path: Path, entry: str = "") -> Path:
     """Return the hidden file in which a batch records an output, or a video's entry in it."""
     return path.with_name(f".{path.name}{entry and f'.{entry}'}.done")
@@ -147,7 +138,7 @@ def is_own(path: Path) -> bool:
 def why_kept(path: Path) -> str:
     """Return why an existing output may hold somebody's work, to follow its name; else nothing."""
     if path.exists() and seal_of(path).is_file():
-        is_same = seal_of(path).read_bytes().split(b"\n")[0] == content_digest(path).encode()
+        is_same = matches_seal(path)
     elif path.is_dir():
         whys = ((file, why_kept(file)) for file in sorted(path.rglob("*")) if not file.is_dir())
         return next((f"holds {file.name}, which {why}" for file, why in whys if why), "")

@@ -13,6 +13,7 @@ import numpy as np
 
 from losh.core.media.drawing import paint, shade
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.seals import seal_beside
 from losh.errors import UserError, reason
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.dataset import dataset_entry, write_runs
@@ -29,7 +30,7 @@ from losh.video_tool.predict.outputs import (
     mask_folder,
     write_masks,
 )
-from losh.video_tool.predict.ownership import marked_jpeg, marked_png, seal, seal_beside
+from losh.video_tool.predict.ownership import marked_jpeg, marked_png, seal
 from losh.video_tool.predict.video import (
     COLOURS,
     CUTOUTS,
