@@ -8,9 +8,9 @@ import pytest
 from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
+from losh.core.media.masks import encode_mask
 from losh.errors import UserError
 from losh.evaluate.average_precision import average_precision, queries_of
-from losh.evaluate.setup import encode
 
 Sample = tuple[np.ndarray, list[float], np.ndarray]
 """True mask [H, W], scores of the queries, their masks [N, H, W]."""
@@ -19,7 +19,10 @@ NAMES = ("map", "ap50", "ap75")
 
 def scores_of(*samples: Sample) -> dict[str, float]:
     return average_precision(
-        [queries_of(encode(t[None])[0], np.array(s), encode(masks)) for t, s, masks in samples]
+        [
+            queries_of(encode_mask(t), np.array(s), [*map(encode_mask, masks)])
+            for t, s, masks in samples
+        ]
     )
 
 
@@ -30,9 +33,9 @@ def plainly(samples: list[Sample], best_only: bool) -> list[float]:
     truths, detections = [], []
     for i, (truth, scores, masks) in enumerate(samples, start=1):
         common = {"image_id": i, "category_id": 1}
-        mask = {"segmentation": encode(truth[None])[0], "area": int(truth.sum())}
+        mask = {"segmentation": encode_mask(truth), "area": int(truth.sum())}
         truths.append(common | mask | {"id": i, "iscrowd": 0})
-        queries = list(zip(scores, encode(masks), strict=True))
+        queries = list(zip(scores, map(encode_mask, masks), strict=True))
         for score, code in [max(queries, key=lambda query: query[0])] if best_only else queries:
             detections.append(common | {"segmentation": code, "score": score})
     with contextlib.redirect_stdout(io.StringIO()):

@@ -10,7 +10,7 @@ from urllib.parse import quote
 import numpy as np
 import pandas as pd
 
-from losh.core.media.masks import box_iou, box_of
+from losh.core.media.masks import box_iou, box_of, encode_mask
 from losh.core.media.overlap import a2d_scores, areas_of, iou
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import average_precision, queries_of
@@ -23,7 +23,6 @@ from losh.evaluate.setup import (
     Result,
     ScoredSample,
     ShownMask,
-    encode,
 )
 from losh.evaluate.shards import SampleShard
 from losh.inference.segmenter import SamplePrediction, SampleSet, frame_of
@@ -61,7 +60,7 @@ def _score_sample(
     """Compute the IoU of a sample's best mask, of all its queries, and of the trivial baselines."""
     t, truths = frame_of(sample), wanted.truths(sample)
     truth, best, scores = truths[sample.instance], predicted.best, predicted.scores
-    *codes, true_code = encode(np.concatenate([predicted.masks, truth[None]]))
+    *codes, true_code = map(encode_mask, [*predicted.masks, truth])
     is_absent = setup.store.index["kind"] == "folder" and not truth.any()
     streams = setup.encoded_streams(predicted.streams)
     kind, single_frame = baselines.kind(sample, t, truths)

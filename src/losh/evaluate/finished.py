@@ -109,4 +109,4 @@ def _remove_oldest(folders: list[Path]) -> None:
 
 
 def _plain(value: Any) -> Any:
-    return value.decode() if isinstance(value, bytes) else value.tolist()
+    return value.tolist()

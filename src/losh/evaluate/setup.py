@@ -7,11 +7,9 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
-import cv2
 import numpy as np
-from pycocotools import mask as coco_mask
 
-from losh.core.media.masks import Areas
+from losh.core.media.masks import Areas, Rle, encode_mask
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.distributed import Processes
@@ -22,19 +20,11 @@ from losh.evaluate.given_masks import GivenMasks
 from losh.inference.interface import Tracker
 from losh.inference.segmenter import Segmenter
 
-Rle = dict[str, Any]
-"""COCO compressed run-length code: {"size": [H, W], "counts": str or bytes}."""
 STREAMS = ("long", "short")
 _SHOWN = ("shown", "telling", "first", "worst")
 """The fields of `ExpressionRow` that hold a `ShownMask`."""
 DIGITS = 4
 """Decimals of the scores in metrics/: more would be noise in `dvc metrics diff`."""
-
-
-def encode(masks: np.ndarray) -> list[Rle]:
-    """Encode masks, bool `[N, H, W]`, as N COCO run-length codes."""
-    # pycocotools reads columns; OpenCV transposes faster than NumPy.
-    return [coco_mask.encode(cv2.transpose(np.ascontiguousarray(m, np.uint8)).T) for m in masks]
 
 
 @dataclass(frozen=True)
@@ -245,4 +235,4 @@ class ModelSetup(DatasetSetup):
         """
         if not self.params.pictures or len(masks) < len(STREAMS):
             return {}
-        return dict(zip(STREAMS, encode(masks), strict=True))
+        return dict(zip(STREAMS, map(encode_mask, masks), strict=True))

@@ -9,6 +9,7 @@ from typing import Any
 
 import pandas as pd
 
+from losh.core.media.masks import Rle
 from losh.core.reuse.cache_key import cache_key, must_recompute, say_reused
 from losh.core.reuse.code import TOOL
 from losh.core.runtime.files import (
@@ -22,7 +23,7 @@ from losh.core.runtime.files import (
 from losh.core.runtime.locks import keep_newest
 from losh.evaluate.finished import finished_parts
 from losh.evaluate.protocols import Protocol
-from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, Rle
+from losh.evaluate.setup import ExpressionRow, ModelSetup, Result
 from losh.inference.segmenter import Segmenter
 
 KEPT = 8
@@ -118,7 +119,4 @@ def score_untrained(
 
 
 def _shown(row: ExpressionRow) -> Rle | None:
-    if row.shown is None or row.j is None:
-        return None
-    counts = row.shown.scored["counts"]
-    return row.shown.scored | {"counts": counts.decode() if isinstance(counts, bytes) else counts}
+    return None if row.shown is None or row.j is None else row.shown.scored

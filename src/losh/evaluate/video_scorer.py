@@ -30,7 +30,6 @@ from losh.evaluate.setup import (
     ModelSetup,
     Result,
     ShownMask,
-    encode,
 )
 from losh.evaluate.shards import VideoShard
 from losh.inference.interface import TrackedObject, Tracker
@@ -290,7 +289,7 @@ class _OneVideo:
 
 
 def _shown(t: int, mask: np.ndarray, streams: dict[str, Rle] | None = None) -> ShownMask:
-    return ShownMask(t, encode(mask[None])[0], streams or {})
+    return ShownMask(t, encode_mask(mask), streams or {})
 
 
 def _row_of(video: str, track: _Track) -> ExpressionRow:
