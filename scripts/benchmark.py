@@ -116,10 +116,10 @@ def build(
     from fixtures.small_models import random_flow, random_targets, roberta_config
 
     from losh.bases import pipeline_class
-    from losh.legacy.steps import TrainingStep
     from losh.networks.losh.checkpoint import build_model
     from losh.networks.losh.structures import Clips, TextFeats, TextIds
     from losh.train.criterion import Criterion
+    from losh.train.step import TrainingBatch, TrainingStep
     from losh.train.trainer import make_optimizer
 
     torch.manual_seed(0)
@@ -168,7 +168,7 @@ def build(
     def train() -> None:
         model.train()
         with precision:
-            loss = step(clips, text, text, targets, flow, counts)["total"]
+            loss = step(TrainingBatch(clips, text, text, targets, flow), counts)["total"]
         loss.backward()
         torch.nn.utils.clip_grad_norm_(trained, params.train.clip_norm)
         optimizer.step()

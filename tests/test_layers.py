@@ -11,11 +11,11 @@ import pytest
 
 PACKAGE = Path(__file__).parents[1] / "src" / "losh"
 LAYERS = [
-    "nn",
-    *("errors", "core", "short_text", "networks", "model_kinds", "data", "bases", "inference"),
+    *("nn", "errors", "migrations"),
+    *("core", "short_text", "networks", "model_kinds", "data", "bases", "inference"),
     *("train", "evaluate", "checks", "plain", "experiments", "commands", "video_tool", "cli"),
 ]
-"""From the ground up, as in docs/design.md. `legacy` adapts all of them, and is in none."""
+"""From the ground up, as in docs/design.md."""
 LEVELS = {name: level for level, name in enumerate(LAYERS)}
 NAMES_ONLY = {"bases/__init__.py", "data/datasets/published/__init__.py"}
 """They list what parameters may name and import no network, so any layer may read them."""
@@ -63,7 +63,7 @@ def imports(file, at_once=False):
 
 
 def test_every_package_has_a_layer():
-    assert {*map(room, FILES)} - {*LEVELS} == {"__init__", "legacy"}
+    assert {*map(room, FILES)} - {*LEVELS} == {"__init__"}
 
 
 def test_no_import_runs_upwards():
@@ -116,7 +116,7 @@ def test_no_import_leads_back_even_for_a_type():
 def test_the_stages_use_change_tracking_through_a_small_interface():
     used = {}
     for file in FILES:
-        if not file.startswith(("core/reuse/", "checks/", "experiments/", "commands/", "legacy/")):
+        if not file.startswith(("core/reuse/", "checks/", "experiments/", "commands/")):
             for node in nodes_of(file):
                 if isinstance(node, ast.ImportFrom) and ".reuse" in (node.module or ""):
                     used.setdefault(node.module.split(".")[-1], set()).update(
@@ -177,4 +177,4 @@ def test_what_may_end_early_imports_no_network_library(module):
     ],
 )
 def test_the_method_imports_nothing_for_earlier_releases(file):
-    assert not [name for name, _ in imports(file) if name.startswith("losh.legacy")]
+    assert not [name for name, _ in imports(file) if name.startswith("losh.migrations")]

@@ -20,7 +20,6 @@ from losh.commands.app import app as workflow_commands
 from losh.core.runtime.layout import PACKAGE
 from losh.core.runtime.startup import tune_process
 from losh.errors import UserError, friendly, reason
-from losh.legacy.commands import app as earlier_commands
 
 app = typer.Typer(
     help="Referring video object segmentation; the workflow itself runs with `dvc repro`.",
@@ -35,7 +34,6 @@ if (PACKAGE / "video_tool" / "__init__.py").is_file():  # the workflow also runs
     app.add_typer(tool_commands)
 app.add_typer(workflow_commands)
 app.add_typer(ablation, name="ablation")
-app.add_typer(earlier_commands)
 
 SIGNALLED = 128  # plus the signal's number: the exit status of a process that it ended
 
@@ -81,9 +79,6 @@ def main(arguments: list[str] | None = None) -> None:
         sys.unraisablehook = report
     if status:
         raise SystemExit(status)
-
-
-console = main  # the entry point that earlier installations call
 
 
 def _terminated(number: int, _: object) -> NoReturn:

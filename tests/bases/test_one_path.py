@@ -24,9 +24,9 @@ from torchvision.models.resnet import Bottleneck, ResNet
 from losh.core.media.resizing import InputSize
 from losh.inference.predictor import Predictor
 from losh.inference.tracker import WholeVideoTracker
-from losh.legacy.steps import TrainingStep
 from losh.networks.backbones.backbone import RESNETS
 from losh.train.criterion import Criterion
+from losh.train.step import TrainingBatch, TrainingStep
 
 SIZE = 40, 40
 EXCEPTIONS = {
@@ -102,7 +102,7 @@ def paths_of(model):
     images = torch.randint(255, (2, *SIZE, 3), dtype=torch.uint8).numpy()
 
     def loss():
-        return torch.stack([*step(clips, *inputs, random_flow(clips), None).values()])
+        return torch.stack([*step(TrainingBatch(clips, *inputs, random_flow(clips))).values()])
 
     def masks():
         _, found = tracker._predict(*tracker._encode(images, ()), ("abcde", "abc"), 0)
@@ -200,5 +200,5 @@ def test_a_new_loss_sees_all_levels_of_all_frames(consistency, checkpointed):
         model.checkpoint_blocks()
     mine = Mine(model.base, loss_params(consistency=consistency), consistency_params(levels=[1]))
     inputs = sentence_ids((5, 3)), sentence_ids((2, 3)), random_targets((1, 1), 1)
-    TrainingStep(model, mine)(clips, *inputs, random_flow(clips), None)["total"].backward()
+    TrainingStep(model, mine)(TrainingBatch(clips, *inputs, random_flow(clips)))["total"].backward()
     assert seen == [(4, channels) for channels in model.base.backbone.channels]

@@ -11,13 +11,13 @@ from fixtures.tiny_training import shipped
 from safetensors.numpy import save_file
 
 from losh.checks.check import STAGES, check_inputs
+from losh.checks.models import loaded_models
 from losh.core.configuration import check_params
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import content_digest
 from losh.core.runtime.hub import cached_model, fetch_model
 from losh.core.runtime.machine import worker_count
 from losh.errors import UserError
-from losh.legacy.inputs import hub_models
 from losh.networks.backbones.weights import EMBEDDED
 from losh.networks.pretrained.weights import is_at_hand
 
@@ -51,7 +51,9 @@ def test_names_that_libraries_resolve_are_not_files_and_are_fetched_first(tmp_pa
     assert written(tmp_path / "out") == {stage: {} for stage in STAGES}
     assert fetched == ["video_swin_t", "things", "FacebookAI/roberta-base"]
     params = params_with(train__start_from="grounded_sam2", zero_shot__sam2=str(tmp_path))
-    assert list(hub_models(params)) == [params.zero_shot.detector]
+    assert {one.name for one in loaded_models(params) if one.is_on_hub} == {
+        params.zero_shot.detector
+    }
 
 
 def test_a_library_that_cannot_download_is_a_warning(tmp_path, monkeypatch, capsys):
@@ -80,7 +82,8 @@ SAM2 = {"train__start_from": "losh_sam2", "train__epochs": None}
 
 def test_the_shipped_choosers_word_encoder_is_among_the_models():
     with_rules, trained = (
-        set(hub_models(params_with(**SAM2, zero_shot__chooser=name))) for name in (None, "embedded")
+        {one.name for one in loaded_models(params_with(**SAM2, zero_shot__chooser=name))}
+        for name in (None, "embedded")
     )
     assert [name.partition("@")[0] for name in trained - with_rules] == [
         "sentence-transformers/all-MiniLM-L6-v2"
@@ -121,10 +124,10 @@ def test_what_a_given_model_file_names_is_fetched_and_its_base_is_watched(hub, t
 
 def test_a_chooser_that_is_scored_on_videos_needs_the_phrase_detector():
     params = params_with(model__base="objects")
-    assert params.zero_shot.phrase_detector in hub_models(params)
+    assert params.zero_shot.phrase_detector in {one.name for one in loaded_models(params)}
     changes = {"datasets": {"refcoco": {"kind": "refcoco"}}, "train__datasets": ["refcoco"]}
     params = params_with(model__base="objects", **changes)
-    assert params.zero_shot.phrase_detector not in hub_models(params)
+    assert params.zero_shot.phrase_detector not in {one.name for one in loaded_models(params)}
 
 
 def test_another_model_of_spacy_parses_again(tmp_path, monkeypatch):

@@ -31,6 +31,7 @@ from losh.core.runtime.distributed import Processes
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
+from losh.evaluate.setup import ModelSetup
 from losh.evaluate.videos import (
     Submission,
     evaluate_davis,
@@ -38,14 +39,13 @@ from losh.evaluate.videos import (
     evaluate_youtube_vos,
     merge_submissions,
 )
-from losh.legacy.evaluation import EvaluationSetup
 
-Setup = Callable[..., tuple[EvaluationSetup, pd.DataFrame]]
+Setup = Callable[..., tuple[ModelSetup, pd.DataFrame]]
 
 
 @pytest.fixture
 def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
-    """Store a release; return (EvaluationSetup, expressions that are not for training). The tracker
+    """Store a release; return (ModelSetup, expressions that are not for training). The tracker
     predicts `predict(sentence)`.
     """
 
@@ -56,11 +56,11 @@ def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
         download("d", given, tmp_path / "raw", tmp_path / "none")
         extract_frames(tmp_path / "raw", tmp_path / "frames", TINY_FRAMES, tmp_path / "scratch")
 
-        monkeypatch.setattr(EvaluationSetup, "tracker", FixedTracker(predict))
+        monkeypatch.setattr(ModelSetup, "tracker", FixedTracker(predict))
         params = tiny_params().evaluate.model_copy(update={"on_error": on_error})
         store, processes = FrameStore(tmp_path / "frames"), Processes(0, 1, torch.device("cpu"))
         (tmp_path / "evaluate").mkdir(exist_ok=True)
-        setup = EvaluationSetup(None, store, tmp_path, params, processes, tmp_path / "evaluate")
+        setup = ModelSetup(store, tmp_path, params, processes, tmp_path / "evaluate", model=None)
         table = pd.read_csv(tmp_path / "raw" / "expressions.csv", dtype=str, keep_default_na=False)
         return setup, table[table["split"] != "train"]
 

@@ -7,8 +7,8 @@ import torch
 from fixtures.small_models import consistency_params
 
 from losh.errors import UserError
-from losh.legacy.consistency import to_stride, visible
 from losh.networks.losh.structures import ClipFlow, VideoFeats
+from losh.nn import not_occluded, pool_flow
 from losh.train.consistency import consistency_loss
 
 SIZE = (16, 24)  # cells of the stride-4 level, which are the flow's pixels
@@ -74,7 +74,7 @@ def test_flow_is_averaged_by_area_at_strides_that_are_not_multiples_of_4() -> No
     flow = torch.arange(6.0).expand(1, 2, 6, 6)
     seen = torch.ones(1, 6, 6, dtype=torch.bool)
     seen[..., 2] = False  # px 8 to 12: 4 of 7 px of the second cell
-    pooled, clear = to_stride(flow, seen, 7, (4, 4))
+    pooled, clear = pool_flow(flow, seen, (4, 4), 7 / 4)
     # Cell 0 is column 0 (4 px) and column 1 (3 px), cell 1 columns 1, 2, 3 (1, 4, 2 px), ...
     means = [3 / 7, (1 + 8 + 6) / 7, (2 * 3 + 4 * 4 + 1 * 5) / 7, 5]
     assert pooled[0, 0, 0].tolist() == pytest.approx([4 / 7 * mean for mean in means])
@@ -90,11 +90,18 @@ def test_forward_backward_check() -> None:
     backward = torch.zeros(1, 2, 1, 6)
     backward[0, 0, 0] = torch.tensor([-1, -1, -1.2, -1.3, -1, -1])
     # gap^2: 0, 0.04, 0.09, 0 and outside; slack: 0.5 / 4^2 + 0.01 * (1 + |wb|^2), about 0.05
-    assert visible(forward, backward)[0, 0].tolist() == [True, True, False, True, True, False]
+    assert not_occluded(forward, backward, 4)[0, 0].tolist() == [
+        True,
+        True,
+        False,
+        True,
+        True,
+        False,
+    ]
     # A small step out of the frame agrees well enough with what is fetched there; it is still
     # outside.
     forward[0, 0, 0], backward[0, 0, 0] = 0.4, -0.4
-    assert visible(forward, backward)[0, 0].tolist() == [True] * 5 + [False]
+    assert not_occluded(forward, backward, 4)[0, 0].tolist() == [True] * 5 + [False]
 
 
 def test_occluded_pixels_count_only_where_asked() -> None:
@@ -158,7 +165,7 @@ def test_a_level_that_is_not_there() -> None:
 def test_flow_is_pooled_by_the_stride_whatever_the_size_of_the_level() -> None:
     """A backbone may round its sizes down, and a stride of 10 may give the size of one of 8."""
     flow, seen = torch.arange(3.0).expand(1, 2, 3, 3), torch.ones(1, 3, 3, dtype=torch.bool)
-    assert to_stride(flow, seen, 8, (1, 1))[0].tolist() == [[[[0.25]], [[0.25]]]]
+    assert pool_flow(flow, seen, (1, 1), 8 / 4)[0].tolist() == [[[[0.25]], [[0.25]]]]
     for stride, means in ((10, [8 / 10, 2]), (11, [10 / 11, 2])):
-        pooled, _ = to_stride(flow, seen, stride, (2, 2))
+        pooled, _ = pool_flow(flow, seen, (2, 2), stride / 4)
         assert pooled[0, 0, 0].tolist() == pytest.approx([4 / stride * mean for mean in means])

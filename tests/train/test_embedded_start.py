@@ -17,7 +17,6 @@ from losh.data.moving_shapes.generate import clip_seed
 from losh.evaluate.report.scores import partial_start
 from losh.experiments.ablation.results import params_digest
 from losh.experiments.ablation.rows import plan
-from losh.legacy.unread import as_stored
 from losh.networks.losh.checkpoint import build_model, read_model_file, sections_of
 from losh.train.start_weights import start_file, start_from, start_remarks
 
@@ -43,8 +42,9 @@ def seeds(params, split):
 def test_it_is_the_base_alone_of_a_recipe_that_shares_no_clip_with_the_default(start, name):
     recipe = check_params(parse_yaml(recipe_text(name)))
     model, pipeline = sections_of(read_model_file(Start(start).file, weights=False)[0])
-    stored = recipe if start == "embedded" else as_stored(recipe)  # unread keys stayed before 0.9.0
-    assert (model, pipeline) == (stored.model, stored.pipeline)
+    unread = {key for key in type(model).model_fields if key.startswith("cross_attention")}
+    assert model.model_dump(exclude=unread) == recipe.model.model_dump(exclude=unread)
+    assert pipeline.model_dump(exclude={"epochs"}) == recipe.pipeline.model_dump(exclude={"epochs"})
     assert not (model.short_stream or recipe.train.losses.consistency or recipe.train.start_from)
     assert not seeds(recipe, "train") & (seeds(default(), "train") | seeds(default(), "test"))
 

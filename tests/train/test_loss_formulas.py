@@ -16,11 +16,11 @@ from fixtures.formulas import consistency, inside, with_gradients
 from fixtures.pretend_gpu import pretend_gpu
 from fixtures.small_models import consistency_params, loss_params, small_model
 
-from losh.legacy.steps import TrainingStep
 from losh.networks.losh.losses import Loss, encoder_loss, frame_chunks, intersection_loss
 from losh.networks.losh.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
 from losh.train.consistency import consistency_loss
 from losh.train.criterion import Criterion
+from losh.train.step import TrainingBatch, TrainingStep
 
 ANNOTATED = torch.tensor([[0, 2], [1, 2], [3, 1]])
 """Three clips of four frames."""
@@ -312,7 +312,7 @@ def test_a_training_step_hands_the_counts_of_the_whole_step_to_the_criterion():
     outputs = {("clips", "long", "short"): output}
     wrapped = TrainingStep(lambda *inputs: outputs[inputs], criterion)
     twice = added([criterion.count(targets, flow)] * 2)
-    half = wrapped("clips", "long", "short", targets, flow, twice)
+    half = wrapped(TrainingBatch("clips", "long", "short", targets, flow), twice)
     assert_close(2 * half["total"], step.losses["total"])
 
 

@@ -8,8 +8,9 @@ import torch
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import tiny_params
 
-from losh.core.runtime.files import write_json
-from losh.legacy.training import training_fingerprint
+from losh.core.reuse.cache_key import cache_key
+from losh.core.runtime.files import fingerprint, write_json
+from losh.train.run_folder import run_inputs
 from losh.train.stopped import Run
 from losh.train.trainer import Trainer
 from losh.train.training import train
@@ -58,10 +59,14 @@ def test_stop_takes_no_training_that_skipped_steps(tiny_data, finished):
     assert run(tiny_data, finished, train__on_error="skip")["skipped_steps"] == 2
 
 
+def name_of(params, data):
+    return fingerprint(run_inputs(params, data, cache_key("train", sections=params.by_section())))
+
+
 def test_other_libraries_make_another_training(tiny_data, monkeypatch):
-    before = training_fingerprint(tiny_params(), tiny_data, "code")
+    before = name_of(tiny_params(), tiny_data)
     monkeypatch.setattr(metadata, "version", lambda _: "99")
-    assert training_fingerprint(tiny_params(), tiny_data, "code") != before
+    assert name_of(tiny_params(), tiny_data) != before
 
 
 def test_another_conversion_of_a_checkpoint_makes_another_training(tiny_data, tmp_path):
@@ -69,7 +74,7 @@ def test_another_conversion_of_a_checkpoint_makes_another_training(tiny_data, tm
     names = set()
     for content in ("window 10", "window 12"):
         (tmp_path / "released.safetensors").write_text(content)
-        names.add(training_fingerprint(params, tiny_data, "code"))
+        names.add(name_of(params, tiny_data))
     assert len(names) == 2
 
 
@@ -77,7 +82,7 @@ def test_another_commit_of_a_model_on_the_hub_makes_another_training(copied_data
     names = set()
     for name in ("one/words@a", "one/words@b", "two/words@b"):
         write_json(copied_data / "inputs/train.json", {"models": {"model.text_encoder": name}})
-        names.add(training_fingerprint(tiny_params(), copied_data, "code"))
+        names.add(name_of(tiny_params(), copied_data))
     assert len(names) == 3
 
 

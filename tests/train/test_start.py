@@ -6,6 +6,7 @@ A state is reused only for the same code, parameters, data and weights.
 import json
 import os
 import shutil
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -19,12 +20,12 @@ from safetensors.torch import load_file
 from losh.checks.check import check_inputs
 from losh.core.params import Params
 from losh.core.params.start import EMBEDDED_START, Start
-from losh.core.runtime.files import write_json
+from losh.core.reuse.cache_key import cache_key
+from losh.core.runtime.files import fingerprint, write_json
 from losh.errors import UserError
-from losh.legacy.training import training_fingerprint
 from losh.networks.losh.checkpoint import build_model
 from losh.networks.losh.text_encoder import EMBEDDED
-from losh.train.run_folder import KEPT
+from losh.train.run_folder import KEPT, run_inputs
 from losh.train.start_weights import start_from
 from losh.train.training import train
 
@@ -137,7 +138,9 @@ def test_a_state_is_for_the_same_parameters_code_data_and_weights(tmp_path: Path
     write_json(tmp_path / "train_data.json", {"datasets": {}})
 
     def mark(code: str = "code", **changes: object) -> str:
-        return training_fingerprint(tiny_params(**named, **changes), tmp_path, code)
+        params = tiny_params(**named, **changes)
+        key = replace(cache_key("train", sections=params.by_section()), files={"train.py": code})
+        return fingerprint(run_inputs(params, tmp_path, key))
 
     marks = [mark()]
     os.utime(checkpoint)

@@ -55,7 +55,7 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
     found = json.loads(subprocess.check_output([fork_server.python(), "-c", IMPORTS, *scripts]))
     # All stages read the whole of params.yaml.
     shared = ("core/params/", "data/datasets/published/__init__.py")
-    shared += ("legacy/parameters.py", *code.HARMLESS)
+    shared += ("migrations/parameters.py", *code.HARMLESS)
     for script, files in found.items():
         names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}
         unwatched = names - code.Imports().follow_stage(Path(script), [BASE]).in_package()

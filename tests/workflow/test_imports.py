@@ -14,8 +14,8 @@ from safetensors.numpy import save_file
 
 from losh.checks import check
 from losh.core.reuse import cache_key, code
+from losh.core.runtime.files import fingerprint
 from losh.evaluate.evaluation import evaluate
-from losh.legacy.stage import stage_digest
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.header import FINE_TUNED
 
@@ -119,7 +119,17 @@ def test_an_edit_of_the_tool_reruns_what_can_use_it(changes, file, stages, tmp_p
         names = ("train", "evaluate")
         return (
             {(name, Path(f"data/code/{name}.json").read_text()) for name in names},
-            {(name, stage_digest(name, **params.by_section())) for name in names},
+            {
+                (
+                    name,
+                    fingerprint(
+                        cache_key.cache_key(
+                            name, "", params.by_section(), [code.TOOL] * (name == "evaluate")
+                        ).files
+                    ),
+                )
+                for name in names
+            },
         )
 
     for_dvc, for_scratch = (
@@ -150,7 +160,7 @@ def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_
 
 WORKFLOW = (
     *(f"core/media/{name}.py" for name in ("images", "masks", "resizing", "stores", "windows")),
-    *("core/params/", "core/runtime/", "core/configuration.py", "legacy/", "__init__.py"),
+    *("core/params/", "core/runtime/", "core/configuration.py", "migrations/", "__init__.py"),
 )
 ALLOWED = {
     "compute_flow": ("data/flow/",),

@@ -256,3 +256,20 @@ def doctor(
         print_gpu_check()
     else:
         print_doctor()
+
+
+@app.command()
+def probe(
+    models: Annotated[
+        list[str] | None,
+        typer.Argument(help="files, experiments or commits (default: the workspace's model)"),
+    ] = None,
+    dataset: Annotated[str, typer.Option(help="of kind moving_shapes")] = "moving_shapes",
+) -> None:
+    """Swap the actions of MovingShapes' test sentences and measure how the masks change."""
+    from losh.core.configuration import load_params
+
+    params = load_params()
+    from losh.experiments.probe import probe as run
+
+    run(models or [], dataset, params.evaluate)

@@ -26,7 +26,7 @@ from losh.core.recipes import PARAMS, RECIPES, TEMPLATE, keep_copy
 from losh.core.runtime.files import atomic_write, read_json, sha256_of, write_json
 from losh.core.runtime.layout import DATA_METRICS, SCRATCH
 from losh.errors import UserError
-from losh.legacy.parameters import translate
+from losh.migrations.parameters import translate
 
 
 def upgrade(path: Path = PARAMS) -> None:

@@ -22,7 +22,7 @@ from losh.core.params.start import Start
 from losh.core.runtime import limits
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, first_line, reason
-from losh.legacy.parameters import translate
+from losh.migrations.parameters import translate
 
 _BASES = "losh.bases"
 """The package in which base pipelines are plugged in, one folder each."""

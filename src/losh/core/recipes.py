@@ -13,13 +13,13 @@ from itertools import chain, count
 from pathlib import Path
 from typing import Any
 
-from losh import legacy
+from losh import migrations
 from losh.core.configuration import add_defaults, check_params, parse_yaml, read_text, read_yaml
 from losh.core.params.order import DIVIDER, sort_sections
 from losh.core.runtime.files import atomic_write
 from losh.core.runtime.limits import excerpt
 from losh.errors import UserError
-from losh.legacy.parameters import earlier_format, translate
+from losh.migrations.parameters import earlier_format, translate
 
 RECIPES = Path("recipes")
 TEMPLATE = "moving_shapes"
@@ -39,12 +39,10 @@ _ENDINGS = (".yaml", ".yml")
 """Of a recipe's file, in any letter case."""
 PARAMS = Path("params.yaml")
 PREVIOUS = Path("params.previous.yaml")
-FROZEN = Path(legacy.__file__).with_name("recipes")
+FROZEN = Path(migrations.__file__).with_name("recipes")
 """The defaults of each format, and recipes that have successors."""
 UNPINNED = 3
 """The format of defaults for a recipe without the key `defaults`. Users' recipes depend on it."""
-DEFAULT, SHIPPED, QUICK = TEMPLATE, TEMPLATE_SUMMARY, SHIPPED_RECIPE
-"""Their names up to release 0.8.0."""
 
 
 def list_recipes(folder: Path = RECIPES) -> None:

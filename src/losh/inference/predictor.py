@@ -77,8 +77,6 @@ class Predictor:
     scales: Sequence[tuple[int, int, float | None]] = ()
     """Height and width of the training's frames, each with its scale (`losh.core.media.tiles`).
     Empty where the model file does not say."""
-    neighbour_levels: int | None = None
-    """Ignored, as in `LoSh.forward`."""
     by_video: bool = False
     """A batch holds one video's samples, and each sentence is encoded alone. Neither padding nor
     rounding then depends on other videos."""

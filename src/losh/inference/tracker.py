@@ -6,7 +6,7 @@ that carries a state from frame to frame, becomes a class with the same `start`.
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from itertools import accumulate, islice
 from typing import Any, Literal, cast
@@ -25,7 +25,6 @@ from losh.errors import UserError
 from losh.inference.first_pass import KeptPredictions
 from losh.inference.interface import TrackedObject
 from losh.inference.predictor import Prediction, Predictor, best_query
-from losh.legacy.networks import call_encode_video
 from losh.networks.losh.structures import Clips, FrameSizes, VideoFeats, size_of
 from losh.networks.pretrained.frozen.store import FeatureStore
 
@@ -229,4 +228,4 @@ class WholeVideoTracker:
         model.eval()
         with self.predictor.autocast(device):
             features = tuple(x[None].to(device) for x in cached)
-            return clips, call_encode_video(model.base, replace(clips, features=features))
+            return clips, model.base.encode_video(clips.frames, clips.pad, features)

@@ -16,7 +16,7 @@ from losh.core.params import Params
 from losh.core.params.start import EMBEDDED_RECIPES
 from losh.core.runtime.files import resolve_in_repo
 from losh.errors import Settings, UserError
-from losh.legacy.model_files import match_cross_blocks
+from losh.migrations.model_files import match_cross_blocks
 from losh.networks.backbones.weights import checkpoint_identity
 from losh.networks.losh.checkpoint import _named_as_in, changed_encoders, read_model_file
 from losh.networks.losh.header import ORIGINS, TOKENIZER, require_base_code

@@ -8,7 +8,6 @@ from torch import Tensor, nn
 
 from losh.data.clips.batches import Batch
 from losh.inference.text_cache import TextCache
-from losh.legacy.steps import gather_batch
 from losh.networks.losh.losh import Text
 from losh.networks.losh.structures import ClipFlow, Clips, Targets
 from losh.train.criterion import Counts, Criterion
@@ -55,7 +54,6 @@ class TrainingStep(nn.Module):
         super().__init__()
         self.model = model
         self.criterion = criterion
-        self.register_forward_pre_hook(gather_batch, with_kwargs=True)
 
     def forward(self, batch: TrainingBatch, counts: Counts | None = None) -> dict[str, Tensor]:
         """Return the losses of a (micro-)batch, see `Criterion`; `counts` are the whole step's."""

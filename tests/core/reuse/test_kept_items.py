@@ -20,7 +20,6 @@ from losh.core.runtime.locks import keep_newest, locked
 from losh.data.download import download
 from losh.data.flow import compute
 from losh.data.frames import extract_frames
-from losh.legacy.stage import stage_digest, stage_params
 
 SECTIONS = {"model": {"base": "b"}, "train": {"epochs": 3, "seed": 1}}
 
@@ -51,14 +50,17 @@ def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_the_digest_follows_the_files_that_the_stage_depends_on(
     name: str, follows: bool, repository: Path
 ):
-    before = stage_digest("one", **SECTIONS)
+    before = cache_key.cache_key("one", "", SECTIONS).files
     (repository / name).parent.mkdir(exist_ok=True)
     (repository / name).write_text("changed")
-    assert (stage_digest("one", **SECTIONS) != before) == follows
+    assert (cache_key.cache_key("one", "", SECTIONS).files != before) == follows
 
 
 def test_the_parameters_are_those_that_the_stage_names(repository: Path):
-    assert stage_params("one", **SECTIONS) == {"model": {"base": "b"}, "train.epochs": 3}
+    assert cache_key.cache_key("one", "", SECTIONS).params == {
+        "model": {"base": "b"},
+        "train.epochs": 3,
+    }
 
 
 HOLD = """

@@ -17,8 +17,7 @@ from fixtures.dataset_fixtures import one_line_error
 from huggingface_hub import file_download
 
 from losh.data.download import fetch as fetching
-from losh.data.download.fetch import fetch, unpack
-from losh.legacy.unpacking import unpack_all
+from losh.data.download.fetch import fetch, unpack, unpacked_in
 
 DATA = random.Random(0).randbytes(1_000_000)
 
@@ -183,16 +182,16 @@ def test_every_form_is_unpacked_and_a_cut_one_leaves_nothing(tmp_path, name):
     data = archive.read_bytes()
     for keep in (0.0, 0.3, 0.8):
         archive.write_bytes(data[: int(keep * len(data))])
-        with one_line_error(name):
-            unpack_all([archive], [], tmp_path / "out")
+        with one_line_error(name), unpacked_in(archive, tmp_path / "out"):
+            pass
         assert files_in(tmp_path / "out") == {}
 
 
 def test_a_tar_cut_between_two_entries_is_no_smaller_archive(tmp_path):
     archive = make_archive(tmp_path / "x.tar", [(f"{i}.bin", bytes(512)) for i in range(4)])
     archive.write_bytes(archive.read_bytes()[: 2 * 1024])  # two of four: a header and a block each
-    with one_line_error("x.tar"):
-        unpack_all([archive], [], tmp_path / "out")
+    with one_line_error("x.tar"), unpacked_in(archive, tmp_path / "out"):
+        pass
     assert files_in(tmp_path / "out") == {}
 
 
@@ -208,8 +207,8 @@ def test_a_tar_cut_between_two_entries_is_no_smaller_archive(tmp_path):
 )
 def test_a_tar_with_links_devices_or_files_outside_is_refused(tmp_path, name, data):
     archive = make_archive(tmp_path / "x.tar", [("good.txt", b"x"), (name, data)])
-    with one_line_error("x.tar", "evil.txt"):
-        unpack_all([archive], [], tmp_path / "deep/out")
+    with one_line_error("x.tar", "evil.txt"), unpacked_in(archive, tmp_path / "deep/out"):
+        pass
     assert not list(tmp_path.rglob("evil.txt")) and files_in(tmp_path / "deep/out") == {}
 
 
@@ -220,25 +219,6 @@ def test_a_zip_writes_no_link_and_nothing_outside(tmp_path):
     unpack(archive, tmp_path / "deep/out")
     assert files_in(tmp_path / "deep/out") == {"evil.txt": b"x", "link": b"/etc/passwd"}
     assert not (tmp_path / "deep/out/link").is_symlink() and not (tmp_path / "evil.txt").exists()
-
-
-def test_archives_fill_one_folder_once_and_loose_folders_are_never_written_into(
-    tmp_path, monkeypatch
-):
-    mine, out = tmp_path / "mine", tmp_path / "out"
-    (mine / "d").mkdir(parents=True)
-    (mine / "d/own").write_text("own")
-    unpack_all([], [mine / "d"], out)
-    assert (out / "d").is_symlink()
-    archives = [
-        make_archive(tmp_path / "one.zip", [("d/1", b"1")]),
-        make_archive(tmp_path / "two.tar", [("d/2", b"2")]),
-    ]
-    unpack_all(archives, [mine / "d"], out)
-    assert os.listdir(mine / "d") == ["own"]
-    assert sorted(os.listdir(out / "d")) == ["1", "2", "own"]
-    monkeypatch.setattr(fetching, "unpack", lambda *_: pytest.fail("unpacked twice"))
-    unpack_all(archives, [mine / "d"], out)
 
 
 @pytest.mark.parametrize("name", ["x.zip", "x.tar.gz"])
@@ -252,8 +232,8 @@ def test_too_large_an_archive_leaves_nothing(tmp_path, monkeypatch, name, cause)
         "GB free": (fetching.shutil, "disk_usage", lambda _: small_disk),
     }
     monkeypatch.setattr(*limits[cause])
-    with one_line_error(name, cause):
-        unpack_all([archive], [], tmp_path / "out")
+    with one_line_error(name, cause), unpacked_in(archive, tmp_path / "out"):
+        pass
     assert files_in(tmp_path / "out") == {}
 
 

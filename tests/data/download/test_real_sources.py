@@ -20,12 +20,12 @@ from typer.testing import CliRunner
 from losh.checks.check import watch_sources
 from losh.cli import app
 from losh.core.configuration import check_params
+from losh.core.runtime.files import write_json
 from losh.data.datasets import archives
 from losh.data.datasets.reader import Layout, reader_class
 from losh.data.datasets.sources import downloaded_videos, open_reader, video_versions
 from losh.data.download import assemble, download
 from losh.errors import UserError
-from losh.legacy import unpacking
 
 KINDS = {kind: MAKERS[kind] for kind in MAKERS.keys() - {"refcocog"}} | {"folder": make_own_folder}
 SOURCE, UNPACKED = Path("data/sources/mine"), Path("data/sources-unpacked/mine")
@@ -251,8 +251,19 @@ def test_what_an_earlier_release_unpacked_is_taken_over_without_its_leftovers(
     tidy = run("mevis", made("mevis", "tidy"))
     shutil.rmtree(made("mevis") / "valid")
     hub, old = pack(SOURCE / "train/JPEGImages", form="tar"), pack(SOURCE / "valid_u")
-    unpacking.unpack_part(hub, Path("train/JPEGImages"), UNPACKED)
-    unpacking.unpack_all([old, pack(Path("tidy/valid"))], [SOURCE / "train"], UNPACKED)
+    shutil.unpack_archive(hub, UNPACKED / "train")
+    marks = {hub: "train/JPEGImages.tar"}
+    for archive in old, pack(Path("tidy/valid")):
+        shutil.unpack_archive(archive, UNPACKED)
+        with zipfile.ZipFile(archive) as zipped:
+            names = [name for name in zipped.namelist() if not name.endswith("/")]
+        write_json(UNPACKED / f".unpacked/{archive.name}.files", names)
+        marks[archive] = f"{archive.name}.json"
+    for archive, mark in marks.items():
+        identity = {"bytes": archive.stat().st_size, "mtime_ns": archive.stat().st_mtime_ns}
+        write_json(UNPACKED / ".unpacked" / mark, identity)
+    for path in (SOURCE / "train").iterdir():
+        (UNPACKED / "train" / path.name).symlink_to(path.absolute())
     monkeypatch.setattr(assemble, "unpacked_in", lambda *_: pytest.fail("unpacked again"))
     read = run("mevis")["read"]
     assert read == {v: d for v, d in tidy["read"].items() if v.startswith(("train", "validu"))}

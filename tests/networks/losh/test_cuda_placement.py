@@ -28,9 +28,9 @@ from torch.optim import AdamW
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
-from losh.legacy.steps import TrainingStep
 from losh.networks.losh.structures import copy_to
 from losh.train.criterion import Criterion
+from losh.train.step import TrainingBatch, TrainingStep
 from losh.train.trainer import update_weights
 
 CUDA = torch.device("cuda:0")
@@ -131,7 +131,7 @@ def test_a_step_waits_for_the_gpu_at_the_matching_alone(
     trained = [x for x in weights.values() if x.requires_grad]
     with mode, waits:
         counts = step.criterion.count(targets, flow)
-        total = functional_call(step, weights, (*given, counts))["total"]
+        total = functional_call(step, weights, (TrainingBatch(*given), counts))["total"]
         scaler.scale(total)
         for parameter in trained:  # the backward pass itself asks for a real device
             parameter.grad = torch.zeros_like(parameter)

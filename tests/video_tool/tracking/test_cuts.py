@@ -9,7 +9,6 @@ import torch
 
 from losh.core.media.masks import encode
 from losh.core.params import ZeroShotParams
-from losh.legacy.zero_shot import without_strangers
 from losh.video_tool.candidates.key_frames import read_key_frames
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import Prompt
@@ -97,11 +96,3 @@ def test_key_frames_lie_where_things_change_and_meet_a_short_visit():
     assert any(120 <= t < 124 for t in read_key_frames(ArrayClip(frames), 5))
     still, panning = (read_key_frames(ArrayClip(film("r" * 130, speed)), 5) for speed in (0, 2))
     assert len(still) == 5 and len(panning) > 7
-
-
-@pytest.mark.parametrize(("prompted", "expected"), [([0], "xx-----xx"), ([0, 4], "xx--xx-xx")])
-def test_an_earlier_program_empties_the_stretches_of_strangers(prompted, expected):
-    masks = [encode(SQUARE) if seen == "x" else None for seen in "xx--xx-xx"]
-    prompts = [Prompt(t, mask=masks[t]) for t in prompted]
-    kept = without_strangers(ArrayClip(film("rrrrbbrrr")), masks, prompts)
-    assert "".join("x" if mask else "-" for mask in kept) == expected

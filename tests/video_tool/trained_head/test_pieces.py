@@ -7,7 +7,6 @@ import torch
 
 from losh.core.media.videos import StoredFrame
 from losh.inference.tracker import PredictedObject
-from losh.legacy.fallback import at_places
 from losh.video_tool.trained_head.pieces import confirmed, parted, sharpened, steadied
 
 
@@ -16,23 +15,6 @@ def columns(*spans):
     for start, end in spans:
         mask[5:15, start:end] = True
     return mask
-
-
-@pytest.mark.parametrize(
-    ("spans", "place", "kept"),
-    [
-        ([(55, 65), (80, 95)], "left", [(55, 65)]),
-        ([(0, 1), (30, 50), (70, 90)], "left", [(30, 50)]),  # a crumb is no candidate
-        ([(5, 20), (60, 70), (80, 90)], "right", [(60, 70), (80, 90)]),
-        ([(40, 90)], "left", [(40, 90)]),
-        ([(60, 90)], "left", []),
-        ([], "left", []),
-    ],
-)
-def test_a_place_chooses_among_the_pieces(spans, place, kept):
-    assert (at_places(columns(*spans), [place]) == columns(*kept)).all()
-    upright = {"left": "top", "right": "bottom"}[place]
-    assert (at_places(columns(*spans).T, [upright]) == columns(*kept).T).all()
 
 
 def test_a_blurred_outline_moves_to_the_edge_in_the_picture():

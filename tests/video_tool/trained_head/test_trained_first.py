@@ -28,8 +28,6 @@ from losh.data.clips.dataset import ClipDataset
 from losh.errors import UserError
 from losh.evaluate.protocols import Protocol
 from losh.evaluate.report.dataset import Workspace, dataset_section
-from losh.legacy.fallback import with_foreign
-from losh.legacy.validation import Study, estimate_for_others
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
 from losh.train.inputs import load_train_samples
@@ -38,6 +36,7 @@ from losh.video_tool.predict.predict import Session
 from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.trained_head import untrained
 from losh.video_tool.trained_head.subjects import Baseline
+from losh.video_tool.trained_head.targets import Ids, PhraseTarget
 from losh.video_tool.trained_head.validation import Validation
 from losh.video_tool.zero_shot.losh_sam2 import LoshSam2
 
@@ -217,19 +216,16 @@ def test_training_frames_add_evidence_if_the_stage_has_time_to_spare(
         assert one["trusted"] == (name == "square")
 
 
-def test_the_names_and_stored_scores_of_release_0_5_serve(study, model, tmp_path):
+def test_the_stored_scores_of_release_0_5_serve(study, model, tmp_path):
     root = shutil.copytree(study[0], tmp_path / "copy")
     path = root / "data/candidates" / NAME / "untrained.json"
     earlier = {key: value for key, value in json.loads(path.read_text()).items() if key != "clips"}
     write_json(path, earlier)
-    old = Study(study[1], root / "data")
-    record = json.loads(json.dumps(old.judge(model.tracker.network.predictor)[0]))
+    old = Validation(study[1], root / "data")
+    record = json.loads(json.dumps(old.run(model.tracker.network.predictor)[0]))
     assert record["subjects"] == model.tracker.record["subjects"]
-    assert old.syllabus.samples() and old.grounds[NAME].scores == earlier["scores"]
+    assert old.targets.samples() and old.baselines[NAME].scores == earlier["scores"]
     assert model.tracker.subjects["square"].pays and subjects_of(root)["square"]["choice"]["pays"]
-    scores = {"person": 0.8, "tube": 0.1, "tool": 0.0}
-    assert estimate_for_others({"person": 0.4}, scores) == 0
-    assert estimate_for_others({"person": 0.4, "tube": 0.6}, scores) == 0.5
 
 
 def test_void_pixels_and_padding_get_no_gradient(study):
@@ -245,8 +241,8 @@ def test_void_pixels_and_padding_get_no_gradient(study):
 def test_a_foreign_sentence_counts_only_on_the_objects_that_are_named(study):
     samples = load_train_samples([NAME], study[0] / "data", dense=True)[0]
     square = next(one for one in samples if one.instance == "1")
-    other = replace(square, video="b", long="the bird")
-    group = with_foreign([square, other], {square.long: "square", other.long: "bird"})[::2]
+    lesson = PhraseTarget(Ids(), elsewhere=0, full_weight=Ids([square.instance]))
+    group = [square, replace(square, instance="", long="the bird", alike=(), lesson=lesson)]
     clip = ClipDataset(study[0] / "data", [group], InputSize(*SIZE))[0]
     own, foreign = make_batch([clip], torch.device("cpu")).targets
     assert own.void is None and not foreign.masks[foreign.referred].any()

@@ -20,7 +20,6 @@ from losh.bases.deformable.objective import Grid, OneObject
 from losh.bases.deformable.pipeline import DeformablePipeline
 from losh.bases.sgmg.parameters import Losses, Parameters
 from losh.core.params import ModelParams
-from losh.legacy.networks import EarlierRefiner
 from losh.networks.losh.contract import StraightToOriginal
 from losh.networks.losh.layers import TextProjection
 from losh.networks.losh.losses import Loss, matched_masks, matched_pairs
@@ -122,7 +121,7 @@ class SgMgObjective(OneObject):
         }
 
 
-class MaskRefiner(EarlierRefiner, nn.Module):
+class MaskRefiner(nn.Module):
     """Refine the chosen query's patch mask from stride 8 to 4, with the two finest levels."""
 
     def __init__(self, channels: Sequence[int]) -> None:
@@ -140,15 +139,11 @@ class MaskRefiner(EarlierRefiner, nn.Module):
             nn.Conv2d(PATCH_CHANNELS, PATCH_CHANNELS, 3, padding=1),
         )
 
-    def forward(
-        self, patches: Tensor, fine: Tensor, coarse: Tensor, are_terms: bool = False
-    ) -> Tensor:
+    def forward(self, patches: Tensor, fine: Tensor, coarse: Tensor) -> Tensor:
         """Refine patches [M, 16, h, w] with the backbone's levels -> [M, 16, h', w'].
 
-        The levels are [M, Cf, h', w'] and [M, Cc, h, w]. `are_terms`: see `EarlierRefiner`.
+        The levels are [M, Cf, h', w'] and [M, Cc, h, w].
         """
-        if are_terms or self.has_own_terms:
-            return self._from_terms(patches, fine, coarse, are_terms)
         # In the other memory format, a CPU reorders the input and output of every convolution.
         patches, fine, coarse = (
             x.contiguous(memory_format=torch.channels_last) for x in (patches, fine, coarse)

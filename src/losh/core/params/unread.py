@@ -12,7 +12,7 @@ from losh.core.dotted import flat
 from losh.core.params import Params
 from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.errors import UserError
-from losh.legacy.parameters import translate
+from losh.migrations.parameters import translate
 
 NAMED = 3
 """Most keys that a note names."""

@@ -29,7 +29,7 @@ _NEVER_WATCHED = (
     *("__pycache__/", "site-packages/", "*.egg-info/", "matplotlibrc", "*.mplstyle"),
     # Every stage loads these to check params.yaml. They count where they are imported or listed.
     *("src/losh/core/params/*.py", "src/losh/bases/*/parameters.py"),
-    *("src/losh/bases/__init__.py", "src/losh/legacy/"),
+    *("src/losh/bases/__init__.py", "src/losh/migrations/"),
 )
 """Files and folders at any depth. tests/core/reuse/test_left_out.py tries each."""
 NO_INPUT = re.compile(

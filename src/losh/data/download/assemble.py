@@ -19,6 +19,7 @@ from losh.data.datasets.survey import MARKS, Archive, Survey, base_of, survey
 from losh.data.download.fetch import unpacked_in
 from losh.data.download.origins import origins
 from losh.errors import UserError
+from losh.migrations.unpacking import sort_into_stores
 
 STORES = ".archives"
 """In data/sources-unpacked/<name>: a folder for each archive that was unpacked."""
@@ -68,8 +69,6 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
     stores = {one.path: store_of(one.path, found.source, folder) for one in found.archives}
     versions = {path: _version(path, found.source) for path in stores}
     if (folder / MARKS).is_dir():
-        from losh.legacy.unpacking import sort_into_stores
-
         for archive in sort_into_stores(folder, found.source, stores, folder / STORES / "earlier"):
             (stores[archive] / _VERSION).write_text(versions[archive])
     opened = [

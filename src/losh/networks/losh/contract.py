@@ -18,7 +18,6 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from losh.core.params import ModelParams, PipelineParams
-from losh.legacy.networks import EarlierPipeline
 from losh.networks.backbones.backbone import Backbone
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.backbones.weights import build_backbone
@@ -42,7 +41,7 @@ from losh.networks.losh.text_encoder import TextEncoder
 from losh.networks.pretrained.frozen.weights import text_weights
 
 
-class RVOSPipeline(EarlierPipeline, nn.Module, ABC):
+class RVOSPipeline(nn.Module, ABC):
     """A base pipeline for referring video object segmentation. `B` below may be a doubled batch.
 
     It builds and owns its backbone and text encoder. Buffers that change in training must be

@@ -75,7 +75,6 @@ class LoSh(TwoStreams):
         *,
         joint: bool = True,
         last_only: bool = False,
-        neighbour_levels: int | None = None,
     ) -> LoShOutput:
         """Segment what the expressions refer to, in the K annotated frames of B clips.
 
@@ -86,7 +85,6 @@ class LoSh(TwoStreams):
             video: `base.encode_video` of these clips, if it is known already.
             joint: False: the short stream runs only as far as the long one depends on it.
             last_only: only the last decoder layer's predictions.
-            neighbour_levels: ignored; the output has all levels of all frames.
         """
         self._require_inputs(clips, short, joint)
 
@@ -141,8 +139,6 @@ class LoSh(TwoStreams):
 
     def _video(self, clips: Clips, video: VideoFeats | None) -> tuple[VideoFeats, VideoFeats]:
         """Return the features of all frames, and those of each expression's annotated frames."""
-        if video is None and self.base.needs_encode_clips:  # a base of an earlier release
-            return self.base.encode_clips(clips, None)
         video = video or self.base.encode_video(clips.frames, clips.pad, clips.features)
         return video, self.base.select_frames(video, clips.annotated, clips.rows)
 

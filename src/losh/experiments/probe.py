@@ -21,10 +21,10 @@ from losh.data.moving_shapes.truth import read_truth
 from losh.errors import UserError
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.evaluation import rounded
+from losh.experiments.action_swaps import Swap, swap_of
 from losh.experiments.runs import cached_output
 from losh.inference.factory import Options, make_segmenter
 from losh.inference.segmenter import SampleSet, Segmenter
-from losh.legacy.swaps import Swap, swap_of
 
 MEASURES = [
     *("own_before", "own_after", "other_before", "other_after"),

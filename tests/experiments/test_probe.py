@@ -1,34 +1,17 @@
-"""Commands and import paths of earlier releases."""
+"""`losh probe`."""
 
 import json
 from pathlib import Path
 
 import numpy as np
-import pytest
 from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import TINY_SHAPES, store_dataset
 
 from losh.cli import main
 from losh.core.media.stores import FrameStore
 from losh.core.params import MovingShapesParams
+from losh.experiments import probe
 from losh.inference.segmenter import SamplePrediction
-from losh.legacy import probe
-
-
-def test_check_is_doctor_and_hidden(monkeypatch, capsys):
-    monkeypatch.setattr("losh.commands.doctor.print_doctor", lambda: print("examined"))
-    main(["check"])
-    main(["--help"])
-    printed = capsys.readouterr().out
-    assert "examined" in printed and "\n  check " not in printed and "\n  upgrade " in printed
-
-
-@pytest.mark.parametrize(
-    ("shell", "word"), [("bash", "complete -o"), ("zsh", "#compdef losh"), ("tcsh", "predict")]
-)
-def test_completion_prints_a_script(shell, word, capsys):
-    main(["completion", shell])
-    assert word in capsys.readouterr().out
 
 
 def test_probe_finds_a_model_that_follows_the_action(tmp_path, monkeypatch):

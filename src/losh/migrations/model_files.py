@@ -2,15 +2,12 @@
 
 import copy
 from collections.abc import Collection
-from typing import Any, cast
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 
-from losh.legacy.parameters import MTTR_SIZES
-from losh.networks.losh.cross_attention import CrossBlock
-from losh.networks.losh.losh import LoSh
-from losh.networks.losh.structures import Tokens
+from losh.migrations.parameters import MTTR_SIZES
 
 UNRECORDED_LOSSES = {
     "reference": 5.0,
@@ -36,12 +33,12 @@ def translate_config(config: dict[str, Any]) -> dict[str, Any]:
 class EncoderLayerCrossBlock(nn.Module):
     """The cross block of formats 1 and 2: the short stream runs an encoder layer of its own."""
 
-    def __init__(self, block: CrossBlock, encoder_layer: nn.Module) -> None:
+    def __init__(self, block: Any, encoder_layer: nn.Module) -> None:
         super().__init__()
         self.cross = block.long
         self.short_layer = copy.deepcopy(encoder_layer)
 
-    def forward(self, x: Tensor, tokens: Tokens) -> Tensor:
+    def forward(self, x: Tensor, tokens: Any) -> Tensor:
         """See CrossBlock."""
         long, short = x.chunk(2)
         for_long, for_short = tokens.halves()
@@ -49,8 +46,8 @@ class EncoderLayerCrossBlock(nn.Module):
         return torch.cat([crossed, self.short_layer(short, for_short)])
 
 
-def match_cross_blocks(model: LoSh, weights: Collection[str]) -> None:
-    """Give a new model the kind of cross blocks that weights of these names belong to.
+def match_cross_blocks(model: Any, weights: Collection[str]) -> None:
+    """Give a new `LoSh` the kind of cross blocks that weights of these names belong to.
 
     The names decide, not the format: a fine-tuned copy of an earlier file keeps its blocks.
     """
@@ -58,4 +55,4 @@ def match_cross_blocks(model: LoSh, weights: Collection[str]) -> None:
         is_earlier = any(name.startswith(f"cross_blocks.{i}.short_layer.") for name in weights)
         if is_earlier and not isinstance(block, EncoderLayerCrossBlock):
             layer = model.base.encoder_layers[0]
-            model.cross_blocks[i] = EncoderLayerCrossBlock(cast(CrossBlock, block), layer)
+            model.cross_blocks[i] = EncoderLayerCrossBlock(block, layer)

@@ -1,0 +1,4 @@
+"""Read what earlier releases stored: params.yaml, recipes, model files and unpacked datasets.
+
+It imports nothing else of the package. `losh upgrade` and the ablation keep the migrations that do.
+"""
