@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from losh.core.media.masks import decode, encode_mask
-from losh.data.datasets.formats import checked_code, mask_of_code
+from losh.core.media.masks import checked_code, decode, encode_mask, mask_of_code
 from losh.errors import UserError
 from losh.evaluate.run_lengths import decode_run_lengths, read_run_lengths
 

@@ -7,9 +7,8 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.masks import decode
+from losh.core.media.masks import checked_code, decode
 from losh.core.runtime.user_files import read_limited_json
-from losh.data.datasets.formats import checked_code
 from losh.errors import UserError
 
 _FORM = '{VIDEO: {EXPRESSION: {"frames": [NAME, ...], "prediction_masks": [RLE, ...]}}}'

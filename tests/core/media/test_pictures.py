@@ -1,7 +1,5 @@
 """Deep pictures and TIFFs: a file is read as its folder is, alike in training and prediction."""
 
-import sys
-
 import cv2
 import numpy as np
 import pytest
@@ -150,13 +148,11 @@ def test_deep_colours_in_lzw_keep_their_order(tmp_path):
     assert np.array_equal(images(tmp_path / "a.tif"), images(save(tmp_path / "b.tif", values)))
 
 
-@pytest.mark.skipif("imagecodecs" in sys.modules, reason="it has the codec")
-def test_a_missing_codec_is_named(tmp_path):
-    path = save(tmp_path / "a.tif", recorded(LABELS, dtype="u2"))
-    with tifffile.TiffFile(path, mode="r+") as file:
-        file.pages[0].tags["Compression"].overwrite(tifffile.COMPRESSION.JPEGXL)
-    with one_line_error("a.tif", "pip install imagecodecs"):
-        images(path)
+@pytest.mark.parametrize("compression", ["lzw", "zstd", "lerc", "png"])
+def test_a_compression_changes_no_value(tmp_path, compression):
+    values = recorded(LABELS, dtype="u2")
+    path = save(tmp_path / "a.tif", values, compression=compression)
+    assert np.array_equal(images(path), images(save(tmp_path / "b.tif", values)))
 
 
 def test_channels_of_one_bit_are_read_as_planes_and_refused_if_interleaved(tmp_path):

@@ -9,13 +9,8 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from pycocotools import mask as coco_mask
 
-from losh.data.datasets.formats import (
-    MaskDict,
-    complete_names,
-    mask_of_code,
-    mask_of_polygons,
-    read_plain_pickle,
-)
+from losh.core.media.masks import mask_of_code
+from losh.data.datasets.formats import MaskDict, complete_names, mask_of_polygons, read_plain_pickle
 
 
 @pytest.mark.parametrize(
@@ -109,7 +104,6 @@ GOOD = code_of(np.eye(5, 7, dtype=bool))
         GOOD | {"size": [5]},
         GOOD | {"size": [5, 8]},  # pycocotools would fill the rest with what lay in memory
         GOOD | {"size": [5, 6]},
-        GOOD | {"size": [1 << 20, 1 << 20]},
         GOOD | {"counts": ""},
         GOOD | {"counts": GOOD["counts"][:-1]},
         GOOD | {"counts": "é"},
@@ -121,6 +115,12 @@ GOOD = code_of(np.eye(5, 7, dtype=bool))
 def test_damaged_codes_are_refused(code):
     with pytest.raises(ValueError, match=r"fill|COCO|whole"):
         mask_of_code(code)
+
+
+@pytest.mark.parametrize("size", [[1 << 20, 1 << 20], [1, 40_000]])
+def test_a_code_that_is_too_large_names_the_limit(size):
+    with pytest.raises(ValueError, match="32,767"):
+        mask_of_code(GOOD | {"size": size})
 
 
 def test_masks_are_read_an_object_at_a_time_whatever_the_spaces(tmp_path):

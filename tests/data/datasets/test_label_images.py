@@ -6,11 +6,10 @@ import numpy as np
 import pytest
 from fixtures.crowds import discs, recorded, save
 
-from losh.core.media.masks import encode_mask
+from losh.core.media.masks import checked_code, encode_mask
 from losh.core.media.stores import FrameStore
 from losh.core.params import FolderParams, FramesParams
 from losh.data.datasets.folder import Reader
-from losh.data.datasets.formats import checked_code
 from losh.data.download import download
 from losh.data.download.check_folder import check_folder, splits_of
 from losh.data.frames import extract_frames

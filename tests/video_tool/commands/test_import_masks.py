@@ -12,7 +12,7 @@ from fixtures.drawn_clip import draw_clip
 from fixtures.own_folder_fixture import write_runs
 from PIL import Image
 
-from losh.data.datasets.formats import mask_of_code
+from losh.core.media.masks import mask_of_code
 from losh.data.download.check_folder import check_folder
 from losh.errors import UserError
 from losh.video_tool.commands.import_masks import import_masks

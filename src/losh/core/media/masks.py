@@ -1,5 +1,6 @@
-"""Masks as COCO's run lengths, and the overlap of masks."""
+"""Masks as COCO's run lengths: encoding, checking those of a file, and their overlap."""
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -7,6 +8,8 @@ import cv2
 import numpy as np
 from numpy.typing import ArrayLike
 from pycocotools import mask as coco_mask
+
+from losh.core.runtime.limits import LONGEST_SIDE, MAX_PIXELS
 
 Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str}."""
@@ -32,6 +35,88 @@ def encode(mask: np.ndarray) -> Rle | None:
 def decode(mask: Rle) -> np.ndarray:
     """Decode a mask to bool [H, W]."""
     return cv2.transpose(coco_mask.decode(mask).T).view(bool)
+
+
+def encode_runs(runs: list[int], size: Sequence[int]) -> Rle:
+    """Encode the lengths of runs that fill a frame of `size` = (height, width), 0 first."""
+    return _as_text(coco_mask.frPyObjects({"size": [*size], "counts": runs}, *size))
+
+
+def runs_of(counts: str | bytes) -> np.ndarray:
+    """Return the lengths of the runs, which pycocotools keeps to itself.
+
+    A signed number takes five bits of each letter, the lowest first, and the sixth bit says that it
+    goes on. From the fourth on, each is the difference to the run before the last.
+    """
+    data = counts.encode() if isinstance(counts, str) else counts
+    letters = np.frombuffer(data, np.uint8).astype(np.int64) - 48
+    lasts = np.flatnonzero(letters & 32 == 0)
+    lengths = np.diff(lasts, prepend=-1)
+    firsts = lasts + 1 - lengths
+    shifts = 5 * (np.arange(len(letters)) - np.repeat(firsts, lengths))
+    runs = np.add.reduceat((letters & 31) << shifts, firsts)
+    runs -= (letters[lasts] & 16) << (5 * lengths - 4)
+    for first in 1, 2:
+        runs[first::2] = np.cumsum(runs[first::2])
+    return runs
+
+
+def draw_polygons(polygons: list[Any], size: tuple[int, int]) -> Rle:
+    """Fill polygons of x, y in px, flat or in pairs, as COCO does; two points fill nothing."""
+    flat = [np.ravel(points).tolist() for points in polygons if np.size(points) > 4]
+    return union(coco_mask.frPyObjects(flat or [[0] * 6], *size))
+
+
+def size_fault(height: int, width: int) -> str:
+    """Say why a mask of this size is not drawn; empty if it is within the limits."""
+    if max(height, width) < LONGEST_SIDE and height * width <= MAX_PIXELS:
+        return ""
+    limit = f"{MAX_PIXELS // 10**6} megapixels and {LONGEST_SIDE - 1:,} a side"
+    return f"is {width} x {height} pixels; the limit is {limit}"
+
+
+def _size_of_code(code: Any) -> list[int]:
+    size = code.get("size") if isinstance(code, dict) else None
+    if not (
+        isinstance(size, list)
+        and len(size) == 2
+        and all(type(side) is int and side > 0 for side in size)
+        and isinstance(code.get("counts"), str | list)
+    ):
+        raise ValueError('is not {"size": [H, W], "counts": ...} of COCO')
+    if fault := size_fault(*size):
+        raise ValueError(fault)
+    counts = code["counts"]
+    if isinstance(counts, list) and not all(type(n) is int and n >= 0 for n in counts):
+        raise ValueError("has run lengths that are not whole numbers")
+    return size
+
+
+def _checked_runs(code: Any) -> list[int]:
+    """Return a code's runs. With faulty ones, pycocotools corrupts memory or returns garbage."""
+    height, width = _size_of_code(code)
+    runs = code["counts"]
+    if isinstance(runs, str):
+        runs = runs_of(runs).tolist() if re.fullmatch(r"([P-o]{0,6}[0-O])+", runs) else []
+    if sum(runs) != height * width or min(runs) < 0:
+        raise ValueError(f"has run lengths that do not fill {height} x {width}")
+    return runs
+
+
+def checked_code(code: Any) -> Rle:
+    """Return a code as `encode_mask(mask_of_code(code))` does, without drawing the whole frame."""
+    runs = _checked_runs(code)
+    encoded = encode_runs(runs, code["size"])
+    return encode_mask(decode(encoded)) if 0 in runs[1:] else encoded
+
+
+def mask_of_code(code: Any) -> np.ndarray:
+    """Return a run-length code {"size": [H, W], "counts": text or list of lengths}, bool [H, W].
+
+    Raises:
+        ValueError: it is not such a code, or its runs do not fill the size.
+    """
+    return decode(encode_runs(_checked_runs(code), code["size"]))
 
 
 def union(masks: Sequence[Rle]) -> Rle:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
-from pycocotools import mask as coco_mask
 from scipy.ndimage import find_objects
 
-from losh.core.media.masks import Rle, box_of
+from losh.core.media.masks import Rle, box_of, encode_runs, runs_of
 
 
 @dataclass(frozen=True)
@@ -35,8 +34,7 @@ class Patch:
         edges, times = np.unique(edges, return_counts=True)  # a run may go on in the next column
         edges = edges[(times == 1) & (edges < height * width)]
         runs = np.diff(edges, prepend=0, append=height * width).tolist()
-        code = coco_mask.frPyObjects({"size": [height, width], "counts": runs}, height, width)
-        return {"size": [height, width], "counts": code["counts"].decode()}
+        return encode_runs(runs, size)
 
 
 def patches_of(labels: np.ndarray) -> dict[int, Patch]:
@@ -66,22 +64,3 @@ def sampled(mask: Rle, rows: np.ndarray, columns: np.ndarray) -> np.ndarray:
 
 def _is_dense(labels: np.ndarray) -> bool:
     return bool(labels.min(initial=0) >= 0 and labels.max(initial=0) < 2**16)
-
-
-def runs_of(counts: str | bytes) -> np.ndarray:
-    """Return the lengths of the runs, which pycocotools keeps to itself.
-
-    A signed number takes five bits of each letter, the lowest first, and the sixth bit says that it
-    goes on. From the fourth on, each is the difference to the run before the last.
-    """
-    data = counts.encode() if isinstance(counts, str) else counts
-    letters = np.frombuffer(data, np.uint8).astype(np.int64) - 48
-    lasts = np.flatnonzero(letters & 32 == 0)
-    lengths = np.diff(lasts, prepend=-1)
-    firsts = lasts + 1 - lengths
-    shifts = 5 * (np.arange(len(letters)) - np.repeat(firsts, lengths))
-    runs = np.add.reduceat((letters & 31) << shifts, firsts)
-    runs -= (letters[lasts] & 16) << (5 * lengths - 4)
-    for first in 1, 2:
-        runs[first::2] = np.cumsum(runs[first::2])
-    return runs

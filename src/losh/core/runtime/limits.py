@@ -4,6 +4,8 @@ from losh.errors import UserError
 
 MAX_PIXELS = 178_956_970
 """Of a frame or a mask: Pillow's limit for images. An 8K frame has 33 million."""
+LONGEST_SIDE = 1 << 15
+"""Pixels; a larger mask is a mistake that would fill the memory."""
 MAX_CHARACTERS = 20_000
 """Of a sentence, and of a table's cell that is read; RoBERTa reads about a tenth of them."""
 MAX_FILE_BYTES = 1_500_000_000

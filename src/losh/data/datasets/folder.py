@@ -12,12 +12,11 @@ from typing import Any
 import numpy as np
 
 from losh.core.media.decoding import VOID, decode_video, read_bytes
-from losh.core.media.masks import Rle, area, decode, encode_mask, union
+from losh.core.media.masks import Rle, area, checked_code, decode, encode_mask, union
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import Pictures, is_raw, read_labels
 from losh.core.runtime.limits import excerpt
 from losh.core.runtime.user_files import parse_json, read_limited
-from losh.data.datasets.formats import checked_code
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, Video
 from losh.errors import UserError
 

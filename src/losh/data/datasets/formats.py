@@ -16,17 +16,13 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from pycocotools import mask as coco_mask
 
 from losh.core.media.decoding import RESTORE, damaged, read_bytes
-from losh.core.media.masks import Rle, decode, encode_mask, union
-from losh.core.media.patches import runs_of
-from losh.core.runtime.limits import MAX_CHARACTERS, MAX_PIXELS, MAX_TEXT_BYTES
+from losh.core.media.masks import decode, draw_polygons
+from losh.core.runtime.limits import LONGEST_SIDE, MAX_CHARACTERS, MAX_TEXT_BYTES
 from losh.core.runtime.user_files import parse_json, read_limited
 from losh.errors import UserError, first_line
 
-LONGEST_SIDE = 1 << 15
-"""Pixels; a larger mask is a mistake that would fill the memory."""
 OBJECT = re.compile(rb'"(\d+)"\s*:\s*\[')
 """An object's key in MeViS's mask_dict.json: no other string there is a number before a list."""
 CACHED_OBJECTS = 64
@@ -147,14 +143,6 @@ class _PlainUnpickler(pickle.Unpickler):
         raise pickle.UnpicklingError(f"{module_name}.{global_name} could run code")
 
 
-def size_fault(height: int, width: int) -> str:
-    """Say why a mask of this size is not drawn; empty if it is within the limits."""
-    if max(height, width) < LONGEST_SIDE and height * width <= MAX_PIXELS:
-        return ""
-    limit = f"{MAX_PIXELS // 10**6} megapixels and {LONGEST_SIDE - 1:,} a side"
-    return f"is {width} x {height} pixels; the limit is {limit}"
-
-
 def mask_of_polygons(polygons: Any, height: int, width: int) -> np.ndarray:
     """Return the union of polygons [[x1, y1, x2, y2, ...], ...] in px as bool [height, width].
 
@@ -174,56 +162,7 @@ def mask_of_polygons(polygons: Any, height: int, width: int) -> np.ndarray:
             raise ValueError("a polygon is not a list of at least three points x, y")
         if max(map(abs, polygon)) > 2 * LONGEST_SIDE:  # pycocotools stores its whole outline
             raise ValueError(f"a polygon has a point beyond the limit of {2 * LONGEST_SIDE:,} px")
-    if not polygons:
-        return np.zeros((height, width), bool)
-    codes = coco_mask.frPyObjects(polygons, height, width)
-    return decode(coco_mask.merge(codes))
-
-
-def _size_of_code(code: Any) -> list[int]:
-    size = code.get("size") if isinstance(code, dict) else None
-    if not (
-        isinstance(size, list)
-        and len(size) == 2
-        and all(type(side) is int and 0 < side < LONGEST_SIDE for side in size)
-        and isinstance(code.get("counts"), str | list)
-    ):
-        raise ValueError('is not {"size": [H, W], "counts": ...} of COCO')
-    if fault := size_fault(*size):
-        raise ValueError(fault)
-    counts = code["counts"]
-    if isinstance(counts, list) and not all(type(n) is int and n >= 0 for n in counts):
-        raise ValueError("has run lengths that are not whole numbers")
-    return size
-
-
-def _compressed(code: Any) -> tuple[Any, list[int]]:
-    """Return a code as pycocotools takes it, and its runs.
-
-    They are checked first: with others it corrupts the memory, or returns what lay there.
-    """
-    height, width = _size_of_code(code)
-    runs = code["counts"]
-    if isinstance(runs, str):
-        runs = runs_of(runs).tolist() if re.fullmatch(r"([P-o]{0,6}[0-O])+", runs) else []
-    if sum(runs) != height * width or min(runs) < 0:
-        raise ValueError(f"has run lengths that do not fill {height} x {width}")
-    return coco_mask.frPyObjects({"size": [height, width], "counts": runs}, height, width), runs
-
-
-def checked_code(code: Any) -> Rle:
-    """Return a code as `encode_mask(mask_of_code(code))` does, without drawing the whole frame."""
-    compressed, runs = _compressed(code)
-    return encode_mask(decode(compressed)) if 0 in runs[1:] else union([compressed])
-
-
-def mask_of_code(code: Any) -> np.ndarray:
-    """Return a run-length code {"size": [H, W], "counts": text or list of lengths}, bool [H, W].
-
-    Raises:
-        ValueError: it is not such a code, or its runs do not fill the size.
-    """
-    return decode(_compressed(code)[0])
+    return decode(draw_polygons(polygons, (height, width)))
 
 
 class MaskDict:

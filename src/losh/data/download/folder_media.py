@@ -18,7 +18,7 @@ from losh.core.media.decoding import (
     in_frame_order,
     natural,
 )
-from losh.core.media.masks import area
+from losh.core.media.masks import area, checked_code
 from losh.core.media.pictures import frame_count, is_raw, read_labels
 from losh.core.media.tiffs import TIFFS
 from losh.core.runtime.limits import excerpt
@@ -34,7 +34,6 @@ from losh.data.datasets.folder import (
     read_frames,
     read_runs,
 )
-from losh.data.datasets.formats import checked_code
 from losh.errors import UserError
 
 IMAGES = (".jpg", ".jpeg", ".png")

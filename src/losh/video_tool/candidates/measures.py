@@ -15,8 +15,7 @@ from pycocotools import mask as coco_mask
 from scipy.ndimage import uniform_filter1d
 from scipy.special import logit
 
-from losh.core.media.masks import Rle, area, decode, share_within, union
-from losh.core.media.patches import runs_of
+from losh.core.media.masks import Rle, area, decode, runs_of, share_within, union
 from losh.core.media.resizing import resize_frame
 from losh.video_tool.candidates.candidate import Candidate
 

@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from losh.data.datasets.formats import checked_code
+from losh.core.media.masks import checked_code
 from losh.data.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
 from losh.video_tool.exports.export import Code, Export, Frame, Shape, track_of

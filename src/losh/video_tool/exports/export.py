@@ -10,13 +10,11 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 import numpy as np
-from pycocotools import mask as coco_mask
 
-from losh.core.media.masks import area, union
+from losh.core.media.masks import area, draw_polygons, size_fault
 from losh.core.runtime.limits import MAX_OUTLINE
 from losh.core.runtime.user_files import read_limited_json
 from losh.core.tables import read_text
-from losh.data.datasets.formats import size_fault
 from losh.data.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
 
@@ -220,12 +218,6 @@ def track_of(values: Mapping[str, Any]) -> str:
     named = {key.lower().replace(" ", "_"): value for key, value in values.items()}
     ids = (re.sub(r"\.0$", "", str(named[key])) for key in TRACK_KEYS if named.get(key) is not None)
     return next((one for one in ids if one not in ("", "-1")), "")
-
-
-def draw_polygons(polygons: list[Any], size: Size) -> Code:
-    """Fill polygons of x, y in px, flat or in pairs, as COCO does; two points fill nothing."""
-    flat = [np.ravel(points).tolist() for points in polygons if np.size(points) > 4]
-    return union(coco_mask.frPyObjects(flat or [[0] * 6], *size))
 
 
 def turned(points: np.ndarray, degrees: float) -> np.ndarray:

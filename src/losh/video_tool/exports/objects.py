@@ -7,10 +7,9 @@ import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.decoding import NOTHING, VOID
-from losh.core.media.masks import box_of, encode_mask, union
+from losh.core.media.masks import box_of, encode_mask, mask_of_code, union
 from losh.core.tables import tidy
 from losh.data.datasets.folder import object_name
-from losh.data.datasets.formats import mask_of_code
 from losh.video_tool.exports.export import Code, Export, Frame, Shape, is_background
 
 

@@ -14,13 +14,12 @@ from typing import Any
 from pycocotools import mask as coco_mask
 
 from losh.core.media.decoding import NOTHING, VOID, natural
-from losh.core.media.masks import Rle
+from losh.core.media.masks import Rle, checked_code
 from losh.core.runtime.files import atomic_write, content_digest, copy_file
 from losh.core.runtime.seals import seal_of
 from losh.core.runtime.spreadsheets import write_table
 from losh.core.tables import Table, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, MASKS, VIDEOS, object_name, read_runs
-from losh.data.datasets.formats import checked_code
 from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
 from losh.data.download.folder_media import inspect, label_files, visible
 from losh.errors import UserError

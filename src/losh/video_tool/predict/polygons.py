@@ -3,8 +3,7 @@
 import cv2
 import numpy as np
 
-from losh.core.media.masks import encode_mask, mask_iou
-from losh.video_tool.exports.export import draw_polygons
+from losh.core.media.masks import draw_polygons, encode_mask, mask_iou
 
 MAX_OUTLINES = 100
 """Pieces and holes of one polygon, the longest ones (our choice): joining takes quadratic time."""

@@ -10,7 +10,8 @@ from typing import Any, ClassVar
 import numpy as np
 
 from losh.core.media.decoding import NOTHING, damaged, image_size
-from losh.data.datasets.formats import MaskDict, mask_of_code, read_videos
+from losh.core.media.masks import mask_of_code
+from losh.data.datasets.formats import MaskDict, read_videos
 from losh.data.datasets.reader import (
     Expression,
     Layout,
