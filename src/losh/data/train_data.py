@@ -68,6 +68,11 @@ class TrainingPart:
             found |= {f"{kind}/{file}": digest for file, digest in added_digests(folder).items()}
         return found
 
+    def scored_scenes(self) -> set[str]:
+        """Return the pictures that a chooser's training leaves out, of all its datasets."""
+        path = self.root / "features" / self.name / "index.json"
+        return {*read_json(path, "dvc repro").get("scored_scenes", ())} if path.exists() else set()
+
     def clip_digests(self) -> dict[str, str]:
         """Return the `digests` of frames and texts, and that of the flow if it is there."""
         flow = self.root / "flow" / self.name / "index.json"  # it has only training videos
@@ -89,6 +94,8 @@ class TrainingPart:
         index = self._by_video(read_json(folder / "index.json", "dvc repro"), "videos", "scales")
         if index.pop("sentences_sha256", None):
             index["sentences"] = self._sentence_features(folder, index["sentences"])
+        if "scenes_of_training" in index:
+            del index["scenes"], index["scored_scenes"]  # the former's files hold the latter too
         return index
 
     def _sentence_features(self, folder: Path, cached: list[str]) -> str:
@@ -121,13 +128,17 @@ def describe_train_data(
     names: list[str], out: Path, root: Path = Path("data"), validates: bool = True
 ) -> dict[str, Any]:
     """Write the digests of each dataset's `TrainingPart` to `out`, and return them."""
-    digests = {}
     for name in names:
         for path in artefact_files(name, root).values():
             if not path.exists():
                 what = f"train.datasets names {name}, but {path} is missing"
                 raise UserError(what, "Run `dvc repro`")
-        digests[name] = TrainingPart.of(name, root, validates).digests()
+    parts = [TrainingPart.of(name, root, validates) for name in names]
+    digests = {part.name: part.digests() for part in parts}
+    scored = set().union(*(part.scored_scenes() for part in parts))
+    for part in parts:
+        if left_out := scored & part.videos:
+            digests[part.name]["scored_scenes"] = fingerprint(sorted(left_out))
     write_json(out, {"datasets": digests})
     print(f"train_data: recorded the version of {', '.join(names)}")
     return digests

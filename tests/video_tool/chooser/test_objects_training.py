@@ -81,6 +81,28 @@ def test_no_image_of_any_val_or_test_split_is_trained_on(prepared):
     assert used == allowed
 
 
+def test_a_chooser_depends_on_no_scored_sentence(prepared, tmp_path):
+    def of_tests(refs):
+        refs[0]["sentences"][0]["sent"] = "a striped zebra"
+        del refs[3 * 12 : 3 * 13]  # the image 12
+
+    def of_training(refs):
+        refs[3 * 2]["sentences"][0]["sent"] = "a striped zebra"
+
+    edited, other = (
+        painted.prepare(tmp_path / f.__name__, edit=f) for f in (of_tests, of_training)
+    )
+    first, same, changed = (
+        json.loads((data / "train_data.json").read_text()) for _, data in (prepared, edited, other)
+    )
+    assert first == same != changed
+    models = [
+        load_file(train_objects(*one, tmp_path / str(i), **ONE_EPOCH))
+        for i, one in enumerate((prepared, edited))
+    ]
+    torch.testing.assert_close(*models, rtol=0, atol=0)
+
+
 def test_neither_side_is_favoured_and_the_question_is_left_as_it_was(prepared):
     training = Training(objects_params(prepared[0]), prepared[1])
     asked, mirrored = (Question("the left dog", "dog", row("dog", "cat", "dog")) for _ in range(2))

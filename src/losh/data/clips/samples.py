@@ -18,9 +18,6 @@ if TYPE_CHECKING:
     import numpy as np
     import pandas as pd
 
-ABSENT_OBJECT = "the sentence's object is absent there"
-"""Why `absent_frames` are left out."""
-
 
 @dataclass(frozen=True)
 class Sample:
@@ -144,17 +141,6 @@ def build_samples(
             left_out["instance without a mask"] += 1
         samples += found
     return samples, left_out
-
-
-def absent_frames(store: FrameStore, expressions: pd.DataFrame, samples: Sequence[Sample]) -> int:
-    """Count the annotated frames that are in no sample of these expressions, once for each."""
-    names = [name for name in expressions["video"] if name in store.videos]
-    used = {
-        (one.video, one.expression_set, one.expression_id, one.window[position])
-        for one in samples
-        for position in one.annotated
-    }
-    return sum(len(store.videos[name]["annotated"]) for name in names) - len(used)
 
 
 def _windows(

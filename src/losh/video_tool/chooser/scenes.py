@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import hashlib
 import json
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,7 +14,7 @@ import numpy as np
 from safetensors import SafetensorError
 from safetensors.numpy import load_file
 
-from losh.core.runtime.files import read_json
+from losh.core.runtime.files import fingerprint, read_json
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.store import SCENES as SCENES
@@ -70,11 +71,14 @@ class Sentence:
 class SceneStore:
     """The scenes and sentences of one dataset in data/.
 
+    Args:
+        for_training: know only the captions and words of scenes that no dataset scores.
+
     Raises:
         UserError: the stage has not run, or its files are damaged.
     """
 
-    def __init__(self, root: Path, name: str) -> None:
+    def __init__(self, root: Path, name: str, for_training: bool = False) -> None:
         folder, again = root / "features" / name, f"dvc repro -f -s compute_features@{name}"
         self.recipe: dict[str, Any] = read_json(folder / "index.json", again)["recipes"]
         try:
@@ -85,6 +89,9 @@ class SceneStore:
         self.regions = vectors["regions"]
         self.captions = dict(zip(table["captions"], vectors["captions"], strict=True))
         self.words = dict(zip(table["words"], vectors["words"].astype(np.float32), strict=True))
+        if for_training and (own := table.get("training")):  # earlier releases list none
+            self.captions = {text: self.captions[text] for text in own["captions"]}
+            self.words = {word: self.words[word] for word in own["words"]}
         self.probes = np.stack([self.embed(text) for text in PROBES])
         scenes = {
             key: Scene(
@@ -102,6 +109,17 @@ class SceneStore:
             for video, split, key, instance, long, short, alike in rows[columns].to_numpy().tolist()
             if instance in scenes[video].truth
         ]
+
+    def digest(self) -> str:
+        """Digest its captions, its words and the scenes that no dataset scores."""
+        scenes = {one.scene.name: one.scene for one in self.sentences if not one.scene.held_out}
+        vectors, described = [*self.captions.values(), *self.words.values()], []
+        for name, scene in scenes.items():
+            regions = scene.regions and [one | {"row": None} for one in scene.regions]
+            described.append((name, [*scene.truth.items()], regions))
+            vectors += [self.regions[one["row"]] for one in scene.regions or ()]
+        numbers = hashlib.sha256(b"".join(one.tobytes() for one in vectors)).hexdigest()
+        return fingerprint(described, [*self.captions], [*self.words], numbers)
 
     def embed(self, caption: str) -> np.ndarray:
         """Return SigLIP's unit vector of a cached caption, float32 [C]."""

@@ -55,7 +55,7 @@ class Training(TrainingTask):
     def __init__(self, params: Params, root: Path) -> None:
         assert isinstance(params.pipeline, Parameters)
         self.params, self.own, options = params, params.pipeline, params.train
-        self.stores = {name: SceneStore(root, name) for name in options.datasets}
+        self.stores = {name: SceneStore(root, name, for_training=True) for name in options.datasets}
         every = [one for store in self.stores.values() for one in store.sentences]
         scored = {one.scene.name for one in every if one.scene.held_out}
         usable = [one for one in every if one.scene.name not in scored]

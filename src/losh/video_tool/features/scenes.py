@@ -84,7 +84,12 @@ def compute_scenes(
     for view, paths in files.items():
         unseen = [(key, found[key], path) for key, path in paths.items() if not is_done(path)]
         _run(partial(looker.pictures, pictures, view), unseen, f"{view} {name}")
-    captions = _captions(table[table["video"].isin(seen)], looker, items["captions"], is_done, name)
+    unscored = table[[not scenes[key]["held_out"] for key in table["video"]]]
+    # The training's texts come first: a vector's last bits depend on the others in its batch.
+    own_captions, captions = (
+        _captions(rows[rows["video"].isin(seen)], looker, items["captions"], is_done, name)
+        for rows in (unscored, table)
+    )
     regions = [np.zeros((0, len(VIEWS), len(captions[PROBES[0]])), np.float16)]
     first = 0
     for key in seen:
@@ -97,8 +102,10 @@ def compute_scenes(
             f"note: no object is detected in {len(empty)} picture(s) of {name}, such as "
             f"{empty[0]}; scores count them as wrong. Lower zero_shot.threshold to find more"
         )
-    words = _words(table, scenes, params.model.text_encoder)
-    listed = {"scenes": scenes, "captions": list(captions), "words": list(words)}
+    encoder = WordVectors(find_weights(params.model.text_encoder, "model.text_encoder"))
+    training = {"captions": [*own_captions], "words": [*_words(unscored, scenes, encoder)]}
+    words = _words(table, scenes, encoder)
+    listed = {"scenes": scenes, "captions": [*captions], "words": [*words], "training": training}
     vectors = {
         "regions": np.concatenate(regions),
         "captions": np.stack(list(captions.values())),
@@ -147,8 +154,10 @@ def _measured(region: dict[str, Any], image: np.ndarray, row: int) -> dict[str, 
     }
 
 
-def _words(table: pd.DataFrame, scenes: dict[str, Any], encoder: str) -> dict[str, np.ndarray]:
-    vectors = WordVectors(find_weights(encoder, "model.text_encoder"))
-    labels = {label for scene in scenes.values() for _, label, _ in scene["objects"]}
+def _words(
+    table: pd.DataFrame, scenes: dict[str, Any], vectors: WordVectors
+) -> dict[str, np.ndarray]:
+    """Add the words and classes of a table's sentences and scenes; return all that are known."""
+    labels = {label for key in {*table["video"]} for _, label, _ in scenes[key]["objects"]}
     vectors.add({*labels, *words_of(" ".join(table["text"]))})
     return vectors.known

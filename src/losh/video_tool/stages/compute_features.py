@@ -9,6 +9,7 @@ from losh.core.reuse.code import imported_code
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import PACKAGE
 from losh.train.features.compute import is_whole, items_folder
+from losh.video_tool.chooser.scenes import SceneStore
 from losh.video_tool.features.scenes import compute_scenes
 
 SCENE_ITEMS = {"detections": "detections.py", "looks": "looks.py", "captions": "looks.py"}
@@ -24,7 +25,12 @@ def cache_scenes(name: str, params: Params, root: Path, items: Path, index: dict
             for kind, module in SCENE_ITEMS.items()
         }
         index["scenes"] = compute_scenes(name, params, root, folders, is_whole)
-    write_json(root / "features" / name / "index.json", index)
+    write_json(path := root / "features" / name / "index.json", index)
+    if index["scenes"]:  # for the stage train_data; the store opens the index
+        store = SceneStore(root, name, for_training=True)
+        scored = sorted({one.scene.name for one in store.sentences if one.scene.held_out})
+        index |= {"scenes_of_training": store.digest(), "scored_scenes": scored}
+        write_json(path, index)
 
 
 def _code(module: str) -> set[str]:
