@@ -29,6 +29,11 @@ then add up to the same numbers however it is divided (as long as the parts are 
 size)."""
 _LARGE = 2**21
 """Pixels of a layer's matched masks above which their losses keep no intermediate results."""
+_ABSENT = 0.5
+"""Weight of the loss `absent`. It is low, so that a network in doubt still gives a mask."""
+_EMPTY = -2.0
+"""The logit below which the loss `absent` leaves a pixel alone. Were it pushed further, a network
+that cannot yet tell absence would empty all masks, and the Dice loss could not bring them back."""
 _Result = TypeVar("_Result")
 
 
@@ -172,15 +177,15 @@ class Criterion:
             apart = consistency_loss(output.video, output.annotated, flow, self.consistency)
             losses["consistency"] = Loss(apart, "flow_pairs", self.weights.consistency)
         if self.absence:
-            losses["absent"] = Loss(self._false_masks(output, targets), "all_frames", 1.0)
+            losses["absent"] = Loss(self._false_masks(output, targets), "all_frames", _ABSENT)
         return losses
 
     def _false_masks(self, output: LoShOutput, targets: list[Targets]) -> Tensor:
-        """Sum the cross-entropy of "no pixel is the object" over the clips that never show it.
+        """Sum over the frames of clips without the object the mean cross-entropy of false pixels.
 
         Ours. The bases' losses lower all queries' scores there, but inference takes the best query
-        whatever its score. So that query's mask must be empty. A frame's logit is the soft maximum
-        of its pixels: the Dice loss of an empty target has hardly any gradient.
+        whatever its score. So that query's mask must be empty, and the Dice loss of an empty target
+        has hardly any gradient.
         """
         pred, absent = output.long[-1], [e for e, t in enumerate(targets) if not t.visible.any()]
         if not absent:
@@ -189,7 +194,8 @@ class Criterion:
         rows = torch.tensor(absent).to(pred.masks.device, non_blocking=True)
         best = pipeline.referred_prob(pred).mean(1).argmax(1)[rows]
         logits = pipeline.refine(pred, rows, best, output.selected).float()  # [P, K, h, w]
-        return softplus(logits.logsumexp((2, 3))).sum()
+        is_false = logits > _EMPTY
+        return ((softplus(logits) * is_false).sum((2, 3)) / is_false.sum((2, 3)).clamp(min=1)).sum()
 
     def prepare(self, targets: list[Targets], size: tuple[int, int]) -> StreamTargets:
         """Prepare the targets of each stream; `size` is that of the padded network input."""

@@ -1,0 +1,72 @@
+"""On a user's folder a network learns to give no mask where the sentence's object is absent."""
+
+import numpy as np
+import pytest
+from fixtures import tiny_training
+from fixtures.drawn_clip import SHORT, draw_clip
+from fixtures.study import write_folder
+from fixtures.tiny_training import TINY_FRAMES, constant_flow, store_dataset, tiny_raw
+
+import losh
+from losh.core.configuration import check_params
+from losh.core.params import FolderParams
+from losh.data.train_data import describe_train_data
+from losh.train.training import train
+
+LABELLED = (1, 6)
+
+
+def clip_of(number):
+    """One of the two shapes leaves after four of the eight frames."""
+    return draw_clip(number, 8, absent={1 + number % 2: {4, 5, 6, 7}})
+
+
+def trained(root, monkeypatch, steps=200, **changes):
+    clips = {f"v{n}": ((clip := clip_of(n)).frames, clip.objects) for n in range(0, 40, 5)}
+    rows = [f"{name},{text},train,{one}" for name in clips for one, text in SHORT.items()]
+    write_folder(root / "source", clips, rows, lambda _, t: t in LABELLED)
+    monkeypatch.setenv("LOSH_D", str(root / "source"))
+    monkeypatch.setenv("LOSH_WORKERS", "0")
+    monkeypatch.setattr(tiny_training, "TINY_FRAMES", TINY_FRAMES.model_copy(update={"window": 1}))
+    store_dataset(root, data := root / "data", "d", FolderParams(kind="folder"))
+    constant_flow(data, "d")
+    describe_train_data(["d"], data / "train_data.json", data)
+    values = {
+        "train__datasets": ["d"],
+        "train__epochs": 1,
+        "train__steps_per_epoch": steps,
+        "train__batch_size": 4,
+        "frames__window": 1,
+        "model__base": "sgmg",
+        "train__learning_rate": 3e-3,
+        "train__backbone_learning_rate": 2e-3,
+        "train__schedule": "cosine",
+        "train__flip": 0,
+        "train__expressions_per_window": 2,
+        "train__validation_fraction": 0,
+        "train__losses__consistency": 0,
+        "train__losses__intersection": 0,
+        "model__short_stream": False,
+    }
+    params = check_params(tiny_raw({"d": {"kind": "folder"}}, **values | changes))
+    train(params, root / "model", root / "metrics", data, root / "scratch")
+    return losh.load(str(root / "model/model.safetensors"))
+
+
+def scores(model):
+    """Return the mean IoU of shown objects in new clips, and the pixels masked for absent ones."""
+    shown, absent = [], []
+    for clip in map(clip_of, range(1, 25, 3)):
+        for one, text in SHORT.items():
+            mask, truth = model.segment(clip.frames[6:7], text)[0], clip.objects[6] == one
+            if truth.any():
+                shown.append((mask & truth).sum() / (mask | truth).sum())
+            else:
+                absent.append(mask.sum())
+    return np.mean(shown), [*map(int, absent)]
+
+
+@pytest.mark.slow
+def test_a_network_learns_to_mask_nothing_where_the_object_is_absent(tmp_path, monkeypatch):
+    iou, false_pixels = scores(trained(tmp_path, monkeypatch))
+    assert iou > 0.7 and false_pixels == [0] * 8
