@@ -14,7 +14,8 @@ from fixtures.study import write_folder
 from fixtures.tiny_training import constant_flow, prepare_dataset, store_dataset, tiny_raw
 
 import losh
-from losh.core.params import FolderParams, check_params
+from losh.core.configuration import check_params
+from losh.core.params import FolderParams
 from losh.core.runtime.files import folder_files, sha256_of
 from losh.data.train_data import describe_train_data
 from losh.networks.pretrained.frozen.text import TextTower
