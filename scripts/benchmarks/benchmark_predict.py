@@ -114,7 +114,7 @@ def is_on(mask: np.ndarray, box: list[float]) -> bool:
 def measure(model: Any, case: Case) -> dict[str, Any]:
     """Run one case; scoring its masks does not count as time."""
     from losh import Prompt
-    from losh.evaluate.davis import j_and_f
+    from losh.core.media.j_and_f import j_and_f
     from losh.video_tool.predict.clips import open_clip
 
     path, boxes = Path(case["clip"]), {}

@@ -16,10 +16,9 @@ import typer
 from PIL import Image
 from transformers import Sam2VideoModel, Sam2VideoProcessor
 
-from losh.core.media.decoding import encode_mask
-from losh.core.media.masks import box_of
+from losh.core.media.j_and_f import j_and_f
+from losh.core.media.masks import box_of, encode_mask
 from losh.core.params import ZeroShotParams
-from losh.evaluate.davis import j_and_f
 from losh.networks.pretrained.weights import find_weights
 from losh.video_tool.candidates.candidate import FoundObject
 from losh.video_tool.predict.clips import ArrayClip

@@ -23,7 +23,8 @@ from losh.core.params import Params
 from losh.core.runtime.files import quoted, sha256_of, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import keep_freed_memory
-from losh.data.datasets.published.jhmdb_sentences import PERSON, Reader, part_of, source_of
+from losh.data.clips.pairing import source_of
+from losh.data.datasets.published.jhmdb_sentences import PERSON, Reader, part_of
 from losh.data.flow.compute import write_fields
 from losh.errors import UserError, friendly
 from losh.experiments.ablation.shares import shares

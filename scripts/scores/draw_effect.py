@@ -23,7 +23,8 @@ from losh.data.moving_shapes.truth import read_truth
 from losh.errors import friendly
 from losh.experiments.ablation.results import newest, runs_of
 from losh.experiments.runs import cached_output, read_experiments
-from losh.inference.factory import Options, load_segmenter
+from losh.inference.factory import load_segmenter
+from losh.inference.options import Options
 from losh.inference.segmenter import SampleSet, frame_of
 
 _FRAMES, _TEXTS = "frames/moving_shapes", "short_text/moving_shapes.csv"

@@ -31,7 +31,8 @@ from losh.experiments.ablation.comparison import differences
 from losh.experiments.ablation.results import newest, runs_of
 from losh.experiments.ablation.show import read_samples
 from losh.experiments.runs import cached_output, read_experiments
-from losh.inference.factory import Options, load_segmenter
+from losh.inference.factory import load_segmenter
+from losh.inference.options import Options
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.short_text.shorten import folded
 

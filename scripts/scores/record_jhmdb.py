@@ -22,7 +22,7 @@ import pandas as pd
 from scipy import stats
 
 from losh.core.dotted import flat
-from losh.core.media.overlap import iou
+from losh.core.media.masks import iou
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.recipes import recipe_values
 from losh.core.runtime.files import atomic_write

@@ -29,7 +29,7 @@ from losh.data.datasets.reader import reader_class
 from losh.data.sampling import draw
 from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
-from losh.evaluate.evaluation import rounded
+from losh.evaluate.result_files import rounded
 from losh.video_tool.candidates.trained import chooser_file
 from losh.video_tool.chooser.scenes import RIGHT
 from losh.video_tool.predict.settings import WORD

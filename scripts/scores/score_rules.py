@@ -14,11 +14,13 @@ import numpy as np
 import pandas as pd
 import typer
 
-from losh.core.media.overlap import a2d_scores, areas_of, iou
+from losh.core.media.masks import areas_of, iou
+from losh.core.media.overlap import a2d_scores
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import quoted, read_json
+from losh.data.clips.pairing import source_of
 from losh.data.clips.samples import build_samples, read_expressions
-from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
+from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.evaluate.average_precision import Queries, average_precision
 from losh.inference.segmenter import frame_of
 from losh.video_tool.candidates.candidate import FoundObject

@@ -27,7 +27,8 @@ from losh import bases
 from losh.checks.building import _build_model
 from losh.core.configuration import add_defaults, check_params
 from losh.errors import UserError
-from losh.inference.factory import Options, load_segmenter
+from losh.inference.factory import load_segmenter
+from losh.inference.options import Options
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import Objective
 from losh.networks.losh.structures import (

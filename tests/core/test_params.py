@@ -7,7 +7,13 @@ from fixtures.repository import WHOLE_PARAMS, default_params, git
 from fixtures.tiny_training import ROOT, shipped
 
 from losh import bases
-from losh.core.configuration import check_params, load_params, parse_yaml, print_notes
+from losh.core.configuration import (
+    check_params,
+    load_params,
+    parameters_class,
+    parse_yaml,
+    print_notes,
+)
 from losh.core.params import BackboneParams
 from losh.core.params.write import PARAMS, generated
 from losh.errors import UserError
@@ -116,7 +122,7 @@ def test_a_training_has_its_base_pipelines_epochs_where_it_names_none(base):
     for in_train, in_base, epochs in ((None, 5, 5), (7, 5, 7)):
         raw = changed("train.epochs", in_train, base)
         raw[base]["epochs"] = in_base
-        if bases.parameters_class(base).needs_aligned:
+        if parameters_class(base).needs_aligned:
             raw["model"] |= {"text_encoder": "siglip", "cross_attention_blocks": 1}
             raw["model"]["backbone"] |= {"name": "dinov2", "aligned": "siglip"}
             raw["train"]["backbone_frozen_stages"], raw["train"]["consistency"]["levels"] = 0, [0]
@@ -146,7 +152,7 @@ def test_the_number_of_levels_is_that_of_the_backbone(name, base):
 
     sizes = {"depths": [1, 1], "num_heads": [1, 1], "embed_dim": 8} if name == "video_swin" else {}
     params = BackboneParams(name=name, checkpoint=None, **sizes)
-    pipeline = bases.parameters_class(base)
+    pipeline = parameters_class(base)
     with torch.device("meta"):
         built = build_backbone(params, pipeline.backbone_stages)
     assert len(built.channels) == params.levels(pipeline)

@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 from fixtures.literal_davis import literal_f, literal_j
 
-from losh.core.media.j_and_f import boundary_map, tolerance_of
-from losh.evaluate.davis import JF, UnsupervisedVideo, j_and_f, label_map, pairwise_j_and_f
+from losh.core.media.j_and_f import JF, boundary_map, j_and_f, pairwise_j_and_f, tolerance_of
+from losh.evaluate.davis import UnsupervisedVideo, label_map
 from losh.evaluate.videos import scores_by_set
 
 

@@ -10,13 +10,8 @@ from fixtures.tiny_training import ROOT, shipped
 from safetensors.torch import load_file, save_file
 
 from losh.core.configuration import check_params
-from losh.networks.losh.checkpoint import (
-    FORMAT,
-    load_model,
-    model_from,
-    read_model_file,
-    save_model,
-)
+from losh.networks.losh.checkpoint import load_model, model_from, read_model_file, save_model
+from losh.networks.losh.files import FORMAT
 from losh.train.start_weights import start_from
 
 RELEASES = sorted((ROOT / "tests/fixtures/releases").glob("format_*"))

@@ -13,7 +13,8 @@ from fixtures.tiny_training import BASES, tiny_params
 
 import losh
 from losh.core.media.stores import FrameStore
-from losh.evaluate.evaluation import evaluate, rounded
+from losh.evaluate.evaluation import evaluate
+from losh.evaluate.result_files import rounded
 from losh.train.features.compute import compute_features
 
 

@@ -19,8 +19,9 @@ from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.distributed import start
 from losh.core.runtime.hub import fetch_model
+from losh.data.clips.pairing import source_of
 from losh.data.clips.samples import build_samples, read_expressions
-from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
+from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.evaluate.bootstrap import read_table
 from losh.inference.predictor import Predictor, TextCache
 from losh.networks.losh.checkpoint import model_from, read_model_file

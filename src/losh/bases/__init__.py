@@ -13,7 +13,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from losh.core.configuration import base_names
-from losh.core.configuration import parameters_class as parameters_class
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,8 +10,8 @@ from urllib.parse import quote
 import numpy as np
 import pandas as pd
 
-from losh.core.media.masks import box_iou, box_of, encode_mask
-from losh.core.media.overlap import a2d_scores, areas_of, iou
+from losh.core.media.masks import areas_of, box_iou, box_of, encode_mask, iou
+from losh.core.media.overlap import a2d_scores
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import average_precision, queries_of
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability

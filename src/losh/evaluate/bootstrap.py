@@ -13,7 +13,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from losh.core.media.overlap import iou
+from losh.core.media.masks import iou
 from losh.core.runtime.spreadsheets import unescaped
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.metric_names import YIELDING, column_of

@@ -17,8 +17,7 @@ import cv2
 import numpy as np
 
 from losh.core.media.drawing import caption, overlay
-from losh.core.media.masks import decode
-from losh.core.media.overlap import areas_of, iou
+from losh.core.media.masks import areas_of, decode, iou
 from losh.core.media.resizing import resize_frame, resize_mask
 from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import atomic_write, write_json

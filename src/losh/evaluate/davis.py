@@ -15,9 +15,7 @@ from math import fsum
 import numpy as np
 from scipy.optimize import linear_sum_assignment
 
-from losh.core.media.j_and_f import JF as JF
-from losh.core.media.j_and_f import j_and_f as j_and_f
-from losh.core.media.j_and_f import pairwise_j_and_f as pairwise_j_and_f
+from losh.core.media.j_and_f import JF, pairwise_j_and_f
 
 
 def mean_scores(scores: Iterable[JF]) -> dict[str, float]:

@@ -24,7 +24,6 @@ from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.request import Request, Scored
 from losh.evaluate.result_files import has_own_files, write_result
-from losh.evaluate.result_files import rounded as rounded
 from losh.evaluate.setup import DatasetSetup, Result
 from losh.evaluate.shards import resumable
 from losh.evaluate.subset import mark_trial

@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.overlap import areas_of, iou
+from losh.core.media.masks import areas_of, iou
 from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import Sample
 from losh.data.moving_shapes.scene import COLOURS, Scene

@@ -11,7 +11,8 @@ from losh.core.runtime.files import resolve_in_repo
 from losh.data.clips.samples import read_expressions
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DatasetSetup, Result
-from losh.inference.factory import Options, make_segmenter
+from losh.inference.factory import make_segmenter
+from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
 from losh.networks.losh.header import GIVEN_MASKS
 

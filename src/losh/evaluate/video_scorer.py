@@ -12,12 +12,12 @@ from typing import Any, Protocol, runtime_checkable
 import numpy as np
 import pandas as pd
 
-from losh.core.media.j_and_f import Outlined, outlined, outlined_areas, outlined_j_and_f
-from losh.core.media.masks import Areas, Rle, area, encode_mask
-from losh.core.media.overlap import Overlap, iou
+from losh.core.media.j_and_f import JF, Outlined, outlined, outlined_areas, outlined_j_and_f
+from losh.core.media.masks import Areas, Rle, area, encode_mask, iou
+from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo
-from losh.evaluate.davis import JF, UnsupervisedVideo, label_map, mean_scores
+from losh.evaluate.davis import UnsupervisedVideo, label_map, mean_scores
 from losh.evaluate.diagnostics import is_right_code
 from losh.evaluate.finished import Part
 from losh.evaluate.given_masks import MOST_PROPOSALS

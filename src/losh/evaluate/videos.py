@@ -13,9 +13,10 @@ from typing import Any
 import pandas as pd
 
 from losh.core.media.decoding import NOTHING
+from losh.core.media.j_and_f import JF
 from losh.core.media.overlap import Overlap, a2d_scores
 from losh.core.runtime.files import atomic_write
-from losh.evaluate.davis import JF, mean_scores
+from losh.evaluate.davis import mean_scores
 from losh.evaluate.diagnostics import diagnostic_scores
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.main_scores import ASSUMED, NO_OBJECT

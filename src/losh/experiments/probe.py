@@ -9,7 +9,7 @@ import numpy as np
 import pandas as pd
 from tabulate import tabulate
 
-from losh.core.media.overlap import areas_of, iou
+from losh.core.media.masks import areas_of, iou
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.files import write_json
@@ -20,10 +20,11 @@ from losh.data.clips.samples import Sample, build_samples, read_expressions
 from losh.data.moving_shapes.truth import read_truth
 from losh.errors import UserError
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
-from losh.evaluate.evaluation import rounded
+from losh.evaluate.result_files import rounded
 from losh.experiments.action_swaps import Swap, swap_of
 from losh.experiments.runs import cached_output
-from losh.inference.factory import Options, make_segmenter
+from losh.inference.factory import make_segmenter
+from losh.inference.options import Options
 from losh.inference.segmenter import SampleSet, Segmenter
 
 MEASURES = [

@@ -10,7 +10,7 @@ from losh.core.runtime.precision import pick_precision
 from losh.errors import UserError
 from losh.inference.cached import open_features
 from losh.inference.network import NetworkSegmenter
-from losh.inference.options import Options as Options
+from losh.inference.options import Options
 from losh.inference.predictor import Predictor
 from losh.inference.segmenter import Segmenter
 from losh.inference.text_cache import TextCache

@@ -11,6 +11,7 @@ from torch import nn
 
 from losh.core.media.resizing import InputSize, resize_frame
 from losh.core.params import FlowParams, Params
+from losh.core.params.short_text_modes import Mode
 from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import LoadedClip, readable
 from losh.data.clips.samples import Sample, fold_text
@@ -24,7 +25,7 @@ from losh.plain.items import ClipSource, Item, Split, has_tagger
 from losh.plain.networks import record_training_data, require_trainable, unwrapped
 from losh.short_text.matching import also_fits
 from losh.short_text.parse import fitting_overrides, read_overrides
-from losh.short_text.shorten import Mode, shorten
+from losh.short_text.shorten import shorten
 
 _NAME = "own_arrays"
 """Of the dataset, in samples and in the model file."""

@@ -13,7 +13,8 @@ import torch
 from torch import nn
 from torch.utils.data import Dataset
 
-from losh.core.media.overlap import a2d_scores, areas_of
+from losh.core.media.masks import areas_of
+from losh.core.media.overlap import a2d_scores
 from losh.core.media.stores import FrameStore
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
@@ -24,8 +25,9 @@ from losh.errors import UserError
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DatasetSetup
 from losh.inference.cached import UncachedSize
-from losh.inference.factory import Options, network_segmenter
+from losh.inference.factory import network_segmenter
 from losh.inference.network import NetworkSegmenter
+from losh.inference.options import Options
 from losh.inference.predictor import Predictor
 from losh.networks.losh.structures import FrameSizes, size_of
 from losh.plain.items import Item, checked, with_short_texts

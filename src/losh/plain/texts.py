@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import get_args, overload
 
+from losh.core.params.short_text_modes import Mode
 from losh.errors import UserError
-from losh.short_text.shorten import Mode
 from losh.short_text.shorten import shorten as shorten_all
 
 

@@ -6,6 +6,7 @@ Each rule takes the words that are left, and returns how many of them it drops.
 import re
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.words import Word, any_of, is_being, is_head, is_modifier, is_participle
 
 # The patterns read lower-case words, each followed by a space, with contractions written out.
@@ -130,7 +131,7 @@ def _command(words: list[Word], asked: bool) -> int:
         return count
     if after.lower in {"that", "which"} or after.lower in lists.PLACES:  # "mask that hangs ..."
         beyond = words[count + 1 : count + 2]
-        named = any(is_head(w) or w.tag == "JJ" or w.lower in lists.COLOURS for w in beyond)
+        named = any(is_head(w) or w.tag == "JJ" or w.lower in COLOURS for w in beyond)
         return count if named and beyond[0].tag != "PRP" else 0
     if f"{first.lower} {after.lower.removesuffix('s')}" in lists.NOUN_PAIRS:
         return 0

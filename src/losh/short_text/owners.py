@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.sides import GOING, Role, sides_of
 from losh.short_text.tags import END
 from losh.short_text.words import Word, is_being, is_head, is_participle, is_person, listed
@@ -102,7 +103,7 @@ def _others(words: list[Word], between: range) -> Iterator[_Other]:
 
 def _is_verb(word: Word) -> bool:
     acts = is_participle(word) or word.tag in lists.VERB_TAGS
-    return acts and word.lower not in lists.PLACES | lists.COLOURS
+    return acts and word.lower not in lists.PLACES | COLOURS
 
 
 def _is_noun(before: Word, word: Word, after: Word) -> bool:

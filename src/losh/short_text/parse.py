@@ -13,13 +13,14 @@ from urllib.parse import quote
 import pandas as pd
 
 from losh.core.params import ShortTextParams
+from losh.core.params.short_text_modes import Mode
 from losh.core.runtime.files import atomic_write, resolve_in_repo
 from losh.core.runtime.limits import excerpt
 from losh.core.runtime.spreadsheets import escaped, write_table
 from losh.core.runtime.tagger import NoTagger
 from losh.core.tables import Table, read_typed_table, tidy
 from losh.errors import UserError, reason
-from losh.short_text.shorten import Mode, Short, folded, shorten
+from losh.short_text.shorten import Short, folded, shorten
 
 COLUMNS = ["split", "video", "expression_id", "expression_set", "instance", "text", "short_text"]
 ALIKE = "alike"

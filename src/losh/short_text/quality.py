@@ -6,10 +6,11 @@ from statistics import fmean
 
 import pandas as pd
 
+from losh.core.params.short_text_modes import Mode
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import DATA_METRICS
 from losh.core.runtime.spreadsheets import unescaped
-from losh.short_text.shorten import Mode, folded, shorten
+from losh.short_text.shorten import folded, shorten
 
 _MOST_COMPARED = 200
 """Published short texts that the rule is run on again."""

@@ -7,6 +7,7 @@ import re
 from itertools import takewhile
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.openings import opening
 from losh.short_text.tags import END
 from losh.short_text.words import Word, is_being, is_head, is_participle, is_person, listed
@@ -47,7 +48,7 @@ def _is_relative(words: list[Word], i: int) -> bool:
     if not i or words[i].lower == "what" or words[i - 1].lower in lists.PRONOUNS - {"one", "ones"}:
         return False
     before = words[i - 1]
-    ends = is_head(before) or before.lower in lists.COLOURS | lists.PLACES - {"behind"}
+    ends = is_head(before) or before.lower in COLOURS | lists.PLACES - {"behind"}
     return ends and before.text[-1:].isalnum()
 
 
@@ -157,4 +158,4 @@ def _is_open(words: list[Word], i: int) -> bool:
     if word.lower in lists.INTRANSITIVE or before.lower in lists.DETERMINERS:
         return False
     following = takewhile(lambda one: one.lower not in _ENDS_OBJECT, words[i + 1 :])
-    return not any(is_head(one) or one.lower in lists.COLOURS for one in following)
+    return not any(is_head(one) or one.lower in COLOURS for one in following)

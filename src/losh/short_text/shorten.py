@@ -8,10 +8,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise, takewhile
 
-from losh.core.params.short_text_modes import Mode as Mode
+from losh.core.params.short_text_modes import Mode
 from losh.core.runtime.limits import check_length
 from losh.core.runtime.progress import Progress
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening
 from losh.short_text.owners import has_noun, is_worn_by_subject, shares_position
@@ -328,7 +329,7 @@ def is_clothing(words: list[Word], span: list[int]) -> bool:
     names = [words[i].lower for i in span]
     if any(listed(name, lists.GARMENTS) or _CLOTHED.fullmatch(name) for name in names):
         return True
-    return bool(names) and all(name in lists.COLOURS | lists.CONJUNCTIONS for name in names)
+    return bool(names) and all(name in COLOURS | lists.CONJUNCTIONS for name in names)
 
 
 def positions(words: list[Word], subject: list[int]) -> set[int]:
@@ -373,7 +374,7 @@ def relations(words: list[Word], subject: list[int]) -> set[int]:
     for n, end in pairwise([*starts, len(subject)]):
         link, rest = words[subject[n]].lower, subject[n + 1 : end]
         names = [words[i].lower for i in rest]
-        coloured = any(name in lists.COLOURS for name in names) and names[0] != "the"
+        coloured = any(name in COLOURS for name in names) and names[0] != "the"
         describes = (
             link in lists.WEARING | {"without"}
             or (link == "in" and (coloured or is_clothing(words, rest)))

@@ -9,6 +9,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.words import any_of, word_set
 
 
@@ -80,7 +81,7 @@ _WHERE = (
     r"|outside|against|across|opposite|alongside|atop|before|after|at|there|here|now|away|where"
     r"|ahead|beyond|alone|open|unattended|up (?:front|close|against)|close to"
     r"|in (?:front|between|middle|center)"
-    rf"|on top|(?:in|on) (?:the|an?|his|her|its)(?! {any_of(lists.COLOURS | lists.GARMENTS)}s? )) "
+    rf"|on top|(?:in|on) (?:the|an?|his|her|its)(?! {any_of(COLOURS | lists.GARMENTS)}s? )) "
 )
 # The first rule decides whose patterns fit before and after the word. Without one, it is a place.
 _TABLE = (
@@ -106,7 +107,7 @@ _TABLE = (
     (Role.GOAL, rf"{_MOVING}(?:(?:@ |{_ROUTE})?{_TO}|for ){_THE}", f"(?!{_OF_THING})"),
     (Role.PLACE, rf"(?:{_NOUN}|is |standing |sitting )towards? {_THE}", ""),
     (Role.GOAL, rf"towards? {_THE}", f"(?!{_OF_THING})"),
-    (Role.NO_SIDE, rf"middle |cent(?:er|re) |\w+ground |{any_of(lists.COLOURS)} top ", _WHERE),
+    (Role.NO_SIDE, rf"middle |cent(?:er|re) |\w+ground |{any_of(COLOURS)} top ", _WHERE),
     (Role.PLACE, rf"(?:{any_of(_LEADS)}|on|to|at|in|from|of|towards?|way) ", ""),
     (Role.NO_SIDE, "", _WHERE),
     # The verb: "who has left", "the man left the room".

@@ -4,6 +4,7 @@ import re
 from itertools import takewhile
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.words import (
     _TWO_WORDS,
     NOUN_TAGS,
@@ -37,7 +38,7 @@ def names_something(words: list[Word], before_be: bool = False) -> bool:
     if first.lower in lists.AUXILIARIES | {"what", "who", "whoever", "whatever"}:
         return False
     content = {word.lower for word in words} - lists.FUNCTION_WORDS
-    if content and content <= lists.COLOURS:  # "in blue"
+    if content and content <= COLOURS:  # "in blue"
         return True
     acts = is_participle(first) or (
         first.lower in lists.VERBS - {"fly", "swing", "slide", "leaves"} and not before_be
@@ -82,7 +83,7 @@ def predicate(words: list[Word], start: int) -> tuple[int, str]:
             return i, "relative"
         if _begins_clause(words, start, i):
             return i, "relative"
-        if word.lower in lists.WEARING | lists.COLOURS or listed(word.lower, lists.GARMENTS):
+        if word.lower in lists.WEARING | COLOURS or listed(word.lower, lists.GARMENTS):
             continue
         if begins_relation(words, i) and stands_alone(words[start:i]):
             return i, "relation"
@@ -133,7 +134,7 @@ def is_the_noun(words: list[Word], start: int, i: int) -> bool:
     if is_thing and not any(is_head(word) for word in words[start:i]):
         return True
     first = i
-    while first > start and words[first - 1].lower in lists.DETERMINERS | lists.COLOURS:
+    while first > start and words[first - 1].lower in lists.DETERMINERS | COLOURS:
         first -= 1
     if first > start:
         return words[first - 1].lower in {"with", "of"}
@@ -200,7 +201,7 @@ def _is_inside_phrase(words: list[Word], i: int) -> bool:
     before = [word.lower for word in takewhile(modifies, reversed(words[:i]))]
     if not 0 < len(before) < i or not begins_noun(words, i + 1):
         return False
-    if before[0] in lists.COLOURS or not (lists.PLACES | lists.ORDINALS).isdisjoint(before):
+    if before[0] in COLOURS or not (lists.PLACES | lists.ORDINALS).isdisjoint(before):
         return False
     link = words[i - len(before) - 1].lower
     if before[-1] in {"a", "an"} or link in lists.WEARING | {"with", "without"}:

@@ -4,6 +4,7 @@ from dataclasses import replace
 from itertools import takewhile
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.words import (
     THIRD_PERSON,
     Word,
@@ -99,7 +100,7 @@ def _tag(past: list[Word], word: Word, after: Word) -> str:
         helps = after.lower in lists.VERBS | {"be", "not", "you"} or after.tag in {"VB", "RB"}
         is_tin = before.lower in lists.CANS or is_modifier(before) or is_participle(after)
         return "MD" if is_being(before) or (helps and not is_tin) else noun
-    if word.lower in lists.FUNCTION_WORDS | lists.PLACES | lists.COLOURS or is_participle(word):
+    if word.lower in lists.FUNCTION_WORDS | lists.PLACES | COLOURS or is_participle(word):
         return word.tag
     known = listed(word.lower, lists.VERBS)
     if is_being(word) or (listed(word.lower, lists.MOVERS) and not known):
@@ -151,7 +152,7 @@ def _has_ending(past: list[Word], word: Word, after: Word) -> bool:
     if word.lower[:-1] in lists.VERBS | lists.BEINGS | lists.ANIMALS | lists.MOVERS:
         return True
     # A plural cannot follow "a", but "a few".
-    start = next(w for w in reversed(past) if w.tag != "JJ" and w.lower not in lists.COLOURS)
+    start = next(w for w in reversed(past) if w.tag != "JJ" and w.lower not in COLOURS)
     is_one = start.lower in {"a", "an"} and all(w.lower != "few" for w in past) and is_head(after)
     return word.tag not in {"NN", "NNP"} and not is_one
 
@@ -159,9 +160,9 @@ def _has_ending(past: list[Word], word: Word, after: Word) -> bool:
 def _ends_phrase(past: list[Word]) -> bool:
     """Whether a noun phrase can end here: "in red", "on the left"; not "a red", "the left"."""
     last = past[-1].lower
-    if last not in lists.COLOURS | lists.PLACES:
+    if last not in COLOURS | lists.PLACES:
         return listed(last, lists.GARMENTS)
-    inside = lists.COLOURS | lists.CONJUNCTIONS
+    inside = COLOURS | lists.CONJUNCTIONS
     if last in lists.PLACES:
         inside |= lists.PLACES | lists.PLACE_DEGREES | {"the", "a"}
     return next(w.lower for w in reversed(past) if w.lower not in inside) in lists.PREPOSITIONS

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from losh.core.runtime.parallel import WorkerRequirements, map_items
 from losh.core.runtime.tagger import load_tagger
-from losh.short_text.colours import COLOURS as COLOURS
+from losh.short_text.colours import COLOURS
 
 
 def word_set(text: str) -> frozenset[str]:

@@ -25,13 +25,10 @@ from losh.data.validation import VALID, held_out_videos, share_of
 from losh.errors import UserError
 from losh.inference.predictor import TextCache
 from losh.model_kinds import kind_of
-from losh.networks.losh.checkpoint import (
-    FORMAT,
-    METADATA,
-    read_model_file,
-)
+from losh.networks.losh.checkpoint import read_model_file
+from losh.networks.losh.files import FORMAT
 from losh.networks.losh.frozen_text import FrozenText
-from losh.networks.losh.header import GIVEN_MASKS, require_base
+from losh.networks.losh.header import GIVEN_MASKS, METADATA, require_base
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.text_encoder import SentenceFeatures
 from losh.short_text.sides import mirror_words

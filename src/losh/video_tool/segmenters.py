@@ -8,8 +8,9 @@ import torch
 from losh.core.params.zero_shot_models import MODELS
 from losh.errors import UserError
 from losh.inference.cached import open_features
-from losh.inference.factory import Options, load_segmenter
+from losh.inference.factory import load_segmenter
 from losh.inference.network import NetworkSegmenter
+from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.checkpoint import read_model_file

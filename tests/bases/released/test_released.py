@@ -15,7 +15,6 @@ from fixtures.tiny_training import tiny_params
 from safetensors.torch import load_file
 from torch import Tensor
 
-from losh.bases import parameters_class
 from losh.bases.released.convert import (
     export_checkpoint,
     export_released,
@@ -26,6 +25,7 @@ from losh.bases.released.convert import (
 from losh.bases.released.formats import FORMATS, MTTR_LOSSES, ONE_OBJECT_LOSSES, SGMG_LOSSES
 from losh.checks.check import check_inputs
 from losh.checks.check import import_released as import_released_start
+from losh.core.configuration import parameters_class
 from losh.core.params import ModelParams
 from losh.errors import UserError
 from losh.evaluate.evaluation import evaluate

@@ -3,7 +3,8 @@
 import numpy as np
 import pytest
 
-from losh.core.media.overlap import Overlap, a2d_scores, areas_of, iou
+from losh.core.media.masks import areas_of, iou
+from losh.core.media.overlap import Overlap, a2d_scores
 
 
 def test_scores_worked_by_hand() -> None:

@@ -15,7 +15,8 @@ import torch.nn.functional as F
 
 from losh.core.media.resizing import network_size
 from losh.core.params import ColourParams
-from losh.data.clips.transform import Crop, Transform, distort, mirror_words, sample_grid
+from losh.data.clips.transform import Crop, Transform, distort, sample_grid
+from losh.short_text.sides import mirror_words
 
 HEIGHT, WIDTH = 180, 320
 MAP = np.array([[1.04, 0.02, -5.0], [-0.015, 0.97, 4.0]])

@@ -14,8 +14,8 @@ from losh.core.configuration import check_params
 from losh.core.dotted import with_values
 from losh.core.params import PairsParams, PublishedParams
 from losh.core.recipes import recipe_values
-from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs, kind_of
-from losh.data.datasets.published.jhmdb_sentences import part_of, source_of
+from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs, kind_of, source_of
+from losh.data.datasets.published.jhmdb_sentences import part_of
 from losh.data.datasets.reader import reader_class
 
 DEV = SHARED / "jhmdb_dev"

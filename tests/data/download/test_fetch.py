@@ -16,6 +16,7 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from huggingface_hub import file_download
 
+from losh.data.datasets.survey import MARKS
 from losh.data.download import fetch as fetching
 from losh.data.download.fetch import fetch, unpack, unpacked_in
 
@@ -283,6 +284,6 @@ def test_a_folder_stays_until_its_archive_changes(tmp_path, hub, marked):
     (tmp_path / "train/Masks/a").write_bytes(b"kept")
     for revision, expected in (("v1", b"kept"), ("v2", b"2")):
         if not marked:  # as earlier releases left it
-            fetching.shutil.rmtree(tmp_path / fetching.MARKS)
+            fetching.shutil.rmtree(tmp_path / MARKS)
         fetching.fetch_repository(f"a/b@{revision}", tmp_path)
         assert (tmp_path / "train/Masks/a").read_bytes() == expected

@@ -19,7 +19,8 @@ from losh.core.runtime.machine import pick_device
 from losh.data.flow import compute as flow
 from losh.data.train_data import describe_train_data
 from losh.evaluate.evaluation import evaluate
-from losh.inference.factory import Options, make_segmenter
+from losh.inference.factory import make_segmenter
+from losh.inference.options import Options
 from losh.train.features import compute as features
 from losh.train.training import train
 from losh.video_tool.candidates.stored import read_candidates

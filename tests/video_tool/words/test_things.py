@@ -8,8 +8,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from losh.short_text import words
+from losh.short_text.negation import affirmed
 from losh.video_tool.predict.inverse import inverse_of
-from losh.video_tool.words.wording import WORN_OR_CARRIED, affirmed, split_lack, things_of
+from losh.video_tool.words.scope import split_lack
+from losh.video_tool.words.things import WORN_OR_CARRIED, things_of
 
 THINGS = """
 the woman's jacket | jacket

@@ -2,20 +2,10 @@
 
 import pytest
 
-from losh.video_tool.words.classes import names
-from losh.video_tool.words.things import ALL
-from losh.video_tool.words.wording import (
-    class_of,
-    count_of,
-    denies_place,
-    heading_of,
-    is_still,
-    places_of,
-    rest_of,
-    split_lack,
-    subject_of,
-    things_of,
-)
+from losh.video_tool.words.classes import class_of, names
+from losh.video_tool.words.scope import split_lack
+from losh.video_tool.words.things import ALL, count_of, subject_of, things_of
+from losh.video_tool.words.wording import denies_place, heading_of, is_still, places_of, rest_of
 
 
 @pytest.mark.parametrize(

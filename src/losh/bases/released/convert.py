@@ -25,7 +25,6 @@ from losh.core.runtime.files import (
 )
 from losh.core.runtime.seals import OVERWRITE
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
-from losh.core.runtime.state_dicts import PLAIN as PLAIN
 from losh.errors import UserError
 from losh.networks.backbones.video_swin import WindowAttention, relative_position_index
 from losh.networks.backbones.weights import misfits

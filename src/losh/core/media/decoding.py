@@ -21,12 +21,9 @@ from av.video.reformatter import ColorRange, VideoReformatter
 from PIL import Image
 
 from losh.core.media.containers import demux, is_merged, late_streams, open_media
-from losh.core.media.images import FETCH_AGAIN as FETCH_AGAIN
+from losh.core.media.images import FETCH_AGAIN, open_image
 from losh.core.media.images import VOID as VOID
 from losh.core.media.images import decode_image as decode_image
-from losh.core.media.images import open_image
-from losh.core.media.images import quiet_opencv as quiet_opencv
-from losh.core.media.masks import encode_mask as encode_mask
 from losh.core.runtime.limits import check_pixels
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, reason

@@ -7,9 +7,7 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from losh.core.media.masks import Areas as Areas
-from losh.core.media.masks import areas_of as areas_of
-from losh.core.media.masks import iou as iou
+from losh.core.media.masks import Areas, areas_of, iou
 
 THRESHOLDS = (0.5, 0.6, 0.7, 0.8, 0.9)  # of precision at K, as published
 

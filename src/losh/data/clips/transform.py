@@ -7,7 +7,6 @@ import numpy as np
 
 from losh.core.media.resizing import Filter, resize_flow, resize_frame, resize_mask
 from losh.core.params import ColourParams
-from losh.short_text.sides import mirror_words as mirror_words  # releases had it here
 
 MIRROR = np.array([-1, 1], np.float32)[:, None, None]
 """Signs of a mirrored flow's u and v."""

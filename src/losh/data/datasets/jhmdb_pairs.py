@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs
+from losh.data.clips.pairing import OTHER, SAME, Clip, draw_pairs, source_of
 from losh.data.datasets.published import jhmdb_sentences as jhmdb
 from losh.data.datasets.reader import DatasetReader, Expression, Video
 from losh.errors import UserError
@@ -70,7 +70,7 @@ class Reader(DatasetReader):
 
     def presence(self) -> list[tuple[str, bool]]:
         """Count clips, not pairs: without a clip, other pairs are drawn."""
-        parts = {clip: jhmdb.part_of(jhmdb.source_of(clip)) for clip in self.texts}
+        parts = {clip: jhmdb.part_of(source_of(clip)) for clip in self.texts}
         pairs = self.record["pairs"].values()
         splits = {parts[clip]: pair["split"] for pair in pairs for clip in pair["clips"]}
         there = self.singles.folders
@@ -112,9 +112,9 @@ class Reader(DatasetReader):
         """Return the clips at hand whose source videos lie in these parts (`part_of`)."""
         folders = self.singles.folders
         return [
-            Clip(video, folders[video].partition("/")[0], jhmdb.source_of(video), text)
+            Clip(video, folders[video].partition("/")[0], source_of(video), text)
             for video, text in sorted(self.texts.items())
-            if video in folders and jhmdb.part_of(jhmdb.source_of(video)) in parts
+            if video in folders and jhmdb.part_of(source_of(video)) in parts
         ]
 
     def _draw_frames(self, clips: list[str], params: PairsParams) -> list[int]:

@@ -14,7 +14,8 @@ from typing import Any, ClassVar
 
 import numpy as np
 
-from losh.core.media.decoding import FETCH_AGAIN, read_bytes
+from losh.core.media.decoding import read_bytes
+from losh.core.media.images import FETCH_AGAIN
 from losh.core.media.masks import Rle, encode_mask
 
 UNNAMED = "unnamed_"

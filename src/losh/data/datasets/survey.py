@@ -17,7 +17,6 @@ from typing import Any
 
 from losh.data.datasets.archives import ARCHIVES, LARGE, form_of, members, plain_name, unusable
 from losh.data.datasets.candidates import IGNORED, Candidate, require_copy
-from losh.data.datasets.candidates import LITTER as LITTER
 from losh.data.datasets.reader import DatasetReader, reader_class
 from losh.errors import UserError
 

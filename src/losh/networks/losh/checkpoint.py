@@ -32,15 +32,18 @@ from losh.networks.losh.files import (
     not_ours,
     other_parameters,
     read_stored,
+    sections_of,
     write_stored,
 )
-from losh.networks.losh.files import FORMAT as FORMAT
-from losh.networks.losh.files import sections_of as sections_of
 from losh.networks.losh.fitting import build_for
 from losh.networks.losh.frozen_text import FrozenText
-from losh.networks.losh.header import CHOOSES_FOR, ORIGINS, TOKENIZER, require_base_code
-from losh.networks.losh.header import METADATA as METADATA
-from losh.networks.losh.header import TEXT_CONFIG as TEXT_CONFIG
+from losh.networks.losh.header import (
+    CHOOSES_FOR,
+    ORIGINS,
+    TEXT_CONFIG,
+    TOKENIZER,
+    require_base_code,
+)
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnTextEncoder
 from losh.networks.losh.text_encoder import TextEncoder

@@ -23,7 +23,6 @@ from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.backbones.weights import build_backbone
 from losh.networks.losh.frozen_text import FrozenText
 from losh.networks.losh.layers import recompute
-from losh.networks.losh.losses import Loss as Loss
 from losh.networks.losh.losses import resized
 from losh.networks.losh.objective import Objective as Objective
 from losh.networks.losh.own_encoders import OwnBackbone

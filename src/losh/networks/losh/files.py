@@ -10,7 +10,8 @@ from safetensors import SafetensorError, safe_open
 from safetensors.torch import save_file
 from torch import Tensor, nn
 
-from losh.bases import names, parameters_class
+from losh.bases import names
+from losh.core.configuration import parameters_class
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.params.section import Section, explain
 from losh.core.runtime.files import atomic_write, note_read

@@ -28,7 +28,7 @@ from losh.video_tool.tracking.thresholds import (
     PART,
     RECOGNISED,
 )
-from losh.video_tool.words.wording import WORN_OR_CARRIED
+from losh.video_tool.words.things import WORN_OR_CARRIED
 
 Tracklet = list[Region]
 """One object's regions, the fittest first."""

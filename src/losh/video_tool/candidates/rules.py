@@ -12,22 +12,21 @@ import numpy as np
 import torch
 from scipy.special import log_softmax, softmax
 
-from losh.core.params.zero_shot import NEVER_ABSENT, ZeroShotParams
-from losh.core.params.zero_shot import ChoiceRule as ChoiceRule
+from losh.core.params.zero_shot import NEVER_ABSENT, ChoiceRule, ZeroShotParams
 from losh.video_tool.candidates.candidate import Candidate, Ranking
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.proposals import SURE_CLASS
 from losh.video_tool.candidates.regions import NOISE, Region, embed
 from losh.video_tool.pretrained.siglip import load_matcher
+from losh.video_tool.words.classes import class_of
+from losh.video_tool.words.things import subject_of
 from losh.video_tool.words.wording import (
     as_caption,
-    class_of,
     denies_place,
     heading_of,
     is_still,
     places_of,
     recoloured,
-    subject_of,
 )
 
 Objects = Sequence[Sequence[Region]]

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from losh.core.media.masks import encode, mask_iou
 from losh.core.media.videos import F, Video
+from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.files import atomic_write
 from losh.errors import UserError
 from losh.video_tool.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
-from losh.video_tool.candidates.rules import ChoiceRule, choose
+from losh.video_tool.candidates.rules import choose
 
 if TYPE_CHECKING:
     from losh.inference.interface import Tracker

@@ -14,7 +14,7 @@ from losh.video_tool.chooser.kinds import contenders
 from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.network import NEVER, ChooserNetwork, Prediction
 from losh.video_tool.chooser.words import WordVectors
-from losh.video_tool.words.wording import count_of
+from losh.video_tool.words.things import count_of
 
 BATCH = 128
 PRESENT = 0.4

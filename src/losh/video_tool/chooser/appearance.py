@@ -13,8 +13,11 @@ import cv2
 import numpy as np
 from scipy.special import logsumexp
 
+from losh.short_text.negation import affirmed
 from losh.video_tool.chooser.words import words_of
-from losh.video_tool.words.wording import affirmed, as_caption, split_lack, things_of
+from losh.video_tool.words.scope import split_lack
+from losh.video_tool.words.things import things_of
+from losh.video_tool.words.wording import as_caption
 
 CUES = ("match", "colour", "pixels", "sex", "kind", "surroundings")
 """SigLIP's match with the text; the named colour by SigLIP and by the pixels; man or woman; how

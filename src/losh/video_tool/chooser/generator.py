@@ -23,7 +23,7 @@ from losh.video_tool.chooser.examples import (
 )
 from losh.video_tool.chooser.inputs import UNLABELLED, Object, Question, read
 from losh.video_tool.chooser.scenes import area
-from losh.video_tool.words.wording import split_lack
+from losh.video_tool.words.scope import split_lack
 
 MEASURES: dict[str, Callable[[Object], float]] = {
     "left": lambda one: -(one.box[0] + one.box[2]) / 2,

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 
 import typer
 
+from losh.core.params.short_text_modes import Mode
 from losh.errors import UserError
 from losh.video_tool.commands.grouped_help import GroupedHelp, show_all
 from losh.video_tool.predict import settings
@@ -24,7 +25,7 @@ Outputs, Input, Correct, Network = (
 """Options that `losh predict --help` only names, by group."""
 Rule = Annotated[settings.Rule, Network(help="how the masks of both streams are joined")]
 ModelsMode = Annotated[
-    settings.Mode | None,
+    Mode | None,
     Network(help="what a short expression keeps (default: as the model was trained)"),
 ]
 Model = Annotated[

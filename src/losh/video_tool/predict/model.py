@@ -16,8 +16,9 @@ from losh.core.runtime.limits import excerpt
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
-from losh.inference.factory import Options, make_segmenter
+from losh.inference.factory import make_segmenter
 from losh.inference.interface import TrackedObject
+from losh.inference.options import Options
 from losh.networks.losh.header import SHORT_TEXT_MODE
 from losh.video_tool.candidates.candidate import FoundObject, Ranking, Target
 from losh.video_tool.predict.clips import ArrayClip, Clip, Frame, open_clip

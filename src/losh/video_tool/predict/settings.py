@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, get_args
 
-from losh.core.params.short_text_modes import Mode as Mode
+from losh.core.params.short_text_modes import Mode
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.hub import PREFIX
 from losh.core.runtime.layout import DEFAULT_MODEL

@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.negation import EXCEPT
 from losh.short_text.sides import GOING
 from losh.short_text.words import any_of, word_set
@@ -153,7 +154,7 @@ def reading_of(
 def _has_keyword(name: str) -> bool:
     """Whether the grammar could take a name for something else."""
     keywords = {word for pattern, _ in _RULES for word in re.findall("[a-z]+", pattern.pattern)}
-    keywords |= lists.COMMANDS_OR_NOUNS | lists.COLOURS
+    keywords |= lists.COMMANDS_OR_NOUNS | COLOURS
     return " and " not in name and (
         not keywords.isdisjoint(name.split()) or parse(f"the {name}").phrases[0].kind != name
     )
@@ -341,7 +342,7 @@ class _Reader:
             is_name = word in NAMING and not draft.has_noun
             if word.isdigit():  # "player 7", but not "cell 3 from the left"
                 is_name = bool(run) and not re.match(r"\d+ (?:from|most) ", self.text[start:])
-                is_name = is_name and singular(last := run[-1].typed) == last not in lists.COLOURS
+                is_name = is_name and singular(last := run[-1].typed) == last not in COLOURS
             found = (pattern.match(self.text, start) for pattern, _ in _RULES)
             is_known = word in _IDLE or word in _FUNCTION or any(x and x[0] for x in found)
             if is_known and not is_name:

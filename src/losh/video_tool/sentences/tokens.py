@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.openings import opening
 from losh.short_text.words import any_of, word_set
 from losh.video_tool.words.things import COUNTS, singular, tagged
@@ -155,7 +156,7 @@ def tokens_of(sentence: str, own: Collection[str] = (), names: Collection[str] =
         ranks = " " in plain and re.fullmatch(r"-?\d+(th)?", before)
         compares = ranks or after == "than" or before in ("most", "least", "more", "less", "as")
         if (word in own and not compares) or (
-            word in LOOKS and after in lists.COLOURS - LOOKS - {*names}
+            word in LOOKS and after in COLOURS - LOOKS - {*names}
         ):
             is_shade = word in own or plain.endswith(("bright", "dark"))
             plain = word.upper() if is_shade else plain
@@ -185,8 +186,8 @@ def _with_names(tokens: list[Token], names: Collection[str]) -> list[Token]:
                     and re.search(r"\b(?:in|of) the$", before)
                 )
             )
-            is_colour = name in lists.COLOURS and any(
-                _is_noun(x) or x.typed in lists.COLOURS for x in tokens[end : end + 1]
+            is_colour = name in COLOURS and any(
+                _is_noun(x) or x.typed in COLOURS for x in tokens[end : end + 1]
             )
             if not (is_keyword or is_colour):
                 tokens[start:end] = [Token(x.typed.upper(), x.typed, True) for x in own]
@@ -222,7 +223,7 @@ def _split(word: str) -> list[str]:
         return [word]
     parts = re.sub(r"^(left|right)(?=-moving)", r"\1ward", word).split("-")
     known = (part in _JOINED or re.fullmatch(r"\d+(st|nd|rd|th)?", part) for part in parts)
-    is_denied_colour = parts[0] == "non" and parts[-1] in lists.COLOURS
+    is_denied_colour = parts[0] == "non" and parts[-1] in COLOURS
     if (all(known) and not word.replace("-", "").isdigit()) or is_denied_colour:
         return parts
     if any(letter.isalnum() or letter in "&<>=≤≥%" for letter in word):

@@ -12,7 +12,7 @@ from losh.core.runtime.precision import tf32_products
 from losh.evaluate.evaluation import score_network
 from losh.evaluate.request import Request, Scored
 from losh.evaluate.setup import DatasetSetup, Result
-from losh.inference.factory import Options
+from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
 from losh.video_tool.candidates.stored import CandidateTracker
 from losh.video_tool.evaluate.outcomes import FirstOutlines

@@ -35,7 +35,7 @@ from losh.video_tool.trained_head.scaling import is_familiar
 from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.untrained import stored_answers
 from losh.video_tool.trained_head.words import Embed, kind_of, synonym_of, with_aliases
-from losh.video_tool.words.wording import class_of
+from losh.video_tool.words.classes import class_of
 from losh.video_tool.zero_shot.losh_sam2 import LoshSam2
 
 SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5

@@ -10,6 +10,7 @@ from functools import lru_cache
 from itertools import takewhile
 
 from losh.short_text import words as lists
+from losh.short_text.colours import COLOURS
 from losh.short_text.negation import EXCEPT, denials
 from losh.short_text.openings import opening
 from losh.short_text.tags import END, corrected
@@ -95,7 +96,7 @@ ENDINGS = [
     )
 ]
 
-_SKIPPED = QUANTITIES | lists.DETERMINERS | lists.PLACES | lists.ORDINALS | lists.COLOURS
+_SKIPPED = QUANTITIES | lists.DETERMINERS | lists.PLACES | lists.ORDINALS | COLOURS
 _SKIPPED |= FILLERS | ADJECTIVES | lists.PLACE_DEGREES | lists.ADVERBS | {"row", "column", "lane"}
 _ENDS = lists.AUXILIARIES | lists.RELATIVES | lists.WEARING | lists.SUBORDINATORS | lists.PRONOUNS
 _SIDES = lists.PLACES - {"behind"} | {"last", "far"}
@@ -237,7 +238,7 @@ def _is_compared(word: str) -> bool:
     """Whether a word is "bigger", "palest" or the like, of a known adjective."""
     stem = re.sub(r"(?:er|est|ish)$", "", word)
     forms = (stem, f"{stem}e", re.sub(r"(.)\1$", r"\1", stem), re.sub("i$", "y", stem))
-    known = any(form in ADJECTIVES or form in lists.COLOURS for form in forms)
+    known = any(form in ADJECTIVES or form in COLOURS for form in forms)
     return stem != word and known and word not in {"opener", "father", "number"}
 
 
@@ -325,14 +326,14 @@ def _owns(word: Word, after: Word) -> bool:
 def _is_noun(words: list[Word], i: int, nouns: list[str]) -> bool:
     """Whether the word at `i` is part of the thing's name, after the `nouns` so far."""
     before, word, after = words[i - 1 if i else -1], words[i], words[i + 1]
-    goes_on = after.tag in {"NN", "NNS"} or after.lower in lists.COLOURS or after.lower == "one"
+    goes_on = after.tag in {"NN", "NNS"} or after.lower in COLOURS or after.lower == "one"
     if word.lower in {"orange", "light"}:  # colours, unless the phrase ends with them
         is_fruit = listed(after.lower, word_set("slice juice peel wedge bulb"))
         goes_on = goes_on or after.tag == "VBN"
         goes_on = goes_on or (after.lower in lists.CONJUNCTIONS and words[i + 2].tag != "DT")
         return is_fruit or not (goes_on or (nouns and word.lower == "orange"))
     if word.lower == "top":
-        worn = before.lower in lists.COLOURS or before.lower in {"tank", "crop", "bikini"}
+        worn = before.lower in COLOURS or before.lower in {"tank", "crop", "bikini"}
         return worn and not goes_on and after.lower not in lists.PLACES
     if word.lower in NAMING:
         return after.tag in {"NN", "NNS"} and (not nouns or word.lower in lists.COMPOUNDS)

@@ -7,20 +7,12 @@ import re
 from functools import lru_cache
 
 from losh.short_text import words as lists
-from losh.short_text.colours import BASIC_COLOURS as BASIC_COLOURS
-from losh.short_text.colours import COMMON_COLOURS as COMMON_COLOURS
-from losh.short_text.negation import affirmed as affirmed
-from losh.short_text.negation import is_negated as is_negated
-from losh.short_text.negation import negations, written_out
+from losh.short_text.colours import BASIC_COLOURS, COMMON_COLOURS
+from losh.short_text.negation import is_negated, negations, written_out
 from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.words import any_of
-from losh.video_tool.words.classes import class_of as class_of
 from losh.video_tool.words.scope import is_of_subject, may_be_carried
-from losh.video_tool.words.scope import split_lack as split_lack
-from losh.video_tool.words.things import WORN_OR_CARRIED as WORN_OR_CARRIED
-from losh.video_tool.words.things import count_of as count_of
-from losh.video_tool.words.things import subject_of as subject_of
-from losh.video_tool.words.things import things_of as things_of
+from losh.video_tool.words.things import subject_of, things_of
 
 PLACES = {
     "left": r"left(most)?",

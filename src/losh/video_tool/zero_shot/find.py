@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     import pandas as pd
     import torch
 
+    from losh.core.params.zero_shot import ChoiceRule
     from losh.video_tool.candidates.candidate import Candidates, Expressions
-    from losh.video_tool.candidates.rules import ChoiceRule
     from losh.video_tool.candidates.stored import CandidateTracker
     from losh.video_tool.zero_shot.model import CandidateModel
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
 from losh.core.media.videos import Video
+from losh.core.params.zero_shot import ChoiceRule
 from losh.core.runtime.files import sha256_of
 from losh.core.runtime.hub import model_size
 from losh.networks.pretrained.weights import find_weights, is_at_hand
@@ -17,11 +18,11 @@ from losh.video_tool.candidates.candidate import (
 )
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.proposals import Proposer
-from losh.video_tool.candidates.rules import CHOSEN, CUES, ChoiceRule, Rules, choose
+from losh.video_tool.candidates.rules import CHOSEN, CUES, Rules, choose
 from losh.video_tool.candidates.scene import propose_scene
 from losh.video_tool.candidates.stored import START
 from losh.video_tool.candidates.trained import TrainedChooser, chooser_file
-from losh.video_tool.words.wording import subject_of
+from losh.video_tool.words.things import subject_of
 from losh.video_tool.zero_shot.model import CandidateModel, missing_weights
 
 

@@ -11,6 +11,7 @@ import torch
 
 from losh.core.media.videos import F, Video
 from losh.core.params import ZeroShotParams
+from losh.core.params.zero_shot import ChoiceRule
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.hub import model_size
 from losh.networks.pretrained.computing import autocast, precision_of
@@ -25,7 +26,6 @@ from losh.video_tool.candidates.candidate import (
     Target,
 )
 from losh.video_tool.candidates.key_frames import KeyFrames, read_key_frames
-from losh.video_tool.candidates.rules import ChoiceRule
 from losh.video_tool.candidates.trained import TrainedChooser
 from losh.video_tool.chooser.inputs import MOST_WORDS, words_read
 from losh.video_tool.tracking.cuts import find_shots, measure_changes

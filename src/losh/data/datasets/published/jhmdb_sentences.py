@@ -24,7 +24,7 @@ from losh.core.media.decoding import (
 )
 from losh.core.media.pictures import read_image
 from losh.core.runtime.user_files import parse_json
-from losh.data.clips.pairing import source_of as source_of
+from losh.data.clips.pairing import source_of
 from losh.data.datasets.formats import complete_names, names_in, read_csv, read_text
 from losh.data.datasets.published.a2d_sentences import SENTENCES, SENTENCES_PAGE
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
