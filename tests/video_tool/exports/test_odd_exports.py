@@ -12,6 +12,8 @@ from video_tool.exports.test_cvat_exports import SIZE, TASK, run, track
 from losh.cli import main
 from losh.video_tool.predict.ownership import marked_png
 
+BACKWARDS = "<stop_frame>3</stop_frame><frame_filter>step=-1</frame_filter>"
+
 
 @pytest.mark.parametrize(("nulled", "sentence"), [("name", "object 1"), ("category_id", "object")])
 def test_a_label_of_null_is_no_word(tmp_path, nulled, sentence):
@@ -53,9 +55,10 @@ def test_the_printed_command_keeps_a_folders_name(tmp_path, capsys):
     [
         (f"<task><size>1000001</size>{SIZE}</task>", track()),
         (TASK, track([0, 1_000_001])),
+        (f"<task><start_frame>2000000</start_frame>{BACKWARDS}{SIZE}</task>", track()),
         (TASK, "<a>" * 100 + "</a>" * 100),
     ],
-    ids=["size", "frame", "nesting"],
+    ids=["size", "frame", "backwards", "nesting"],
 )
 def test_an_xml_beyond_a_limit_is_one_line(tmp_path, parts):
     with one_line_error("annotations.xml", "limit"):

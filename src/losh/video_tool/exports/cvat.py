@@ -146,9 +146,8 @@ def _read_tracks(
     groups: dict[tuple[str, str], str] = {}
     numbers = [int(row.attrib["frame"]) for one in tracks for row in one.findall("*[@frame]")]
     offset = _offset(task, numbers)
-    count = max([task.frames.stop, *(t - offset + 1 for t in numbers)])
-    count -= min([0, task.frames.start, task.frames.stop, *numbers])
-    if len(export.frames) + count > MAX_TRACKED_FRAMES:
+    ends = [0, task.frames.start, task.frames.stop, *(t - offset for t in numbers)]
+    if len(export.frames) + max(ends) - min(ends) > MAX_TRACKED_FRAMES:
         raise UserError(
             f"{xml} has tracks on frames above the limit of {MAX_TRACKED_FRAMES:,}",
             "Export shorter tasks, and import them one by one",
