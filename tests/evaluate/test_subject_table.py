@@ -15,7 +15,7 @@ def table_of(folder, **choices):
 
 
 def test_the_evidence_is_counted_and_a_close_choice_is_named(tmp_path):
-    tie = {"uses_head": True, "pays": True, "gain": 0.01, "paired_clips": 1, "unpaired_clips": 2}
+    tie = {"uses_head": True, "gain": 0.01, "paired_clips": 1, "unpaired_clips": 2}
     table = table_of(tmp_path, boat=tie, buoy=tie | {"gain": 0.4}, gull=tie | {"paired_clips": 8})
     assert [row[-2] for row in table.rows] == ["1 + 2", "1 + 2", "8 + 2"]
     assert "close for boat:" in table.notes[-1]

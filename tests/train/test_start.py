@@ -189,6 +189,3 @@ def test_each_meaning_of_start_from(name, zero_shot, source, file):
     start = params.train.start
     assert start == Start(name) and start.is_embedded == (name == "embedded")
     assert (start.zero_shot, start.source, start.file) == (zero_shot, source, file)
-    # As earlier releases offer them.
-    assert params.start_source == (source or Path(str(name)))
-    assert params.start_file == (file or Path(str(name)))

@@ -11,11 +11,10 @@ from unittest.mock import patch
 import pytest
 import yaml
 from dvc.env import DVC_EXP_BASELINE_REV
-from fixtures.dataset_fixtures import make_a2d, make_refer_youtube_vos, one_line_error
+from fixtures.dataset_fixtures import make_a2d, make_refer_youtube_vos
 from fixtures.fake_estimator import FakeEstimator
 from fixtures.tiny_training import ROOT, TINY_SHAPES, tiny_raw
 
-from losh.checks.check import check_inputs
 from losh.commands.summary import print_summary
 from losh.core.configuration import check_params, print_notes, read_yaml
 from losh.core.params import PublishedParams
@@ -80,13 +79,6 @@ def test_a_trial_that_was_left_in_params_yaml_is_not_taken_for_the_whole_run(mon
     with stage.running_stage() as params:
         ran.append(params)
     assert ran
-
-
-def test_the_scripts_of_an_earlier_project_get_no_trial():
-    Path("stages").mkdir()
-    Path("stages/download.py").write_text("run_dataset_stage(download)")
-    with one_line_error("losh upgrade"):
-        check_inputs(check_params(tiny_raw({"tiny": TINY_SHAPES}, trial=3)))
 
 
 def test_items_are_timed_without_the_start_and_without_inner_bars(tmp_path, monkeypatch):

@@ -81,7 +81,3 @@ class TrainingTask(Task, Dataset):
     @abstractmethod
     def save(self, path: Path) -> None:
         """Write the model file."""
-
-
-OwnTraining = TrainingTask
-"""Its name in earlier releases."""

@@ -87,7 +87,7 @@ def check_inputs(params: Params, out: Path = Path("data/inputs")) -> None:
             own metric's name is taken, or the networks cannot be built with their weights.
     """
     require_watched_params()
-    _prepare_trial(params)
+    shutil.rmtree(TRIAL, ignore_errors=True)  # the last trial would make the next look fast
     print_notes(params)
     require_free_names()
     check_numbers()
@@ -232,17 +232,6 @@ def _lies_in(path: Path, output: Path) -> bool:
     # The file itself may be a link: into this folder, or out of it into DVC's cache.
     output = resolve_in_repo(output).resolve()
     return any(place.resolve().is_relative_to(output) for place in (path, path.parent))
-
-
-def _prepare_trial(params: Params, script: Path = Path("stages/download.py")) -> None:
-    """Remove the work of the last trial, which would make the next one look fast.
-
-    Raises:
-        UserError: this is a trial, in a project whose scripts know none.
-    """
-    if params.trial and script.is_file() and "Trial" not in script.read_text(encoding="utf-8"):
-        raise UserError("trial is set, but stages/ is of an earlier version", "Run `losh upgrade`")
-    shutil.rmtree(TRIAL, ignore_errors=True)
 
 
 def _dataset_folders(params: Params) -> Iterator[Path]:

@@ -94,7 +94,7 @@ def kind_of_sample(kind: str, fitting: list[str]) -> str:
     meant, else `motion`.
 
     Args:
-        kind: the expression's (`losh.data.moving_shapes.language.KINDS`).
+        kind: the expression's: ambiguous, misleading or plain.
         fitting: `candidates` in the sample's frame.
     """
     if kind != "ambiguous":

@@ -84,11 +84,6 @@ class Criterion:
         self.consistency = consistency
         self.absence = absence
 
-    @property
-    def neighbour_levels(self) -> int:
-        """How many backbone levels the consistency loss reads, from the finest."""
-        return max(self.consistency.levels) + 1 if self.weights.consistency else 0
-
     def to(self, *_: object, **__: object) -> Self:
         """Return this criterion, which holds no tensors and so runs on any device."""
         return self

@@ -29,7 +29,6 @@ PARTS_OF_LOSH = ("cross_blocks", "cross_after", "base.backbone.motion")
 """Parts that only one of model and file may have: parameters switch them on or off."""
 ADVICE = "Set the parameters of that file, or start from another"
 _EMBEDDED_TITLE = "the embedded SgMg without LoSh (recipe {})"
-EMBEDDED_NAME = _EMBEDDED_TITLE.format(EMBEDDED_RECIPES["embedded"])
 _BACKBONE, _TEXT = "base.backbone", "base.text_encoder"
 _CHECKPOINT, _ENCODER = "model.backbone.checkpoint", "model.text_encoder"
 _NO_START: Settings = {"train.start_from": None, "train.start_without": []}

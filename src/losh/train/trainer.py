@@ -21,7 +21,7 @@ from torch.optim import Optimizer
 from torch.utils.data import Dataset
 from tqdm import tqdm
 
-from losh.bases.task import Task, TrainingTask
+from losh.bases.task import TrainingTask
 from losh.core.params import TrainParams
 from losh.core.runtime.distributed import Processes, read_later
 from losh.core.runtime.files import UNREADABLE, atomic_write, load_tensors, reason_of
@@ -32,10 +32,7 @@ from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError, first_line, is_out_of_memory
-from losh.inference.predictor import TextCache
 from losh.networks.backbones.weights import few_of
-from losh.networks.losh.losh import LoSh
-from losh.networks.losh.streams import TwoStreams
 from losh.train.clip_task import ClipTask
 from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching
@@ -53,7 +50,7 @@ LEAST_SCALE = 2.0**-8
 """Under fp16, a gradient that is not finite even at this scale of the loss is no overflow."""
 _UNWATCHED = (
     *("progress", "optimizer", "scaler", "saved_too", "monitor", "stop", "micro_batching"),
-    *("params", "processes", "dataset", "batches", "texts", "task", "wrapped"),
+    *("params", "processes", "dataset", "batches", "task", "wrapped"),
     *("_saved", "_unread", "_attributes", "_stored_attributes"),
 )
 """Attributes of `Trainer` that are saved in another way, or that each run makes anew."""
@@ -113,17 +110,12 @@ class TrainingState:
                 self.best_epoch, self.best_score = epoch, row[key]
 
 
-Progress = TrainingState
-"""Its name in earlier releases."""
-
-
 class Trainer:
     """Runs epochs of optimiser steps; its caller validates and saves between them.
 
     Args:
-        texts: the sentences of clips; None with a `task`.
         state_path: the checkpoint file, from which the training resumes if the file exists.
-        task: how the dataset's items become losses; None: they are clips.
+        task: how the dataset's items become losses.
         live: the folder of the curves by step, see `Monitor`; None: no files.
 
     Attributes:
@@ -133,27 +125,22 @@ class Trainer:
 
     def __init__(
         self,
-        model: TwoStreams,
-        texts: TextCache | None,
+        task: TrainingTask,
         dataset: Dataset,
         batches: GlobalBatches,
         params: TrainParams,
         processes: Processes,
         state_path: Path,
-        task: Task | None = None,
-        live: Path | None = None,
+        live: Path | None,
     ) -> None:
         self.params, self.processes, self.state_path = params, processes, state_path
-        self.dataset, self.batches, self.texts = dataset, batches, texts
+        self.dataset, self.batches = dataset, batches
         self.device = processes.device
-        self.model = model.to(self.device)
+        self.model = task.model.to(self.device)
         self.optimizer = make_optimizer(self.model, params)
         self.saved_too: dict[str, Any] = {}
-        if task is None:
-            assert isinstance(model, LoSh) and texts is not None
-            task = ClipTask(model, texts, params)
         if isinstance(task, ClipTask):
-            self.criterion, self.texts = task.criterion, task.texts
+            self.criterion = task.criterion
         self.task = task
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
@@ -210,7 +197,7 @@ class Trainer:
         live: Path,
     ) -> "Trainer":
         """Make the trainer of a task's model and losses, ready for the next epoch."""
-        trainer = cls(task.model, None, dataset, batches, params, processes, checkpoint, task, live)
+        trainer = cls(task, dataset, batches, params, processes, checkpoint, live)
         if trainer.progress.epoch < params.epochs:
             trainer.progress.drop_final_validation(params.validation_every, batches.steps)
         return trainer

@@ -195,12 +195,12 @@ def test_the_conversion_and_its_code_are_watched(made, tmp_path, monkeypatch):
         return (tmp_path / "inputs/train.json").read_text()
 
     first = watched()
-    import_checkpoint(path, params.start_file, window=12)
+    import_checkpoint(path, params.train.start.file, window=12)
     other_sizes = watched()
     assert first != other_sizes == watched()
     monkeypatch.setattr("losh.bases.released.convert._code", lambda: "corrected")
     assert watched() != other_sizes
-    assert load_model(params.start_file, tokenizer=False)[1]["window"] == 12
+    assert load_model(params.train.start.file, tokenizer=False)[1]["window"] == 12
 
 
 @pytest.mark.integration
@@ -214,18 +214,18 @@ def test_a_conversion_is_known_by_its_contents(made, has_digest, tmp_path, monke
         if not has_digest:  # as of an earlier release
             patched.setattr("losh.bases.released.convert.sha256_of", lambda _: None)
         import_released_start(params)
-    first = params.start_file.read_bytes()
-    os.utime(params.start_file, (1, 1))  # as after `dvc pull`
+    first = params.train.start.file.read_bytes()
+    os.utime(params.train.start.file, (1, 1))  # as after `dvc pull`
     import_released_start(params)
     written(base, state | {FIRST_NORM: state[FIRST_NORM] + 1}, path)
     if has_digest:
         os.utime(path, (1, 1))
     with one_line_error("in.safetensors", "not made of"):
         import_released_start(params)
-    assert params.start_file.read_bytes() == first
-    params.start_file.unlink()
+    assert params.train.start.file.read_bytes() == first
+    params.train.start.file.unlink()
     import_released_start(params)
-    assert params.start_file.read_bytes() != first
+    assert params.train.start.file.read_bytes() != first
 
 
 @pytest.mark.integration

@@ -11,7 +11,7 @@ from losh.core.runtime import memory
 from losh.errors import friendly
 from losh.short_text.shorten import shorten
 from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.predict import predict
+from losh.video_tool.predict.predict import Request, Session
 from losh.video_tool.predict.settings import check_sentences
 from losh.video_tool.predict.video import legend
 
@@ -34,7 +34,9 @@ def test_frames_that_cannot_fit_are_refused_before_the_model_is_loaded(tmp_path,
     monkeypatch.setattr(memory.resource, "getrlimit", lambda _: (room, room))
     memory.check_memory("clip", (100, 100), 3)
     with one_line_error("4 frame(s) of 100 x 100", "--chunk"):
-        predict(tmp_path, ["a dog"], OutputPaths(tmp_path / "o.mp4"), tmp_path / "model")
+        Session(tmp_path / "model", None, print).predict(
+            Request(tmp_path, ["a dog"], OutputPaths(tmp_path / "o.mp4"))
+        )
 
 
 @pytest.mark.parametrize(

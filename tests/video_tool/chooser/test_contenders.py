@@ -6,7 +6,7 @@ from fixtures.phrasings import STREET
 from losh.video_tool.chooser.appearance import CUES
 from losh.video_tool.chooser.inputs import Motion, Object, Question
 from losh.video_tool.chooser.kinds import confirmed, contenders
-from losh.video_tool.chooser.presence import odds_of
+from losh.video_tool.chooser.presence import Evidence
 
 SMALL, AROUND, BESIDE = (0.1, 0.1, 0.2, 0.2), (0, 0, 0.5, 1), (0.5, 0, 1, 1)
 FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)
@@ -98,7 +98,7 @@ def cued(label, confidence=1.0, long=0.0, short=None, kind=0.0, **more):
     ids=["weak", "looks", "score", "long video", "wrong detail", "class", "doubted class"],
 )
 def test_the_evidence_for_a_kind_adds_up(one, score, searched, is_there):
-    assert (odds_of(one, ("fork",), score, searched) >= 0) == is_there
+    assert (Evidence.of(one, ("fork",), score, searched).odds >= 0) == is_there
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ import losh
 from losh.errors import UserError
 from losh.video_tool.demo.masking import FORMATS, export, mask_clip, open_upload
 from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.predict import predict
+from losh.video_tool.predict.predict import Request, Session
 from losh.video_tool.predict.settings import Settings
 
 ROOT = Path(__file__).parents[3]
@@ -67,12 +67,6 @@ def test_every_format_is_exported_from_the_stored_masks(model, clip, tmp_path):
     assert np.array_equal(np.array(alpha) > 0, model.segment(clip, SENTENCE, short="the square"))
 
 
-def test_earlier_imports_work():
-    from losh.video_tool.demo.page import mask_clip
-
-    assert mask_clip is losh.video_tool.demo.masking.mask_clip
-
-
 def test_the_streams_are_those_of_the_joint_mask(model, clip):
     """Under the rule `mean` a pixel in both streams' masks is in the joint one, in neither not."""
     found = list(model.stream(clip, SENTENCE, short="the square", streams=True))
@@ -91,7 +85,7 @@ def test_a_model_of_others_masks_by_one_stream(clip, tmp_path, monkeypatch):
     assert set(table["stream"]) == {"long"} and len(table) == 6
     said: list[str] = []
     files, model = OutputPaths(masks=tmp_path / "masks"), Path("clipseg")
-    predict(clip, [SENTENCE], files, model, settings=Settings(threshold=0.1), say=said.append)
+    Session(model, Settings(threshold=0.1), said.append).predict(Request(clip, [SENTENCE], files))
     assert any("--threshold" in line for line in said), "it is not ignored in silence"
 
 

@@ -13,7 +13,7 @@ from video_tool.predict.made_clips import picture, write_clip
 from losh.core.configuration import check_params
 from losh.core.params import FolderParams
 from losh.data.datasets.folder import Reader
-from losh.data.download.check_folder import check_folder, read_table
+from losh.data.download.check_folder import Checked, _read_rows, check_folder
 from losh.data.train_data import describe_train_data
 from losh.train.training import train
 
@@ -80,7 +80,7 @@ def test_only_what_changed_or_is_missing_is_done_again(command, scripted):
     Path("t.csv").write_text(TABLE.replace("the ring", "a ring"), encoding="utf-8")
     assert done() == ["walk"]
     assert done("--threshold 0.4") == ["walk", "ride"]
-    texts = [row.expression for row in read_table(Path("d"))[0]]
+    texts = [row.expression for row in _read_rows(Path("d"), Checked())]
     assert len(texts) == 5 and {"a ring", "the ring"} < {*texts}
 
 
@@ -127,7 +127,11 @@ def test_a_dataset_can_be_filled_in_place_and_clip_by_clip(command, scripted):
         command("d/videos --table d/expressions.csv --dataset d")
     assert len(scripted.clips) == 2
     command("d/videos/ride 'a box' --dataset d")
-    rows = [(row.expression, row.split) for row in read_table(Path("d"))[0] if row.video == "ride"]
+    rows = [
+        (row.expression, row.split)
+        for row in _read_rows(Path("d"), Checked())
+        if row.video == "ride"
+    ]
     assert rows == [("two pieces", "valid"), ("a box", "valid")]
     assert not check_folder(Path("d")).faults
     write_clip(Path("walk.mp4"), [picture(*SIZE, 5)])

@@ -13,7 +13,7 @@ from pycocotools.coco import COCO
 import losh
 from losh.cli import main
 from losh.core.media.masks import encode
-from losh.data.download.check_folder import read_table
+from losh.data.download.check_folder import Checked, _read_rows
 from losh.video_tool.candidates.candidate import Candidate, Ranking
 from losh.video_tool.zero_shot.losh_sam2 import LoshSam2
 from losh.video_tool.zero_shot.model import CandidateModel
@@ -123,7 +123,7 @@ def test_labels_have_one_annotation_box_and_track_for_each_object():
 def test_an_imported_plural_means_all_its_objects():
     predict([*MEANS], "--class dog --class person --class dog --coco c.json")
     main(["import-masks", "coco", "c.json", "mine"])
-    rows = {row.expression: row.object for row in read_table(Path("mine"))[0]}
+    rows = {row.expression: row.object for row in _read_rows(Path("mine"), Checked())}
     assert rows == {"both dogs": "1+2", "the left dog": "1", "the woman": "3"}
 
 

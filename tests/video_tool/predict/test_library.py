@@ -130,7 +130,7 @@ def test_the_example_prints_places_frame_by_frame(place, tmp_path, monkeypatch, 
 
 
 def test_attributes_of_earlier_releases(model):
-    assert "MovingShapes" in model.knows and model.chunk == 4
+    assert "MovingShapes" in model.trained_on and model.settings.chunk == 4
 
 
 def test_without_a_tagger_the_short_expression_is_asked_for(place, monkeypatch):

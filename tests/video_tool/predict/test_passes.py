@@ -15,7 +15,7 @@ from losh.core.media import videos
 from losh.core.media.drawing import outline, overlay
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.predict import predict
+from losh.video_tool.predict.predict import Request, Session
 from losh.video_tool.predict.seeking import FrameIndex
 from losh.video_tool.predict.settings import Settings
 from losh.video_tool.pretrained.sam2 import Sam2
@@ -58,7 +58,9 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
     monkeypatch.setattr("losh.video_tool.tracking.follower.mend", lambda masks, *_: masks)
     settings = Settings(zero_shot=weights | {"chooser": "rules", "absent_below": -1000})
     files = OutputPaths(masks=tmp_path / "masks")
-    predict(clip, ["a person"], files, Path("losh_sam2"), ["a person"], settings)
+    Session(Path("losh_sam2"), settings, print).predict(
+        Request(clip, ["a person"], files, ["a person"])
+    )
     assert found == expected
     # For the key frames and for the outputs; tracking would read it again.
     assert min(calls.values(), default=0) == (0 if is_short else 2)

@@ -25,8 +25,8 @@ from losh.core.media.stores import FrameStore
 from losh.core.params import PublishedParams
 from losh.evaluate.evaluation import evaluate
 from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.predict import predict
-from losh.video_tool.predict.settings import Settings
+from losh.video_tool.predict.predict import Request, Session
+from losh.video_tool.predict.settings import Settings, check_sentences
 
 ROOT = Path(__file__).parents[3]
 MODEL = Path("model.safetensors")
@@ -70,7 +70,7 @@ def test_the_masks_are_those_that_evaluate_scores(tmp_path, monkeypatch, rule, c
             files = OutputPaths(masks=out / video)
             settings = Settings(rule, threshold, chunk)
             texts, shorts = ([getattr(r, key) for r in own] for key in ("text", "short_text"))
-            predict(clip, texts, files, MODEL, shorts, settings)
+            Session(MODEL, settings, print).predict(Request(clip, texts, files, shorts))
             for n, row in enumerate(own, 1):
                 for t in range(index["num_frames"]):
                     frame = index["frame_names"][t] if index["frame_names"] else f"{t:05d}"
@@ -88,7 +88,8 @@ def test_it_needs_no_params_file_and_says_what_the_weights_know(tmp_path):
     files = OutputPaths(
         tmp_path / "o.mp4", tmp_path / "m", tmp_path / "m.json", tmp_path / "s.json"
     )
-    summary = predict(Path("clip"), [*RED, "a green disc"], files, MODEL, say=lines.append)
+    request = Request(Path("clip"), [*RED, "a green disc"], files)
+    summary = Session(MODEL, None, lines.append).predict(request)
     assert "MovingShapes" in lines[0] and '"disc"' in lines[1] and '"green"' not in lines[1]
     assert [line for line in lines if line.startswith("short expression: ")] == lines[2:]
     assert summary.frames == 6 and len(summary.covered) == 2
@@ -102,8 +103,8 @@ def test_it_needs_no_params_file_and_says_what_the_weights_know(tmp_path):
             assert 0 <= scored["scores"][n] <= 1
     with av.open(str(tmp_path / "o.mp4")) as video:
         assert sum(1 for _ in video.decode(video=0)) == 6
-    assert masks["said"] == masks["expressions"]
-    predict(Path("clip"), RED, files, MODEL)  # its own outputs need no --overwrite
+    # Its own outputs need no --overwrite.
+    Session(MODEL, None, print).predict(Request(Path("clip"), RED, files))
     assert len(json.loads(files.rle.read_text())["expressions"]) == 1
     assert len(list(files.masks.rglob("*.png"))) == 6
 
@@ -134,8 +135,10 @@ def test_a_mistake_is_one_line_and_leaves_nothing(here, changes, named):
         "files": OutputPaths(Path("o.mp4")),
         "model": MODEL,
     }
+    given = usual | changes
     with one_line_error(named):
-        predict(**usual | changes)
+        check_sentences(given["sentences"], given.get("shorts"))  # as the command does
+        Session(given.pop("model"), None, print).predict(Request(**given))
     assert sorted(here.rglob("*")) == before
 
 
@@ -166,6 +169,6 @@ def test_ctrl_c_leaves_nothing(here, tmp_path):
 def test_a_model_without_cross_attention_says_that_short_changes_nothing(tmp_path):
     model, said = save_untrained(tmp_path / "m.safetensors", model__cross_attention=False), []
     files = OutputPaths(scores=tmp_path / "scores.json")
-    predict(Path("clip"), RED, files, model, shorts=["the square"], say=said.append)
+    Session(model, None, said.append).predict(Request(Path("clip"), RED, files, ["the square"]))
     assert "no cross-attention" in said[-1] and "--short changes nothing" in said[-1]
     assert not [line for line in said if line.startswith("short expression")]

@@ -30,7 +30,7 @@ def test_another_name_needs_a_near_embedding_and_another_last_noun():
 
 
 def test_a_tie_in_an_earlier_file_stays_with_the_untrained_model():
-    assert [Subject([], 1, score, 0.5, True).pays for score in (0.51, 0.6)] == [False, True]
+    assert [Subject([], 1, score, 0.5, True).uses_head for score in (0.51, 0.6)] == [False, True]
 
 
 def test_the_only_clip_of_a_subject_is_never_held_out(tmp_path):

@@ -220,12 +220,15 @@ def test_the_stored_scores_of_release_0_5_serve(study, model, tmp_path):
     root = shutil.copytree(study[0], tmp_path / "copy")
     path = root / "data/candidates" / NAME / "untrained.json"
     earlier = {key: value for key, value in json.loads(path.read_text()).items() if key != "clips"}
-    write_json(path, earlier)
+    write_json(path, earlier | {"places": {}})
     old = Validation(study[1], root / "data")
     record = json.loads(json.dumps(old.run(model.tracker.network.predictor)[0]))
     assert record["subjects"] == model.tracker.record["subjects"]
     assert old.targets.samples() and old.baselines[NAME].scores == earlier["scores"]
-    assert model.tracker.subjects["square"].pays and subjects_of(root)["square"]["choice"]["pays"]
+    assert (
+        model.tracker.subjects["square"].uses_head
+        and subjects_of(root)["square"]["choice"]["uses_head"]
+    )
 
 
 def test_void_pixels_and_padding_get_no_gradient(study):

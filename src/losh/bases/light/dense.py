@@ -50,7 +50,6 @@ BAND, BAND_WEIGHT = 8, 4.0
 DOWN_WEIGHTED, SPARED = 0.1, 0.1
 """A cell of a weight below DOWN_WEIGHTED may show an unlabelled like thing. It is no background if
 the head takes it for the thing, or ranks it in the frame's highest SPARED."""
-DOUBTFUL = DOWN_WEIGHTED  # its name in earlier releases
 
 
 @dataclass(frozen=True)

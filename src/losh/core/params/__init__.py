@@ -103,16 +103,6 @@ class Params(Section):
             return None
         return self.train.fallback if self.train.epochs > 0 else None
 
-    @property
-    def start_source(self) -> Path:
-        """`train.start.source`, for programs of earlier releases: never None."""
-        return self.train.start.source or Path(str(self.train.start.name))
-
-    @property
-    def start_file(self) -> Path:
-        """`train.start.file`, in the same way."""
-        return self.train.start.file or self.start_source
-
     def by_section(self) -> dict[str, Any]:
         """Return all values as in params.yaml: section -> key -> value."""
         values = self.model_dump()

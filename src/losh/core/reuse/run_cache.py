@@ -31,11 +31,8 @@ Run = dict[str, Any]
 """A stage as dvc.lock has it: cmd, deps, params and outs."""
 
 
-def enter_equal_runs(stages: Iterable[StageCode], unread: Collection[str] = ()) -> None:
-    """Enter the recorded runs that differ from today's only in comments or messages.
-
-    `unread` is ignored: edited code may read any key.
-    """
+def enter_equal_runs(stages: Iterable[StageCode]) -> None:
+    """Enter the recorded runs that differ from today's only in comments or messages."""
     if not Path("dvc.lock").is_file() or not (dvc_cache() / "files").is_dir():
         return
     locks = [locked_stages(text_at(commit, "dvc.lock")) for commit in (None, "HEAD")]

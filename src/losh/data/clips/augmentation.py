@@ -34,7 +34,6 @@ class RandomStream(IntEnum):
     SHORT_TEXT = 5  # the sentences that are replaced
 
 
-PICTURE, COLOUR = RandomStream.PICTURE, RandomStream.COLOUR  # releases had these names
 ATTEMPTS = 100
 """The draws of a clip before giving up, if its object is not visible."""
 NO_LIMIT = 1_000_000

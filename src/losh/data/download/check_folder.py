@@ -202,12 +202,6 @@ def _find_copies(scanned: dict[str, Scanned], drawn: set[str], checked: Checked)
         checked.notes.append(Fault(VIDEOS, 0, what))
 
 
-def read_table(root: Path) -> tuple[list[Row], list[Fault]]:
-    """Return the rows without a fault of a folder's table, and the faults of the others."""
-    checked = Checked()
-    return _read_rows(root, checked), sorted(checked.faults)
-
-
 def _read_rows(root: Path, checked: Checked) -> list[Row]:
     table = read_typed_table(root / TABLE, REQUIRED, OPTIONAL, [_SET])
     checked.faults += [Fault(TABLE, *fault) for fault in table.faults]

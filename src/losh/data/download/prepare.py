@@ -169,19 +169,14 @@ def _gather(name: str, params: WithFiles, sources: Path) -> tuple[Path, Survey |
     return assemble(found, params.kind, folder)
 
 
-def find_source(name: str, params: PublishedParams, sources: Path = SOURCES) -> Path:
-    """Find the folder with the published layout.
+def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Survey | None]:
+    """Return the folder with the published layout, and what the source has.
 
-    It is the user's, or is unpacked from the user's archives or from those that we fetch.
+    The folder is the user's, or is unpacked from the user's archives or from those that we fetch.
 
     Raises:
         UserError: something is missing that only a person can fetch, or that could not be fetched.
     """
-    return _find(name, params, sources)[0]
-
-
-def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Survey | None]:
-    """Return the folder of `find_source`, and what the source has."""
     reader, ours = reader_class(params.kind), resolve_in_repo(sources / name)
     folder, found = _gather(name, params, sources)
     source = found.source if found else None

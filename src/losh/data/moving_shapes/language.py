@@ -21,7 +21,6 @@ from losh.data.moving_shapes.truth import (
     referents,
 )
 
-KINDS = ("ambiguous", "misleading", "plain")
 TRIES = 24  # meanings drawn for an object and a kind before giving up
 CHANCES = {"ambiguous": (0.65, 0.2, 0.45), "misleading": (0.9, 0.1, 0.2), "plain": (0.55, 0.2, 0.0)}
 """Kind -> how often an expression states a motion, a position and a relation."""
@@ -163,7 +162,7 @@ def _express(
 
 
 def kind_of(scene: Scene, meaning: Meaning) -> str:
-    """One of KINDS, from the scene's truth."""
+    """Ambiguous, misleading or plain, from the scene's truth."""
     alike = matching_shapes(scene, meaning.noun)
     if len(alike) > 1:
         return "ambiguous"

@@ -160,7 +160,7 @@ DIGITS = 4
 
 @dataclass(frozen=True)
 class Truth:
-    """A scene with its expressions' meanings and kinds (`language.KINDS`), ordered by id."""
+    """A scene with its expressions' meanings and kinds, ordered by id."""
 
     scene: Scene
     meanings: tuple[Meaning, ...]

@@ -26,7 +26,7 @@ def subject_table(evaluated: Path) -> SubjectTable | None:
     record = read_json(evaluated / "subjects.json", f"dvc repro evaluate@{evaluated.name}")
     subjects = record["subjects"]
     for choice in (one["choice"] for one in subjects if one["choice"]):
-        choice.setdefault("uses_head", choice["pays"])  # files of earlier releases
+        choice.setdefault("uses_head", choice.get("pays"))  # files of earlier releases
     splits = sorted({split for one in subjects for split in one["splits"]}, reverse=True)
     rows = [
         [

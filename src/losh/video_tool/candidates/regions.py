@@ -14,7 +14,6 @@ from losh.core.runtime.progress import Progress
 from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrame, KeyFrames
 from losh.video_tool.pretrained.siglip import Matcher
 from losh.video_tool.tracking.pictures import colours_under
-from losh.video_tool.tracking.thresholds import RECOGNISED
 
 BATCH = 8
 """Regions that SigLIP embeds at once."""
@@ -74,10 +73,6 @@ class Region:
     def likeness(self, other: "Region") -> float:
         """Return the Bhattacharyya coefficient of the two regions' colours, 0 to 1."""
         return float(self.colours @ other.colours)
-
-    def recognises(self, other: "Region") -> bool:
-        """Whether the two look so alike that they show one object, even after an absence."""
-        return self.likeness(other) > RECOGNISED
 
 
 def cover_of(pixels: np.ndarray) -> np.ndarray:

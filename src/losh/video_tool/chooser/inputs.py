@@ -108,7 +108,7 @@ class Object:
     cues: tuple[float, ...] = (0.0,) * 2 * len(CUES)
     """`CUES` of the long text, then of the short one."""
     odds: float | None = None
-    """`kinds.odds_of`, where it has been measured. The network does not read it."""
+    """`Evidence.odds`, where it has been measured. The network does not read it."""
 
 
 @dataclass(slots=True)

@@ -198,6 +198,3 @@ class ChooserNetwork(TwoStreams):
         cues = [torch.cat([of_long, of_short * self.short_stream], 2)]
         cues += [torch.cat([torch.zeros_like(of_long), of_short], 2)] * both
         return [self.base.decode(x, batch, own) for x, own in zip(memories, cues, strict=False)]
-
-
-Chooser = ChooserNetwork  # its name in earlier releases

@@ -56,11 +56,6 @@ class Evidence(NamedTuple):
         return float(np.dot(WEIGHTS, self.features))
 
 
-def odds_of(one: Object, things: tuple[str, ...], phrase_score: float, searched: int) -> float:
-    """Return the log odds that an object is of a named kind; see `Evidence`."""
-    return Evidence.of(one, things, phrase_score, searched).odds
-
-
 def presence_odds(objects: Sequence[Object], is_plural: bool) -> float:
     """Return the log odds that the kind is present: the best `odds` of one or more objects.
 

@@ -111,10 +111,8 @@ def write_subjects(
 def _choice(subject: Subject | None) -> dict[str, Any] | None:
     if subject is None:
         return None
-    keys = "trained", "untrained", "held_out", "gain", "paired_clips", "unpaired_clips"
-    # "pays" is the key of earlier releases.
-    choice = dict.fromkeys(("uses_head", "pays"), subject.uses_head)
-    return choice | {key: getattr(subject, key) for key in keys}
+    keys = "uses_head", "trained", "untrained", "held_out", "gain", "paired_clips", "unpaired_clips"
+    return {key: getattr(subject, key) for key in keys}
 
 
 def _grouped(

@@ -72,12 +72,10 @@ class Model:
         if settings.strict:
             self.tracker = replace(cast(Any, self.tracker), strict=True)
         self.reads_short, self.trained_on = self.segmenter.reads_short, self.segmenter.description
-        self.knows = self.trained_on  # `knows` and `chunk` are names of earlier releases
         if network := self.segmenter.network:
             self.settings = settings.for_model(network.config.get(SHORT_TEXT_MODE))
             self.predictor, self.config = network.predictor, network.config
             self.window: int = network.config["window"]
-            self.chunk = settings.chunk
             self._trained_words = trained_words(network.config) if model is None else None
         elif not getattr(self.tracker, "network", None):  # a model with a fallback has one
             # The other settings are a network's.

@@ -266,23 +266,6 @@ def as_entry(request: Request) -> Request:
     return replace(request, files=replace(request.files, shared=shared))
 
 
-def predict(
-    path: Path,
-    sentences: Sequence[str],
-    files: OutputPaths,
-    model: Path | None,
-    shorts: Sequence[str] | None = None,
-    settings: Settings | None = None,
-    rate: float | None = None,
-    say: Say = lambda line: None,
-    corrections: Sequence[Correction] = (),
-) -> Summary:
-    """Mask one clip: `Session.predict`, with the arguments of `Session` and `Request`."""
-    check_sentences(sentences, shorts)
-    request = Request(path, sentences, files, shorts, rate, corrections)
-    return Session(model, settings, say, request.is_corrected).predict(request)
-
-
 def introduce(model: Model, say: Callable[[str], None], search: bool = True) -> None:
     """Say what the weights are, and how much of them is still to be downloaded."""
     say(f"weights: {model.trained_on}")

@@ -204,9 +204,7 @@ def _frame_rows(
         image = {"image": masked.frame.name} if masked.frame.name else {}
         add("frames", {"frame": t, **image, "time": job.seconds(masked.frame), **values(masked)})
 
-    head = job.head()
-    head["said"] = head["expressions"]  # the key of earlier releases
-    with json_lists(path, head | about, "frames") as add:
+    with json_lists(path, job.head() | about, "frames") as add:
         yield write
     seal(path)
 

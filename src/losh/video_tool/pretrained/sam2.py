@@ -265,12 +265,11 @@ class Sam2:
             )
         return logits[0].float(), qualities[0].float()
 
-    def redraw(self, frame: Encoded, rough: Rle) -> Rle:
-        """Return SAM 2's outline of the object under a rough mask; that mask if it sees none."""
-        return self.redrawn(frame, rough)[0]
-
     def redrawn(self, frame: Encoded, rough: Rle) -> tuple[Rle, float]:
-        """Return what `redraw` does, with the IoU that SAM 2 expects; 0.5 for the rough mask."""
+        """Return SAM 2's outline of the object under a rough mask, and the IoU that it expects.
+
+        If it sees no object, they are that mask and 0.5.
+        """
         box = box_of(rough)
         masks = self.segment(frame, box, several=False) + self.segment(frame, box, several=True)
         overlaps = [mask_iou(mask, rough) for mask, _ in masks]

@@ -160,11 +160,6 @@ def is_thin(depth: np.ndarray) -> bool:
     return bool(np.count_nonzero(depth) > THIN * depth.max() ** 2)
 
 
-def nearest(seeds: Sequence[np.ndarray]) -> np.ndarray:
-    """Return for each pixel the index of the nearest of some masks, bool [H, W] each."""
-    return nearest_number(np.select(seeds, range(len(seeds)), -1))
-
-
 def nearest_number(numbered: np.ndarray) -> np.ndarray:
     """Give each pixel of [H, W] that is below 0 the value of the nearest that is not."""
     return numbered[tuple(distance_transform_edt(numbered < 0, None, False, True))]

@@ -23,8 +23,6 @@ class Baseline:
 
     subjects: dict[str, str]
     """Sentence -> its kind."""
-    places: dict[str, list[str]] = field(default_factory=dict)
-    """Only earlier releases wrote them."""
     scores: dict[str, list[float]] = field(default_factory=dict)
     """Subject -> the J&F of its sentences in held-out clips, or else in training frames."""
     compared: list[str] | None = None
@@ -37,7 +35,9 @@ class Baseline:
     @classmethod
     def read(cls, root: Path, name: str) -> "Baseline":
         """Read that of a dataset; `root` is the folder data/."""
-        return cls(**read_json(root / "candidates" / name / UNTRAINED, "dvc repro"))
+        stored = read_json(root / "candidates" / name / UNTRAINED, "dvc repro")
+        stored.pop("places", None)  # files up to 0.17.0 have it
+        return cls(**stored)
 
 
 @dataclass(frozen=True)
@@ -73,5 +73,3 @@ class Subject:
         if self.paired_clips is None and self.trained is not None:
             return self.trained > self.untrained + MARGIN
         return self.trusted
-
-    pays = uses_head  # its name in earlier releases

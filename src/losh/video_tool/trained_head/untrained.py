@@ -84,7 +84,7 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
         for text, score in by_text.items():
             if video in compared or subjects[text] not in covered:
                 scores.setdefault(subjects[text], []).append(score)
-    baseline = Baseline(subjects, {}, scores, compared, params.zero_shot.model_dump(), clips)
+    baseline = Baseline(subjects, scores, compared, params.zero_shot.model_dump(), clips)
     write_json(out / UNTRAINED, asdict(baseline))
 
 
