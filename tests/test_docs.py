@@ -102,13 +102,6 @@ def test_the_two_front_pages_list_every_page():
     assert set(PAGES) - {README} <= listed
 
 
-def test_scripts_are_still_where_earlier_manuals_named_them():
-    names = """ablate_objects benchmark benchmark_predict benchmark_sam2 make_larynx make_nuclei
-        make_own_data memory score_photos score_rules score_tracks train_backbone train_raft
-        train_text_encoder"""
-    assert [name for name in names.split() if not (ROOT / f"scripts/{name}.py").is_file()] == []
-
-
 def test_every_page_and_anchor_that_any_file_names_exists():
     stored = ROOT / "tests" / "fixtures" / "releases"  # files as earlier releases wrote them
     suffixes = {"", ".py", ".yaml", ".yml", ".toml", ".sbatch", ".md", ".cff"}

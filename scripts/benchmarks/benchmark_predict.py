@@ -158,7 +158,7 @@ def work(section: dict[str, str]) -> None:
     import losh
     from losh.video_tool.predict.clips import open_clip
 
-    # As `losh predict` does; by the path that earlier releases have too.
+    # As `losh predict` does.
     import_module("losh.core.runtime.machine").keep_freed_memory()
     model = losh.load("losh_sam2", device="cpu", settings=losh.Settings(zero_shot=section))
     for i, case in enumerate(map(json.loads, sys.stdin)):

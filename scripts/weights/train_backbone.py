@@ -375,7 +375,11 @@ def save(out: Path, backbone: VideoSwin, row: dict[str, float], frames: Tensor) 
     with torch.no_grad():
         spreads = [float(level.std()) for level in scaled(frames)]
     scale_levels(scaled, [wanted / has for wanted, has in zip(SPREADS, spreads, strict=True)])
-    facts = {"source": "scripts/train_backbone.py", "licence": "Apache-2.0", "steps": row["step"]}
+    facts = {
+        "source": "scripts/weights/train_backbone.py",
+        "licence": "Apache-2.0",
+        "steps": row["step"],
+    }
     facts["held_out"] = {name: round(row[name], 3) for name in list(row)[3:]}
     weights = {name: value.contiguous() for name, value in scaled.state_dict().items()}
     with atomic_write(out) as part:

@@ -229,7 +229,7 @@ class Trainer:
             state = {"network": self.network.state_dict(), "optimizer": self.optimizer.state_dict()}
             torch.save({**state, "step": self.step}, part)
         notes = {
-            "source": "trained by scripts/train_raft.py on generated clips",
+            "source": "trained by scripts/weights/train_raft.py on generated clips",
             "licence": "Apache-2.0",
             "model": "raft_small",
             "steps": str(self.step),

@@ -32,7 +32,7 @@ TORCHVISION = {
     "resnet101": ResNet101_Weights.IMAGENET1K_V1,
 }
 EMBEDDED = Path(__file__).parent / "embedded" / "model.safetensors"
-"""Our small Video-Swin for MovingShapes, made by scripts/train_backbone.py."""
+"""Our small Video-Swin for MovingShapes, made by scripts/weights/train_backbone.py."""
 NAMED_BACKBONES = ResNet, TimmBackbone, VideoSwin
 """Those that load `model.backbone.checkpoint`."""
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from transformers import PretrainedConfig, PreTrainedModel, PreTrainedTokenizerBase
 
 EMBEDDED = Path(__file__).parent / "embedded_text_encoder"
-"""Our small RoBERTa for MovingShapes, trained by scripts/train_text_encoder.py."""
+"""Our small RoBERTa for MovingShapes, trained by scripts/weights/train_text_encoder.py."""
 _TOKENIZER_FILES = (
     "tokenizer.json",
     "tokenizer_config.json",

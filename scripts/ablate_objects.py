@@ -1,1 +1,0 @@
-scores/ablate_objects.py

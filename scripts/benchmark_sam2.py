@@ -1,1 +1,0 @@
-benchmarks/benchmark_sam2.py

@@ -1,1 +1,0 @@
-tutorials/make_larynx.py

@@ -1,1 +1,0 @@
-scores/score_rules.py

@@ -1,1 +1,0 @@
-weights/train_backbone.py

@@ -1,1 +1,0 @@
-weights/train_raft.py
