@@ -70,7 +70,7 @@ def sort_into_videos(
     named = _named(videos)
     if stills is None:
         _refuse_uncounted(videos, stems)
-    if not (stills or one_task):
+    if not (stills or one_task or all(frame.made_by for frame in frames)):  # ours name each video
         _refuse_joined(named, stems)
     if len({_split_of(frame) for frame in frames}) > 1 or any(frame.split for frame in frames):
         for name, video in named.items():
