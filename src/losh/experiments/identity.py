@@ -39,14 +39,14 @@ class Origin:
     datasets: dict[str, str] = field(default_factory=dict)
     """Dataset -> the digest of the user's files."""
     trees: list[str] = field(default_factory=list, compare=False)
-    """`_workspace_trees` at its start; [] if the run does not say."""
+    """`_workspace_trees`. Of a run, only those of 0.16.0 and 0.17.0 have them."""
 
     @classmethod
     def of_commit(cls, rev: str) -> "Origin":
         """Read the code from a commit, and the rest from its message, if it is a row's.
 
-        DVC commits the code of a run's end. If the start had other code, nothing tells which of
-        them a stage ran, so the run gets digests that no other has.
+        Up to 0.17.0, rows ran in the workspace, and DVC committed the code of their end. If the
+        start had other code, nothing tells which a stage ran, so the run gets digests of its own.
         """
         said, message = cls(), git(Path(), "log", "-1", "--format=%s", rev, "--") or ""
         if message.startswith(_MARK):
@@ -85,8 +85,8 @@ class Origin:
 
     @property
     def message(self) -> str:
-        """The commit message for `of_commit`."""
-        return _MARK + json.dumps(asdict(self))
+        """The commit message for `of_commit`, of a run in a copy: that commits the code it ran."""
+        return _MARK + json.dumps(asdict(replace(self, trees=[])))
 
     def has_code_of(self, rev: str) -> bool:
         """Whether a commit has all tracked code of this workspace, and only files of it.
@@ -149,9 +149,6 @@ def _workspace_trees() -> list[str]:
                     "Finish the merge that `git status` shows, or make all files there readable",
                 )
             trees.append(tree.strip())
-    # No commit need hold these, and `git gc` would prune them. Equal ones are never looked up.
-    for tree in trees if len({*trees}) > 1 else ():
-        git(Path(), "update-ref", f"refs/losh/trees/{tree}", tree)
     return trees
 
 

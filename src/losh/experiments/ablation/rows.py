@@ -21,7 +21,7 @@ from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import fingerprint
-from losh.core.runtime.git import git, require_whole_history
+from losh.core.runtime.git import git, prepare_collection
 from losh.errors import UserError
 from losh.evaluate.report.control import _AUGMENTATION, BASE, RULE, SEED, SET_BY_ROWS, SWITCHES
 from losh.evaluate.report.scores import as_text
@@ -132,7 +132,7 @@ def _start(
     seeds: list[int], changes: list[str], base: str | None, wanted: list[str] | None, now: bool
 ) -> tuple[int, str]:
     """Run or queue the missing rows; return their number, and words on the others."""
-    require_whole_history(Path.cwd())
+    prepare_collection(Path.cwd())
     with only_ablation():
         params, first = load_params(), project_params()
         own = flat(first)
@@ -148,17 +148,20 @@ def _start(
                 same.runs.append(run)
         _say_why_rows_repeat(rows.values())
         states: Counter[str] = Counter()
-        for row in rows.values():
+        for number, row in enumerate(rows.values(), 1):
             origin = Origin.of_workspace(row.params)  # anew: the row before may have taken hours
             states[state := _state(row.runs, origin)] += 1
             if state == "missing":
-                options = ["--name", _free_name(row.name, runs), "--message", origin.message]
+                name = _free_name(row.name, runs)
                 # The user may have edited params.yaml since, and all rows must share theirs.
-                options += [*overrides(project_params(), first), *_options(row.values, own)]
+                options = [*overrides(project_params(), first), *_options(row.values, own)]
+                options += ["--message", origin.message]
                 if now:
-                    run_in_copy(options)
+                    # DVC is silent while it copies the project's history.
+                    print(f"row {number} of {len(rows)}: {name}", flush=True)
+                    run_in_copy(name, options)
                 else:
-                    dvc("exp", "run", "--queue", *options)
+                    dvc("exp", "run", "--queue", "--name", name, *options)
     if now and states["waiting"]:
         print("note: `dvc queue start` runs the rows that wait in DVC's queue", file=sys.stderr)
     started = states.pop("missing", 0)

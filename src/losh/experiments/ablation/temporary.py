@@ -12,6 +12,7 @@ from losh.core.reuse.digests import COPIES
 from losh.core.reuse.dvc_files import stage_definitions
 from losh.core.runtime.git import git
 from losh.errors import UserError
+from losh.experiments.references import references
 from losh.experiments.runs import dvc
 
 _LOCK = Path(".dvc/tmp/ablation.lock")
@@ -43,16 +44,28 @@ def only_ablation() -> Iterator[None]:
         yield
 
 
-def run_in_copy(options: list[str]) -> None:
-    """Run an experiment with these options of `dvc exp run`, within `only_ablation`.
+def run_in_copy(name: str, options: list[str]) -> None:
+    """Run the experiment `name` with these options of `dvc exp run`, within `only_ablation`.
 
     Its stages read what git ignores, such as data/sources and scratch/, in the project itself.
 
     Raises:
-        UserError: it failed.
+        UserError: it failed, or was not saved.
     """
     copied = (f"--copy-paths={path}" for path in (_LOCK, *_untracked_inputs()))
-    dvc("exp", "run", "--temp", *options, *copied, shown=True)
+    before = {*references()}
+    try:
+        dvc("exp", "run", "--temp", "--name", name, *options, *copied, shown=True)
+    except UserError:
+        raise UserError(
+            f"{name} failed, as DVC says above, and the rows after it have not run",
+            "Mend that or leave the row out of --rows, and repeat the command: finished rows stay",
+        ) from None
+    if {*references()} <= before:  # DVC exits with 0 where git fails to fetch from the copy
+        raise UserError(
+            f"{name} has run, but DVC could not save it as an experiment",
+            "Delete refs that `git for-each-ref` lists as tree or blob, and repeat the command",
+        )
 
 
 def _untracked_inputs() -> list[str]:
