@@ -257,7 +257,7 @@ class TrainParams(Section):
     """Number of first backbone stages that are frozen (ours). A stage without any pretrained
     weight is trained. Published: 0"""
     text_encoder_learning_rate: NotNegative
-    """Peak learning rate of the text encoder; 0 freezes it; null: 1e-3 for ours, else 1e-5.
+    """Its peak rate; 0 freezes it; null: 1e-3 for ours, else 1e-5.
     Published: 0"""
     weight_decay: NotNegative
     """Decoupled weight decay. Published: 1.0e-4"""
