@@ -78,6 +78,25 @@ def test_kill_of_the_command_alone_ends_its_stage_and_the_row_runs_again(lab):
     assert "ran 1 experiments" in lab.run(command) and len(lab.show()[1]) == 1
 
 
+def test_each_row_is_announced_and_a_failed_one_is_named(lab):
+    (lab.outside / "fail 1").touch()
+    said = lab.now("--rows base --seeds 0 1 2", fails=True)
+    announced = [line for line in said.splitlines() if line.startswith("row ")]
+    assert announced == ["row 1 of 3: ablation-sgmg-base-0", "row 2 of 3: ablation-sgmg-base-1"]
+    assert said.splitlines()[-1].startswith("error: ablation-sgmg-base-1 failed")
+
+
+def test_a_ref_to_a_tree_loses_no_row_silently(lab):
+    tree = lab.run("git rev-parse HEAD:src").strip()
+    lab.run(f"git update-ref refs/tags/mine {tree}")
+    assert "DVC could not save it" in lab.now("--rows base", fails=True)
+    lab.run("git tag -d mine")
+    lab.run(f"git update-ref {(ref := f'refs/losh/trees/{tree}')} {tree}")  # as 0.17.0 did
+    lab.now("--rows base")
+    assert "ablation-sgmg-base-0" in lab.run("git for-each-ref refs/exps")
+    assert lab.run(f"git rev-parse {ref}^{{tree}}").strip() == tree
+
+
 def test_rows_with_an_untracked_file_outlast_git_gc(lab):
     workflow = lab.root / "dvc.yaml"
     workflow.write_text(workflow.read_text().replace("src/losh/net.py", "src/losh"))
