@@ -129,13 +129,16 @@ RESULTS = (
 class EditedProject:
     """A state maps each of `EDITS` to how often it was made: 0 is the shipped code."""
 
+    left_out = ("compute_features", "find_candidates", "evaluate", "report")
+    compared = RESULTS
+
     def __init__(self, folder):
         self.root, self.clean_runs = clone(folder / "clone"), {}
         (self.root / "dvc.lock").unlink()
         graph = yaml.safe_load((self.root / "dvc.yaml").read_text())
-        for name in ("compute_features", "find_candidates", "evaluate", "report"):
+        for name in self.left_out:
             del graph["stages"][name]
-        for dep in ("data/features", "data/candidates"):
+        for dep in ("data/features", "data/candidates") if "evaluate" in self.left_out else ():
             graph["stages"]["train_data"]["deps"].remove(dep)
         (self.root / "dvc.yaml").write_text(yaml.safe_dump(graph, sort_keys=False))
         for name, lines in FASTER.items():
@@ -172,9 +175,9 @@ class EditedProject:
                 path.parent.mkdir(exist_ok=True)
                 path.write_bytes(content)
 
-    def repro(self, stop=False):
-        """Run `dvc repro train`, to its end or until it is killed; return what it prints."""
-        return self.run("dvc", "repro", "train", fails=stop, **({"STOP": "1"} if stop else {}))
+    def repro(self, stop=False, command=("repro", "train")):
+        """Run DVC, to its end or until it is killed; return what it prints."""
+        return self.run("dvc", *command, fails=stop, **({"STOP": "1"} if stop else {}))
 
     def run(self, *command, root=None, fails=False, **variables):
         variables = environment(forked=True) | variables | {"LOSH_SAVE_EVERY": "0"}
@@ -193,7 +196,7 @@ class EditedProject:
         root = root or self.root
         found = {
             f"{folder}/{name}": sha256_of(file)
-            for folder in RESULTS
+            for folder in self.compared
             for name, file in folder_files(root / folder)
         }
         return found | {"metrics/train.json": (root / "metrics/train.json").read_text()}

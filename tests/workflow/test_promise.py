@@ -4,6 +4,7 @@ import os
 import random
 import re
 
+import edited_folder
 import pytest
 from edited_project import EDITS, IDLE, OF_THE_FLOW, TERMS, EditedProject
 from fixtures import fork_server
@@ -80,3 +81,37 @@ def test_a_run_after_each_edit_gives_the_bytes_of_a_clean_run(seed, tmp_path):
     said = project.run(fork_server.python(), "stages/train.py")
     named = set(re.search(r"out of date: (.*?)\. ", said)[1].split(", "))
     assert named == {"download@second", "parse_text@first", "parse_text@second", "train_data"}
+
+
+STOPPED = "a training mask, a stop, and all edits of the tests"
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_an_edited_folder_gives_the_model_and_scores_of_a_clean_run(seed, tmp_path):
+    rng, every = random.Random(seed), [*edited_folder.EDITS, "test video", STOPPED, UNDO]
+    edits = rng.sample(every, len(every)) if seed else ["test sentence", STOPPED]
+    project = edited_folder.EditedFolder(tmp_path, frozen=seed in (0, 1, 2), sparse=seed % 2)
+    project.write(state := dict.fromkeys(edited_folder.EDITS, 0))
+    project.repro(command=["repro"])
+    states, before = [state], project.results()
+    for count, edit in enumerate(edits, 1):
+        so_far, command = f"after {edits[:count]}", ["exp", "run"] if count % 2 else ["repro"]
+        if edit == UNDO:
+            state = rng.choice(states)
+        elif edit == STOPPED:
+            project.write(state := state | {"train mask": 5})  # never trained yet
+            project.repro(stop=True)
+            state = state | {one: state[one] + 1 for one in edited_folder.OF_TESTS}
+        else:
+            state = after(state, edit)
+        states.append(state)
+        project.write(state)
+        said = project.repro(command=command)
+
+        results = project.results()
+        assert results == project.clean_results(state), so_far
+        assert edit == UNDO or results != before, so_far  # else this edit could show no fault
+        assert edit != STOPPED or "resuming at step 1 of 2" in said, so_far
+        assert edit not in edited_folder.OF_TESTS or "stages/train.py" not in said, so_far
+        assert edit not in edited_folder.OF_TRAINING or "\nepoch " in said, so_far
+        before = results
