@@ -57,7 +57,11 @@ def test_cross_blocks_that_start_afresh_are_the_current_ones():
 
 @pytest.mark.parametrize(
     ("config", "expected"),
-    [({"format": FORMAT + 1}, "Upgrade"), ({"format": "x"}, "not a LoSh"), ([], "not a LoSh")],
+    [
+        ({"format": FORMAT + 1}, "Upgrade"),
+        ({"format": "x"}, "wrong header (format"),
+        ([], "not a LoSh"),
+    ],
 )
 def test_an_unknown_format_is_one_line(config, expected, tmp_path):
     save_file({}, tmp_path / "model", {"losh": json.dumps(config)})

@@ -36,18 +36,18 @@ class _Need:
     folder: Path
 
 
-def check_disk(params: Params, data: Path = Path("data"), scratch: Path = SCRATCH) -> None:
+def check_disk(params: Params, data: Path = Path("data")) -> None:
     """Remove what `dvc gc` has left in scratch/, then print what the run needs of each disk.
 
     Raises:
         UserError: a disk has less room than the estimate, unless LOSH_DISK_CHECK is 0.
     """
     for stage in SHARED:
-        for folder in resolve_in_repo(scratch / stage).glob("[!.]*"):
+        for folder in resolve_in_repo(SCRATCH / stage).glob("[!.]*"):
             release_items(folder, dvc_cache)
     refuses = whole_number("LOSH_DISK_CHECK", least=0) != 0
     by_disk: dict[Path, Counter[str]] = {}
-    for need in _needs(params, data, scratch):
+    for need in _needs(params, data, SCRATCH):
         if need.size >= 1:
             by_disk.setdefault(disk_of(need.folder), Counter())[need.what] += round(need.size)
     lines, is_lacking = [], False
@@ -67,7 +67,7 @@ def check_disk(params: Params, data: Path = Path("data"), scratch: Path = SCRATC
             "estimate: LOSH_DISK_CHECK=0 runs all the same",
         )
     if is_lacking or sum(sizes.total() for sizes in by_disk.values()) >= QUIET:
-        is_twice = disk_of(dvc_cache()) != disk_of(resolve_in_repo(scratch))
+        is_twice = disk_of(dvc_cache()) != disk_of(resolve_in_repo(SCRATCH))
         twice = f". With scratch/ on the disk of DVC's cache, all is stored once ({DISKS})"
         print(f"disk: {needed}{twice * is_twice}")
 

@@ -127,7 +127,7 @@ def _measure_stored_data(path: Path) -> None:
                 write_flow_metrics(name, data, out)
 
 
-def upgrade_params(path: Path = PARAMS, recipes: Path = RECIPES) -> None:
+def upgrade_params(path: Path = PARAMS) -> None:
     """Translate earlier keys, and add each key that the schema has and the file lacks.
 
     An added key gets its default, which is what its absence means. Sections of other base pipelines
@@ -138,7 +138,7 @@ def upgrade_params(path: Path = PARAMS, recipes: Path = RECIPES) -> None:
     """
     before = read_yaml(path)
     values, changes = translate(copy.deepcopy(before))
-    default = recipes / f"{TEMPLATE}.yaml"
+    default = RECIPES / f"{TEMPLATE}.yaml"
     if isinstance(values, dict) and default.is_file():
         shipped = read_yaml(default)
         for name in bases.names():

@@ -197,9 +197,9 @@ def _shortened(params: Params) -> Params:
     return params.model_copy(update={"train": params.train.model_copy(update=changes)})
 
 
-def without_trial(path: Path = Path("params.yaml")) -> Params:
+def without_trial() -> Params:
     """Read the parameters of the whole run for which a params.yaml holds a trial."""
-    return check_params(read_yaml(path) | {"trial": None}, str(path))
+    return check_params(read_yaml(Path("params.yaml")) | {"trial": None}, "params.yaml")
 
 
 def print_notes(params: Params) -> None:

@@ -200,11 +200,7 @@ def find_in_stored_video(
 
 
 def find_in_video(
-    model: str,
-    params: ZeroShotParams,
-    video: Video,
-    expressions: Expressions,
-    device: torch.device | None = None,
+    model: str, params: ZeroShotParams, video: Video, expressions: Expressions
 ) -> Candidates:
     """Return a video's candidates as the stage stores them; see `CandidateModel.find`."""
-    return make_model(model, params, device or pick_device()).find(video, expressions)
+    return make_model(model, params, pick_device()).find(video, expressions)
