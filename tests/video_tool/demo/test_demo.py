@@ -31,11 +31,8 @@ def model(untrained: Path) -> losh.Model:
 
 
 def test_the_page_gets_playable_videos_masks_and_numbers(model, clip, tmp_path):
-    done = []
-    notes, table = mask_clip(
-        model, clip, SENTENCE, "the square", tmp_path, 0.21, lambda *count: done.append(count)
-    )
-    assert notes[0] == "masked 6 frames" and done == [(t, 6) for t in range(1, 7)]
+    notes, table = mask_clip(model, clip, SENTENCE, "the square", tmp_path, 0.21)
+    assert notes[0] == "masked 6 frames"
     assert {path.name for path in tmp_path.iterdir()} == {"overlay.mp4", "streams.mp4", "masks.zip"}
     for name, width in (("overlay.mp4", 80), ("streams.mp4", 3 * 480)):
         with av.open(str(tmp_path / name)) as video:

@@ -21,7 +21,7 @@ from losh.data.download.check_folder import check_folder
 from losh.video_tool.candidates.candidate import Candidate, FoundObject, Ranking
 from losh.video_tool.commands.import_masks import import_masks
 from losh.video_tool.predict.corrections import Choice
-from losh.video_tool.predict.masked import Parts
+from losh.video_tool.predict.masked import decode_parts
 from losh.video_tool.predict.model import Model
 from losh.video_tool.predict.outputs import OutputPaths
 
@@ -155,8 +155,9 @@ def test_memory_does_not_grow_with_the_objects(command):
 @pytest.mark.parametrize("size", [(72, 96), (31, 57), (200, 131), (5, 4)])
 def test_an_object_is_resized_as_its_whole_mask_is(size):
     masks = [discs() == n for n in (1, 6, 9, 10)]
-    parts = Parts.of_codes([(encode_mask(mask), 1) for mask in masks], size)
-    assert np.array_equal([mask for mask, _ in parts], [resize_mask(mask, size) for mask in masks])
+    parts = decode_parts([(encode_mask(mask), 1) for mask in masks], size)
+    for (patch, _), mask in zip(parts, masks, strict=True):
+        assert patch.encode(size) == encode_mask(resize_mask(mask, size))
 
 
 def test_hundreds_of_candidates_are_counted_and_not_listed():

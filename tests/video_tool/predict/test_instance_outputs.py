@@ -15,6 +15,7 @@ from losh.cli import main
 from losh.core.media.masks import encode
 from losh.data.download.check_folder import Checked, _read_rows
 from losh.video_tool.candidates.candidate import Candidate, Ranking
+from losh.video_tool.predict.video import VideoWriter
 from losh.video_tool.zero_shot.losh_sam2 import LoshSam2
 from losh.video_tool.zero_shot.model import CandidateModel
 
@@ -79,10 +80,8 @@ def test_an_inverse_is_one_object():
 
 
 def test_each_object_has_its_own_shade_in_every_frame(monkeypatch):
-    drawn = []
-    monkeypatch.setattr(
-        "losh.video_tool.predict.video.VideoWriter.write", lambda _, im, f: drawn.append(im)
-    )
+    drawn, write = [], VideoWriter.write
+    monkeypatch.setattr(VideoWriter, "write", lambda *call: drawn.append(call[1]) or write(*call))
     predict(["both dogs"], "-o o.mp4")
     left, right = (
         {tuple(drawn[t][20, x]) for t in SHOWN[n]} for n, x in (("left", 10), ("right", 70))

@@ -12,7 +12,7 @@ from fixtures.scripted_model import known_mask
 from PIL import Image, ImageCms
 from video_tool.predict.made_clips import GREEN, picture, source, turn
 
-from losh.video_tool.predict.clips import cut, open_clip
+from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.timecodes import Timecode
 
 NTSC = Fraction(30000, 1001)
@@ -144,7 +144,7 @@ def test_pngs_say_what_their_colours_mean(command):
 def test_the_timecode_is_advanced_by_the_start(command, rate, first, start, number, wanted):
     clip = source("in.mov", count=7, rate=rate, code=first)
     command(f"in.mov box --start {start} --cutout c.mov --matte m.mp4")
-    assert cut(open_clip(clip), start).first == number
+    assert open_clip(clip, start=start).first == number
     for name in "c.mov", "m.mp4":
         with av.open(name) as file:
             stream = file.streams.video[0]

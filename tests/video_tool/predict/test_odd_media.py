@@ -10,7 +10,7 @@ import pytest
 from video_tool.predict.made_clips import GREEN, source
 
 from losh.core.media.decoding import decode_video
-from losh.video_tool.predict.clips import cut, open_clip
+from losh.video_tool.predict.clips import open_clip
 
 RATE = 48000
 
@@ -100,11 +100,8 @@ def timecode_of(name):
 def test_a_timecode_runs_with_time_where_frames_are_missing(command, clip, kept):
     times = [*filter(kept, range(120))]
     source(clip, rate=30, code="10:00:00:00", times=times)
-    for part in (
-        open_clip(Path(clip), start="10:00:03:08", end="10:00:03:29"),
-        cut(open_clip(Path(clip)), "10:00:03:08", "10:00:03:29"),
-    ):
-        assert (part.first, part.first + part.count) == (times.index(98), len(times) - kept(119))
+    part = open_clip(Path(clip), start="10:00:03:08", end="10:00:03:29")
+    assert (part.first, part.first + part.count) == (times.index(98), len(times) - kept(119))
     for end in "", f"--end {times.index(98) + 1}":
         command(f"{clip} box --start {times.index(98)} {end} --cutout c.mov --matte m.webm")
         assert timecode_of("c.mov") == timecode_of("m.webm") == "10:00:03:08"

@@ -29,7 +29,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def write_black(path: Path, sentences: int = 1, frames: int = 2) -> None:
     """Write black masks as the command does."""
-    with mask_folder(path) as folder:
+    with mask_folder(path, "--masks") as folder:
         for t in range(frames):
             write_masks(folder, f"{t:05d}", np.zeros((sentences, 8, 8), bool))
 

@@ -13,7 +13,7 @@ from PIL import Image
 
 from losh.core.media.decoding import VideoDecoder
 from losh.core.media.videos import StoredVideo, frames_from
-from losh.video_tool.predict.clips import ArrayClip, Clip, cut, open_clip
+from losh.video_tool.predict.clips import ArrayClip, open_clip
 
 CASES = SHARED / "field_cases"
 COUNT, GOP = 42, 12
@@ -154,35 +154,26 @@ def test_frames_after_damage_keep_their_numbers(tmp_path):
     assert not open_clip(path, end=10).notes
 
 
-class Earlier(Clip):
-    """A user's clip, written when `frames` took no argument."""
-
-    def __init__(self, clip):
-        vars(self).update(vars(clip), name="mine", clip=clip)
-
-    def frames(self):
-        return self.clip.frames()
-
-
 def clips(folder):
     images = [Image.fromarray(image) for image in pictures(8)]
     for t, image in enumerate(images):
         image.save(folder / f"{t}.png")
     (folder / "more").mkdir()
     images[0].save(folder / "more/a.webp", save_all=True, append_images=images[1:], duration=100)
-    array = ArrayClip(pictures(8))
-    return [array, Earlier(array), open_clip(folder), open_clip(folder / "more/a.webp")]
+    return [folder, folder / "more/a.webp"]
 
 
 def test_every_kind_of_clip_starts_anywhere_and_is_cut(tmp_path):
-    for clip in clips(tmp_path):
-        whole = seen(clip.frames())
-        assert seen(frames_from(clip, 5)) == whole[5:] and cut(clip) is clip
+    array = ArrayClip(pictures(8))
+    assert seen(array.frames(5)) == seen(array.frames())[5:]
+    for path in clips(tmp_path):
+        whole = seen(open_clip(path).frames())
+        assert seen(frames_from(open_clip(path), 5)) == whole[5:]
         for start, end in [(2, 6), ("2", "0.6s"), ("0.15", "0:00.55")]:
-            part = cut(clip, start, end)
+            part = open_clip(path, start=start, end=end)
             assert (part.first, part.count, seen(part.frames())) == (2, 4, whole[2:6])
         assert seen(part.frames(3)) == whole[5:6] and not seen(part.frames(5))
-        assert seen(cut(part, 4, 99).frames()) == whole[4:6]
+        assert seen(open_clip(path, start=4, end=99).frames()) == whole[4:]
     assert [frame.name for frame in open_clip(tmp_path, start=6).frames()] == ["6", "7"]
 
 
@@ -208,4 +199,4 @@ def test_a_range_without_frames_is_one_line(tmp_path, start, end, words):
     with one_line_error(*words):
         open_clip(write(tmp_path, "b_frames.mp4", 8), start=start, end=end)
     with one_line_error(*words):
-        cut(ArrayClip(pictures(8)), start, end)
+        open_clip(clips(tmp_path)[0], start=start, end=end)

@@ -15,6 +15,8 @@ from losh.core.runtime.limits import MAX_PIXELS, check_pixels
 from losh.errors import UserError, is_out_of_memory
 
 FETCH_AGAIN = "Fetch the published file again"
+QUARTER_TURNS = (5, 6, 7, 8)
+"""The EXIF orientations that swap a picture's height and width."""
 VOID = 255
 """DAVIS's index of pixels that are not scored; never an object."""
 

@@ -16,9 +16,11 @@ from losh.core.media.decoding import (
     read_bytes,
     read_indices,
 )
-from losh.core.media.tiffs import Tiff, is_tiff, open_tiff
+from losh.core.media.tiffs import TIFFS, Tiff, is_tiff, open_tiff
 from losh.errors import UserError
 
+PICTURES = (".jpg", ".jpeg", ".png", ".webp", ".bmp", *TIFFS)
+"""The endings of the files that are read as pictures."""
 _SAMPLED = 16
 """Frames of a clip, evenly spaced, that give its limits (ours)."""
 _ONE_NUMBER = "give each pixel one number, 0 for the background or that of its object"

@@ -12,6 +12,7 @@ import numpy as np
 import tifffile
 from tifffile import PHOTOMETRIC
 
+from losh.core.media.images import QUARTER_TURNS
 from losh.core.runtime.limits import MAX_TIFF_FRAME_BYTES, check_pixels, check_size
 from losh.errors import UserError, first_line
 
@@ -75,7 +76,7 @@ class Tiff:
         if len(self._series) > 1 and (self._length > 1 or file.is_ome):
             self.notes.append(f"holds {len(self._series)} series, which are read as one video")
         self._orientation = int(self._page.tags.valueof("Orientation", 1))
-        self.size = (width, height) if self._orientation in (5, 6, 7, 8) else (height, width)
+        self.size = (width, height) if self._orientation in QUARTER_TURNS else (height, width)
         photometric, samples = self._page.photometric, self._page.samplesperpixel
         is_one_page = self.channels == samples and self._axes[-1] == "C"
         self.has_alpha = is_one_page and self._page.extrasamples[-1:] in ((1,), (2,))
@@ -121,7 +122,7 @@ class Tiff:
         shape = self.planes, self._along("Y"), self._along("X"), self.channels
         frame = np.fmax.reduce(block.transpose(order).reshape(shape)).astype(self.dtype, copy=False)
         turn = self._orientation
-        frame = frame.swapaxes(0, 1) if turn in (5, 6, 7, 8) else frame
+        frame = frame.swapaxes(0, 1) if turn in QUARTER_TURNS else frame
         return frame[:: -1 if turn in (3, 4, 7, 8) else 1, :: -1 if turn in (2, 3, 6, 7) else 1]
 
     def _block(self, series: Any, index: tuple[slice, ...]) -> np.ndarray:

@@ -199,8 +199,9 @@ def predict(
         zero_shot | aliases,
         quality,
         _number(scale),
+        strict,
+        fixed_camera,
     )
-    chosen = replace(chosen, strict=strict, fixed_camera=fixed_camera)
     if zero_shot and model not in (None, settings.READY_MODEL):
         option = "--chooser" if chooser else "--key-frames"
         raise UserError(f"{option} is for losh_sam2, not for {model}", "Leave one of them out")

@@ -8,6 +8,7 @@ from pathlib import Path
 from PIL import Image
 
 from losh.core.media.decoding import NOTHING
+from losh.core.media.masks import Rle
 from losh.core.media.pictures import read_image
 from losh.core.media.tiffs import TIFFS
 from losh.core.runtime.files import copy_file, write_json
@@ -18,19 +19,16 @@ from losh.data.download.folder_media import IMAGES
 from losh.errors import UserError, first_line, reason
 from losh.video_tool.exports.coco import read_coco
 from losh.video_tool.exports.cvat import Order, read_cvat
-from losh.video_tool.exports.export import MALFORMED, Code, Export, Frame, Shape, is_background
+from losh.video_tool.exports.export import MALFORMED, Export, is_background
 from losh.video_tool.exports.label_images import read_label_images
 from losh.video_tool.exports.label_studio import read_label_studio
 from losh.video_tool.exports.objects import Object, find_objects
 from losh.video_tool.exports.videos import Video, sort_into_videos
 from losh.video_tool.exports.yolo import read_yolo
 
-__all__ = ["TOOLS", "Code", "Frame", "Shape", "import_masks"]
-
 _ABSENT = 5
 """Classes, the commonest, of which a picture without objects gets a sentence."""
-TOOLS: dict[str, Callable[[Path], Export]] = {
-    "cvat": read_cvat,
+_READERS: dict[str, Callable[[Path], Export]] = {
     "coco": read_coco,
     "youtube-vis": read_coco,
     "label-studio": read_label_studio,
@@ -54,7 +52,7 @@ def import_masks(
     """Write an export as a folder of your own data: videos, masks, and labels as expressions.
 
     Args:
-        tool: one of TOOLS.
+        tool: cvat, or one of `_READERS`.
         source: the exported file, or a folder of such files.
         folder: is created, whole or not at all.
         join_labels: whether all shapes of a label without a track are one object.
@@ -77,7 +75,7 @@ def import_masks(
     if source.is_file() and source.suffix.lower() == ".zip":
         raise UserError(f"{source} is an archive", "Unpack it, and name the folder")
     try:
-        export = read_cvat(source, order) if tool == "cvat" else TOOLS[tool](source)
+        export = read_cvat(source, order) if tool == "cvat" else _READERS[tool](source)
         _amend(export, keep_empty, class_name)
         are_stills = True if stills is None and export.is_of_classes else stills
         videos = sort_into_videos(export, are_stills, one_task)
@@ -178,7 +176,7 @@ def _write(
     commonest = Counter(text for some in said.values() for text, _ in some).most_common(_ABSENT)
     (folder / VIDEOS).mkdir(parents=True)
     for name, video in videos.items():
-        masks: dict[str, dict[str, Code]] = {
+        masks: dict[str, dict[str, Rle]] = {
             key: {} for key, frame in video.frames.items() if frame.complete
         }
         made_by = next(iter(video.frames.values())).made_by

@@ -6,11 +6,11 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from losh.core.media.pictures import PICTURES
 from losh.core.runtime.machine import keep_freed_memory
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.predict.batch import NAME, for_video, is_still, predict_folder, videos_in
-from losh.video_tool.predict.clips import IMAGES
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.outputs import SENTENCE
 from losh.video_tool.predict.predict import Request, Session, Summary, as_entry
@@ -49,7 +49,7 @@ def run_predict(
     keep_freed_memory()
     session = Session(model, settings, partial(print, flush=True), request.is_corrected)
     if table is None and not stills and not videos_in(request.path):
-        if (count := sum(path.suffix.lower() in IMAGES for path in visible(request.path))) > 1:
+        if (count := sum(path.suffix.lower() in PICTURES for path in visible(request.path))) > 1:
             print(
                 f"the {count} pictures are read as one video; if they are unrelated, add --stills"
             )

@@ -4,7 +4,6 @@ import json
 import shutil
 import tempfile
 import zipfile
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -97,7 +96,6 @@ def mask_clip(
     short: str,
     folder: Path,
     max_seconds: float,
-    progress: Callable[[int, int], None] = lambda done, count: None,
     max_side: int | None = None,
     choice: Choice | None = None,
 ) -> tuple[list[str], pd.DataFrame]:
@@ -105,7 +103,6 @@ def mask_clip(
 
     Args:
         short: the short text; blank: the workflow's rule makes it.
-        progress: called with the frames done and the number of frames.
         choice: what to track; None: the model chooses.
 
     Returns:
@@ -130,7 +127,7 @@ def mask_clip(
     rows: list[dict[str, Any]] = []
     with video_writer(folder / "streams.mp4", clip) as writer:
 
-        def watch(t: int, masked: MaskedFrame, seconds: float) -> None:
+        def watch(masked: MaskedFrame, seconds: float) -> None:
             """Draw the masks of both streams and the joint one side by side; note the numbers."""
             frame = resize_frame(masked.frame.image, (height, width))
             assert masked.streams is not None
@@ -142,7 +139,6 @@ def mask_clip(
                 row = {"seconds": seconds, "score": float(masked.scores[0]), "stream": name}
                 rows.append(row | {"covered": 100 * float(mask.mean())})
             writer.write(np.concatenate([np.concatenate(panels, 1), strip]), masked.frame)
-            progress(t + 1, clip.count)
 
         files = OutputPaths(
             folder / "overlay.mp4", masks / "png", masks / "masks.json", masks / "scores.json"

@@ -5,10 +5,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from losh.core.media.masks import checked_code
+from losh.core.media.masks import Rle, checked_code
 from losh.data.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
-from losh.video_tool.exports.export import Code, Export, Frame, Shape, track_of
+from losh.video_tool.exports.export import Export, Frame, Shape, track_of
 from losh.video_tool.exports.files import MOVIES, NUMBERED, stem_of
 
 NUMBER_KEYS = ("frame_id", "frame_index", "frame_idx", "frame_number", "frame")
@@ -126,7 +126,7 @@ def _label(row: dict[str, Any], labels: dict[str, str]) -> str:
     return labels.get(category, category)
 
 
-def _code(export: Export, segmentation: Any, image: dict[str, Any]) -> Code:
+def _code(export: Export, segmentation: Any, image: dict[str, Any]) -> Rle:
     """Return polygons, or run lengths of either form, as compressed run lengths."""
     if isinstance(segmentation, dict):
         size = export.size(*segmentation["size"])

@@ -13,23 +13,22 @@ from PIL import Image
 
 from losh.core.media.decoding import image_size, natural
 from losh.core.media.images import open_image
-from losh.core.media.masks import encode_mask
+from losh.core.media.masks import Rle, encode_mask
+from losh.core.media.pictures import PICTURES
+from losh.core.media.videos import Size
 from losh.core.runtime.limits import MAX_NESTING, MAX_TRACKED_FRAMES, too_deep
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError
 from losh.video_tool.exports.export import (
-    Code,
     Export,
     Frame,
     Shape,
-    Size,
     ellipse,
     is_background,
     text_of,
     track_of,
     turned,
 )
-from losh.video_tool.exports.files import STILLS
 
 AREAS = ("polygon", "mask", "ellipse")
 LABEL_MAP = "labelmap.txt"
@@ -183,7 +182,7 @@ def _stills(
     """Return the images of a task by frame: "CVAT for video" has neither their names nor sizes."""
     places = folder / "images" / subset, folder / "images", folder
     place = folder.resolve() / next(path for path in places if path.is_dir()).relative_to(folder)
-    files = sorted((p for p in place.rglob("[!.]*") if p.suffix.lower() in STILLS), key=str)
+    files = sorted((p for p in place.rglob("[!.]*") if p.suffix.lower() in PICTURES), key=str)
     if not files or len(files) != len(task.frames):
         raise UserError(
             f"{export.source} has tracks on {len(task.frames)} images without their names and "
@@ -219,7 +218,7 @@ def _draw(
             export.add(frame, row.tag, Shape(track, label, _code(export, row, size), _group(owner)))
 
 
-def _code(export: Export, row: Element, size: Size) -> Code:
+def _code(export: Export, row: Element, size: Size) -> Rle:
     def numbers(*keys: str) -> np.ndarray:
         return np.array([row.attrib[key] for key in keys], float)
 

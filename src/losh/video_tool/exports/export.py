@@ -11,17 +11,14 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from losh.core.media.masks import area, draw_polygons, size_fault
+from losh.core.media.masks import Rle, area, draw_polygons, size_fault
+from losh.core.media.videos import Size
 from losh.core.runtime.limits import MAX_OUTLINE
 from losh.core.runtime.user_files import read_limited_json
 from losh.core.tables import read_text
 from losh.data.download.check_folder import SPLIT_NAMES
 from losh.errors import UserError
 
-Code = dict[str, Any]
-"""Run-length code {"size": [H, W], "counts": str}."""
-Size = tuple[int, int]
-"""Height and width in px."""
 MALFORMED = (
     OSError,
     LookupError,
@@ -42,7 +39,7 @@ class Shape(NamedTuple):
     track: str
     """The object's id through its video; empty where the export has none."""
     label: str
-    code: Code
+    code: Rle
     group: str = ""
     """Shapes of one frame, label and group are pieces of one object."""
     sentences: tuple[str, ...] = ()
@@ -139,7 +136,7 @@ class Export:
         else:
             self.left_out[f"{kind} without area"] += 1
 
-    def draw(self, polygons: list[Any], size: Size) -> Code:
+    def draw(self, polygons: list[Any], size: Size) -> Rle:
         """Fill polygons as `draw_polygons` does, if they are near the frame and within the limit.
 
         Raises:
@@ -159,9 +156,7 @@ class Export:
     def picture(self, file: Path, size: Size) -> Frame:
         """Return a frame without shapes for one of `files`; its folders may name its split."""
         path = file.relative_to(self.root)
-        words = re.findall("[a-z]+", path.parent.as_posix().lower())
-        split = next((SPLIT_NAMES[word] for word in words if word in SPLIT_NAMES), "")
-        return Frame(path.as_posix(), size=size, split=split, image=file)
+        return Frame(path.as_posix(), size=size, split=split_in(path.parent.as_posix()), image=file)
 
     def files(self, suffix: str, *others: str) -> list[Path]:
         """Return the source if it is a file, else its visible files with such a suffix."""
@@ -206,6 +201,12 @@ def text_of(file: Path) -> str:
         )
         raise UserError(f"{file} {what.partition(';')[0]}", advice)
     return text
+
+
+def split_in(text: str) -> str:
+    """Return the first split that a word of a path names; empty if there is none."""
+    words = re.findall("[a-z]+", text.lower())
+    return next((SPLIT_NAMES[word] for word in words if word in SPLIT_NAMES), "")
 
 
 def is_background(label: str) -> bool:

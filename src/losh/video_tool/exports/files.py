@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 
+from losh.core.media.pictures import PICTURES
 from losh.core.tables import tidy
 
-STILLS = (".jpg", ".jpeg", ".png", ".webp", ".bmp", ".tif", ".tiff")
 MOVIES = (".mp4", ".mov", ".avi", ".mkv", ".webm", ".m4v", ".mpg", ".mpeg", ".wmv", ".mts", ".ts")
 UPLOAD = re.compile(r"^([0-9a-f]{8}(-|__))+")
 """What Label Studio puts before a file's name."""
@@ -32,7 +32,7 @@ def telling(names: Iterable[str]) -> list[str]:
 
 def stem_of(path: PurePosixPath | Path) -> str:
     """Return a name without the suffix of an image or a video; other dots belong to the name."""
-    return path.stem if path.suffix.lower() in STILLS + MOVIES else path.name
+    return path.stem if path.suffix.lower() in PICTURES + MOVIES else path.name
 
 
 class Files:
@@ -82,7 +82,9 @@ class Files:
             folder = Path(place).relative_to(self.root)
             folders[:] = [name for name in folders if name[0] != "." and len(folder.parts) < DEPTH]
             last = ["", *telling(folder.parts)][-1]
-            for path in (folder / name for name in names if name.lower().endswith(STILLS + MOVIES)):
+            for path in (
+                folder / name for name in names if name.lower().endswith(PICTURES + MOVIES)
+            ):
                 if self.root / path not in self.excluded:
                     index.setdefault(_key(path), {}).setdefault(last, []).append(path)
         return index

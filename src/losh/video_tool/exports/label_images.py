@@ -11,12 +11,11 @@ import numpy as np
 from losh.core.media.images import open_image
 from losh.core.media.masks import decode
 from losh.core.media.patches import encode_labels
-from losh.core.media.pictures import frame_count, picture_size, read_labels
+from losh.core.media.pictures import PICTURES, frame_count, picture_size, read_labels
 from losh.core.media.tiffs import TIFFS
 from losh.data.download.folder_media import has_soft_edges
 from losh.errors import UserError
 from losh.video_tool.exports.export import Export, Frame, Shape
-from losh.video_tool.exports.files import STILLS
 from losh.video_tool.predict.ownership import MARK, is_own
 
 _LABELS = r"(cp_)?masks?|labels?|lbls?|seg|segmentations?|instances?|gt|ground_?truth|annotations?"
@@ -44,7 +43,7 @@ def read_label_images(source: Path) -> Export:
     groups: dict[tuple[str, ...], dict[Path, int]] = defaultdict(dict)
     keys = {
         file: _key(file.relative_to(source.resolve()))
-        for file in export.files(*STILLS)
+        for file in export.files(*PICTURES)
         if not _BYPRODUCT.search(file.stem)
     }
     namesakes = defaultdict(set)

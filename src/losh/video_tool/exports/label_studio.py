@@ -8,9 +8,9 @@ from urllib.parse import unquote, urlsplit
 import numpy as np
 
 from losh.core.media.images import open_image
-from losh.core.media.masks import encode_mask
-from losh.video_tool.exports.export import Code, Export, Frame, Shape, ellipse
-from losh.video_tool.exports.files import STILLS
+from losh.core.media.masks import Rle, encode_mask
+from losh.core.media.pictures import PICTURES
+from losh.video_tool.exports.export import Export, Frame, Shape, ellipse
 
 AREAS = {"rle": "brush", "imageDataURL": "bitmask", "points": "polygon", "radiusX": "ellipse"}
 """A field of a region -> its kind."""
@@ -107,7 +107,7 @@ def _images(data: dict[str, Any], targets: set[str]) -> list[str]:
     }
 
     def rank(key: str) -> tuple[bool, bool, bool]:
-        is_image = PurePosixPath(fields[key][0]).suffix.lower() in STILLS
+        is_image = PurePosixPath(fields[key][0]).suffix.lower() in PICTURES
         return is_image, key in targets, key == "image"
 
     return fields[max(fields, key=rank)] if fields else []
@@ -124,7 +124,7 @@ def _path(address: str) -> str:
     return unquote(urlsplit(address).path.lstrip("/") if "://" in address else address)
 
 
-def _code(export: Export, kind: str, region: dict[str, Any]) -> Code:
+def _code(export: Export, kind: str, region: dict[str, Any]) -> Rle:
     size = export.size(region["original_height"], region["original_width"])
     if kind == "brush":
         return encode_mask(decode_brush(region["rle"], *size))

@@ -7,10 +7,10 @@ import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.decoding import NOTHING, VOID
-from losh.core.media.masks import box_of, encode_mask, mask_of_code, union
+from losh.core.media.masks import Rle, box_of, encode_mask, mask_of_code, union
 from losh.core.tables import tidy
 from losh.data.datasets.folder import object_name
-from losh.video_tool.exports.export import Code, Export, Frame, Shape, is_background
+from losh.video_tool.exports.export import Export, Frame, Shape, is_background
 
 
 @dataclass
@@ -19,12 +19,12 @@ class Object:
 
     name: str
     label: str
-    masks: dict[str, Code] = field(default_factory=dict)
+    masks: dict[str, Rle] = field(default_factory=dict)
     """By frame, in order."""
     sentences: dict[str, None] = field(default_factory=dict)
     """Those that mean it, where the export has more than its label."""
 
-    def add(self, frame: str, code: Code) -> None:
+    def add(self, frame: str, code: Rle) -> None:
         """Add a piece to its mask of a frame."""
         self.masks[frame] = union([self.masks[frame], code]) if frame in self.masks else code
 
@@ -40,7 +40,7 @@ def find_objects(
     tracked: dict[tuple[str, str], Object] = {}
     loose: dict[str, list[Object]] = {}
     for key, frame in frames.items():
-        pieces: dict[str, dict[str, list[Code]]] = defaultdict(dict)
+        pieces: dict[str, dict[str, list[Rle]]] = defaultdict(dict)
         for place, shape in enumerate(_with_holes(export, frame)):
             label = tidy(shape.label) or "object"
             if track := tidy(shape.track):  # some tools count the tracks of each label anew
@@ -97,7 +97,7 @@ def _with_holes(export: Export, frame: Frame) -> list[Shape]:
     return kept
 
 
-def _match(objects: list[Object], label: str, frame: str, codes: list[Code]) -> None:
+def _match(objects: list[Object], label: str, frame: str, codes: list[Rle]) -> None:
     """Give each mask to the object whose last box is nearest; masks left over begin new objects."""
     owners = {}
     if objects:
@@ -111,6 +111,6 @@ def _match(objects: list[Object], label: str, frame: str, codes: list[Code]) -> 
             objects.append(Object(label, label, {frame: code}))
 
 
-def _corners(codes: list[Code]) -> np.ndarray:
+def _corners(codes: list[Rle]) -> np.ndarray:
     """Return the masks' boxes as left, top, right, bottom in px, [n, 4]."""
     return np.array([*map(box_of, codes)])

@@ -8,11 +8,12 @@ from itertools import groupby
 from pathlib import Path, PurePosixPath
 
 from losh.core.media.decoding import in_frame_order
+from losh.core.media.pictures import PICTURES
 from losh.core.tables import tidy
-from losh.data.download.check_folder import SPLIT_NAMES, SPLIT_RULE, splits_of
+from losh.data.download.check_folder import SPLIT_RULE, splits_of
 from losh.errors import UserError
-from losh.video_tool.exports.export import Export, Frame
-from losh.video_tool.exports.files import MOVIES, NUMBERED, STILLS, UPLOAD, Files, stem_of, telling
+from losh.video_tool.exports.export import Export, Frame, split_in
+from losh.video_tool.exports.files import MOVIES, NUMBERED, UPLOAD, Files, stem_of, telling
 
 ROBOFLOW = re.compile(r"(_(jpe?g|png|bmp|webp))?\.rf\.[0-9a-z]+$", re.IGNORECASE)
 """What Roboflow puts after a file's name."""
@@ -272,7 +273,7 @@ def _find_media(export: Export, video: Video, files: Files) -> None:
             if (
                 file := frame.image
                 or _named_still(frame, files)
-                or files.find(path, f"{frame.subset}_{frame.video}", STILLS)
+                or files.find(path, f"{frame.subset}_{frame.video}", PICTURES)
             ):
                 video.stills[name] = file
     numbers = [_number_in_file(frame) for frame in frames]
@@ -294,7 +295,9 @@ def _named_still(frame: Frame, files: Files) -> Path | None:
     """Return a frame's image where its video is the path of that image, or of its folder."""
     place = files.root / PurePosixPath(frame.subset).parent / frame.origin
     file = place if place.name == frame.path.name else place / frame.path.name
-    return file if frame.video and file.suffix.lower() in STILLS and os.path.isfile(file) else None
+    return (
+        file if frame.video and file.suffix.lower() in PICTURES and os.path.isfile(file) else None
+    )
 
 
 def _number_in_file(frame: Frame) -> int | None:
@@ -338,5 +341,4 @@ def _named(videos: list[Video]) -> dict[str, Video]:
 
 
 def _split_of(frame: Frame) -> str:
-    words = re.findall("[a-z]+", frame.split or frame.subset.lower())
-    return next((SPLIT_NAMES[word] for word in words if word in SPLIT_NAMES), "train")
+    return split_in(frame.split or frame.subset) or "train"

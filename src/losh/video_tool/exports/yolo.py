@@ -7,11 +7,12 @@ import numpy as np
 import yaml
 
 from losh.core.configuration import check_yaml
+from losh.core.media.masks import Rle
 from losh.core.media.patches import Patch
-from losh.core.media.pictures import frame_count, picture_size
+from losh.core.media.pictures import PICTURES, frame_count, picture_size
+from losh.core.media.videos import Size
 from losh.errors import UserError, first_line
-from losh.video_tool.exports.export import Code, Export, Frame, Shape, Size, text_of
-from losh.video_tool.exports.files import STILLS
+from losh.video_tool.exports.export import Export, Frame, Shape, text_of
 
 _NAME_LISTS = ("classes.txt", "obj.names")
 """One class a line, where there is no YAML."""
@@ -25,7 +26,7 @@ def read_yolo(source: Path) -> Export:
     """
     export = Export(source if source.is_dir() else source.parent, is_of_classes=True)
     (names, made_by), unused = _classes_and_model(export, source), {*export.files(".txt")}
-    for picture in export.files(*STILLS):
+    for picture in export.files(*PICTURES):
         if frame_count(picture) > 1:
             raise UserError(f"{picture} has several frames", "YOLO's labels are of single pictures")
         frame = export.picture(picture, picture_size(picture))
@@ -94,7 +95,7 @@ def _read_shapes(export: Export, frame: Frame, file: Path, names: dict[int, str]
             export.add(frame, "polygon", Shape(track, label, _filled(points, frame.size)))
 
 
-def _filled(shares: np.ndarray, size: Size) -> Code:
+def _filled(shares: np.ndarray, size: Size) -> Rle:
     """Fill a polygon with its outline, as Ultralytics does."""
     points = (shares * size[::-1]).round().clip(0, np.subtract(size[::-1], 1)).astype(np.int32)
     left, top, width, height = cv2.boundingRect(points)

@@ -7,13 +7,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from losh.core.media.pictures import frame_count, is_raw
+from losh.core.media.pictures import PICTURES, frame_count, is_raw
 from losh.core.tables import read_typed_table, tidy
 from losh.data.download.check_folder import SPLIT_NAMES, SPLITS
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.exports.files import MOVIES
-from losh.video_tool.predict.clips import IMAGES
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.gathering import ENTRIES, gathered
 from losh.video_tool.predict.objects import join_tracks
@@ -74,7 +73,7 @@ def is_still(path: Path) -> bool:
 
 
 def _is_image(path: Path) -> bool:
-    return path.suffix.lower() in IMAGES and path.is_file()
+    return path.suffix.lower() in PICTURES and path.is_file()
 
 
 def predict_folder(

@@ -32,11 +32,11 @@ from losh.core.media.decoding import (
     one_size_advice,
     video_notes,
 )
-from losh.core.media.images import open_image
-from losh.core.media.pictures import Pictures, frame_count, is_raw, picture_notes
+from losh.core.media.images import QUARTER_TURNS, open_image
+from losh.core.media.pictures import PICTURES, Pictures, frame_count, is_raw, picture_notes
 from losh.core.media.resizing import resize_frame
 from losh.core.media.tiffs import is_tiff, open_tiff
-from losh.core.media.videos import frames_from, read_ahead, unclipped_frames
+from losh.core.media.videos import read_ahead, unclipped_frames
 from losh.errors import UserError, reason
 from losh.video_tool.predict.ranges import Bound, Range
 from losh.video_tool.predict.seeking import NO_RATE, FrameIndex
@@ -44,7 +44,6 @@ from losh.video_tool.predict.timecodes import Clock, Timecode, track_rate
 
 FOLDER_RATE = 10.0
 """Frames per second of a folder of images for which no rate is given."""
-IMAGES = {".jpg", ".jpeg", ".png", ".webp", ".bmp", ".tif", ".tiff"}
 PLAYABLE = "Give a video file that ffmpeg plays, or a folder of images"
 FIX = "Replace or remove it"
 _SEVERAL = "holds several pictures, of which the first is read"
@@ -144,7 +143,7 @@ class Clip(ABC):
 
     def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
         """Yield the pictures at `stored_size`: uint8 [H, W, 3] RGB, or uint16 Y, Cb and Cr."""
-        for frame in frames_from(self, start):
+        for frame in self.frames(start):
             image = resize_frame(frame.image, self.size)
             if not as_rgb:
                 image = self.colours.convert(av.VideoFrame.from_ndarray(image), PLANES).to_ndarray()
@@ -229,11 +228,11 @@ class ImageFolder(PictureFile):
         images = [
             file
             for file in path.iterdir()
-            if file.suffix.lower() in IMAGES and not file.name.startswith(".") and file.is_file()
+            if file.suffix.lower() in PICTURES and not file.name.startswith(".") and file.is_file()
         ]
         if not images:
             raise UserError(
-                f"{path} holds no image ({' '.join(sorted(IMAGES))})",
+                f"{path} holds no image ({' '.join(sorted(PICTURES))})",
                 "Give a video file, or a folder of images",
             )
         self.files = in_frame_order(images)
@@ -318,7 +317,7 @@ def _shown_size(file: Path) -> tuple[int, int]:
         with open_tiff(file) as tiff:
             return tiff.size
     with _opened(file) as image:
-        turned = image.getexif().get(ExifTags.Base.Orientation) in (5, 6, 7, 8)  # by a quarter
+        turned = image.getexif().get(ExifTags.Base.Orientation) in QUARTER_TURNS
         return (image.width, image.height) if turned else (image.height, image.width)
 
 
@@ -395,15 +394,14 @@ class VideoFile(Clip):
         self.rate, self.is_steady = self._index.rate()
         if decoder.rate >= NO_RATE:
             self._clock = replace(self._clock, rate=own_rate or self.rate, frame_rate=self.rate)
-        if path.suffix.lower() in IMAGES:
+        if path.suffix.lower() in PICTURES:
             with suppress(UserError):  # FFmpeg reads more than Pillow
                 self.profile = _profile(path)
-        self.matrix, self.promised = decoder.matrix, decoder.promised - self._index.hidden
-        end = self.first + self.count
+        end, promised = self.first + self.count, decoder.promised - self._index.hidden
         self.damage = {t for t in self._index.damage if t < end or has_ended}
         """Frames at which something did not decode."""
-        if self.damage or (has_ended and end < CUT_SHORT * self.promised):
-            frames = f": {end} of {max(self.promised, end)} frames decode" if has_ended else ""
+        if self.damage or (has_ended and end < CUT_SHORT * promised):
+            frames = f": {end} of {max(promised, end)} frames decode" if has_ended else ""
             at = spans(sorted(self.damage) or [end])
             self.notes = [*self.notes, f"{path} is damaged at frame {at}{frames}"]
 
@@ -496,7 +494,7 @@ class VideoFile(Clip):
 
 
 class ClipPart(Clip):
-    """A range of another clip's frames, with their times and names."""
+    """A range of a clip of pictures, with their times and names. `VideoFile` reads its own."""
 
     def __init__(self, clip: Clip, part: Range) -> None:
         """Find the range's frames.
@@ -505,47 +503,28 @@ class ClipPart(Clip):
             UserError: there is none.
         """
         times, part = list(clip.times()), part.timed(clip.clock)
-        moments = [(t, pts * clip.time_base) for t, pts in enumerate(times, clip.first)]
+        moments = [(t, pts * clip.time_base) for t, pts in enumerate(times)]
         begun = [moment for moment in moments if part.has_begun(*moment)]
         if not begun:
             raise part.past_the_end(clip.name, *moments[-1])
         self.first, self.count = begun[0][0], sum(not part.is_over(*moment) for moment in begun)
         if not self.count:
             raise part.without_frames(clip.name)
-        self.whole, self._times = clip, times[self.first - clip.first :][: self.count]
+        self.whole, self._times = clip, times[self.first :][: self.count]
         self.name, self.size, self.notes = clip.name, clip.size, clip.notes
-        self.rate, self.time_base = clip.rate, clip.time_base
-        self.sound, self.start, self.timecode = clip.sound, clip.start, clip.timecode
-        self.aspect, self.colours, self.profile = clip.aspect, clip.colours, clip.profile
-        self.is_steady = clip.is_steady
-
-    @property
-    def stored_size(self) -> tuple[int, int]:
-        """See Clip."""
-        return self.whole.stored_size
-
-    @property
-    def clock(self) -> Clock:
-        """See Clip."""
-        return self.whole.clock
+        self.rate, self.time_base, self.profile = clip.rate, clip.time_base, clip.profile
 
     def frame_name(self, t: int) -> str:
         """See Clip."""
         return self.whole.frame_name(t)
 
-    def stored(self, start: int = 0, as_rgb: bool = True) -> Generator[np.ndarray]:
-        """See Clip."""
-        pictures = self.whole.stored(self.first - self.whole.first + start, as_rgb)
-        yield from islice(pictures, max(0, self.count - start))
-
     def frames(self, start: int = 0) -> Iterator[Frame]:
         """See Clip."""
-        frames = frames_from(self.whole, self.first - self.whole.first + start)
-        return islice(frames, max(0, self.count - start))
+        return islice(self.whole.frames(self.first + start), max(0, self.count - start))
 
     def unclipped(self, start: int = 0) -> Iterator[np.ndarray]:
         """See `losh.core.media.videos.unclipped_frames`."""
-        images = unclipped_frames(self.whole, self.first - self.whole.first + start)
+        images = unclipped_frames(self.whole, self.first + start)
         return islice(images, max(0, self.count - start))
 
     def times(self) -> Iterable[int]:
@@ -553,15 +532,7 @@ class ClipPart(Clip):
         return self._times
 
 
-def cut(clip: Clip, start: Bound = None, end: Bound = None) -> Clip:
-    """Return the part of a clip from `start` up to, but without, `end`.
-
-    Both count from the whole clip's beginning. An end beyond the clip is the clip's end.
-
-    Raises:
-        UserError: one is neither a frame's number nor a time, or the part has no frame.
-    """
-    part = Range.parse(start, end)
+def _cut(clip: Clip, part: Range) -> Clip:
     return clip if part == WHOLE else ClipPart(clip, part)
 
 
@@ -596,7 +567,8 @@ def open_clip(
 
     Args:
         rate: frames per second of a folder or a TIFF; None: FOLDER_RATE. A video has its own.
-        start: see `cut`; of a video file only that part is decoded.
+        start, end: the part from one up to, but without, the other; an end beyond the clip is
+            the clip's end. Of a video file only that part is decoded.
         watch: see VideoFile; other clips do not call it.
 
     Raises:
@@ -610,18 +582,18 @@ def open_clip(
     if not path.exists():
         raise UserError(f"{path} does not exist", "Give a video file, or a folder of images")
     if path.is_dir():
-        return cut(ImageFolder(path, folder_rate), start, end)
+        return _cut(ImageFolder(path, folder_rate), part)
     if not path.is_file():
         raise UserError(
             f"{path} is not a regular file, and a clip is read twice", "Save it to a file first"
         )
     if is_raw(path):
-        return cut(PictureFile(path, folder_rate), start, end)
+        return _cut(PictureFile(path, folder_rate), part)
     if rate is not None:
         raise UserError(
             f"--rate is for a folder of images, and {path} is a file with a frame rate of its own",
             "Leave --rate out",
         )
     if _is_animated_webp(path):
-        return cut(AnimatedWebP(path), start, end)
+        return _cut(AnimatedWebP(path), part)
     return VideoFile(path, part=part, watch=watch)

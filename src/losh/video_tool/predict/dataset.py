@@ -15,6 +15,7 @@ from pycocotools import mask as coco_mask
 
 from losh.core.media.decoding import NOTHING, VOID, natural
 from losh.core.media.masks import Rle, checked_code
+from losh.core.media.pictures import PICTURES
 from losh.core.runtime.files import atomic_write, content_digest, copy_file
 from losh.core.runtime.seals import seal_of
 from losh.core.runtime.spreadsheets import write_table
@@ -23,7 +24,7 @@ from losh.data.datasets.folder import ALL, MASKS, VIDEOS, object_name, read_runs
 from losh.data.download.check_folder import MADE_BY, OPTIONAL, REQUIRED, TABLE, members_of
 from losh.data.download.folder_media import inspect, label_files, visible
 from losh.errors import UserError
-from losh.video_tool.predict.clips import IMAGES, Clip, spans
+from losh.video_tool.predict.clips import Clip, spans
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.outputs import FORCE, OutputPaths
@@ -79,7 +80,7 @@ def check_entry(
     inspected, faults = inspect(video.parent, (".none", video.name))
     if faults:
         raise UserError(faults[0].text(str(video.parent)), "Training cannot read it")
-    if sum(file.suffix.lower() in IMAGES for file in visible(video)) > len(inspected.frames):
+    if sum(file.suffix.lower() in PICTURES for file in visible(video)) > len(inspected.frames):
         raise UserError(
             f"{video} has frames that are neither JPEG nor PNG, nor all TIFF", "Convert them"
         )

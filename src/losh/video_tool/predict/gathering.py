@@ -19,13 +19,14 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.configuration import read_yaml
+from losh.core.media.pictures import PICTURES
 from losh.core.runtime.files import atomic_write, content_digest
 from losh.core.runtime.limits import MAX_TEXT_BYTES
 from losh.core.runtime.seals import seal_of
 from losh.core.runtime.user_files import read_limited, read_limited_json
 from losh.errors import UserError, first_line
 from losh.video_tool.exports.export import MALFORMED
-from losh.video_tool.predict.clips import IMAGES, Clip
+from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.dataset import name_of
 from losh.video_tool.predict.job import Job
 from losh.video_tool.predict.labels import (
@@ -164,7 +165,7 @@ def _entry(job: Job, folder: Path) -> Row:
 def _prefix(job: Job) -> str:
     """Return what makes the names of a clip's frames distinct; a picture's own name is."""
     assert job.source is not None
-    is_picture = job.source.suffix.lower() in IMAGES and job.clip.count == 1
+    is_picture = job.source.suffix.lower() in PICTURES and job.clip.count == 1
     return "" if is_picture else f"{name_of(job.source)}_"
 
 

@@ -15,6 +15,11 @@ Write = Callable[[int, MaskedFrame], None]
 """Takes a frame's number in the clip, and the frame with its masks."""
 
 
+def file_stem(t: int, frame: Frame) -> str:
+    """Return the name of frame `t` in a folder of outputs."""
+    return frame.name or f"{t:05d}"
+
+
 @dataclass(frozen=True)
 class Job:
     """One clip and its sentences, one per mask."""
@@ -29,8 +34,6 @@ class Job:
     """Of the clip in a dataset; empty: the one that it has there, else train."""
     is_part: bool = False
     """Whether the clip is a range of a longer one."""
-    seen: set[int] = field(default_factory=set)
-    """The places, from 0, of the sentences that have had a mask so far."""
     notes: list[str] = field(default_factory=list)
     """The writers add their warnings, each one line."""
     classes: Sequence[str] = ()

@@ -14,8 +14,9 @@ import numpy as np
 import yaml
 
 from losh.core.media.masks import areas_of, iou, mask_iou
+from losh.core.media.pictures import PICTURES
 from losh.core.runtime.seals import seal_beside
-from losh.video_tool.predict.clips import IMAGES, Frame
+from losh.video_tool.predict.clips import Frame
 from losh.video_tool.predict.job import Job, Write
 from losh.video_tool.predict.masked import Boxed, MaskedFrame
 from losh.video_tool.predict.outputs import json_lists
@@ -35,10 +36,10 @@ YOLO_FILES = {"images": ".jpg", "labels": ".txt", "tracks": ".txt"}
 def image_names(job: Job) -> Callable[[int, Frame], str]:
     """Return what gives a frame's file name: its own, or CVAT's for a frame of a video file."""
     clip = Path(job.clip.name)
-    if job.clip.count == 1 and clip.suffix.lower() in IMAGES:
+    if job.clip.count == 1 and clip.suffix.lower() in PICTURES:
         return lambda t, frame: clip.name
     listed = job.source.iterdir() if job.source and job.source.is_dir() else ()
-    files = {file.stem: file.name for file in listed if file.suffix.lower() in IMAGES}
+    files = {file.stem: file.name for file in listed if file.suffix.lower() in PICTURES}
     return lambda t, frame: files.get(frame.name) or f"{frame.name or f'frame_{t:06d}'}.jpg"
 
 

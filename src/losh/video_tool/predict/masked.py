@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, NamedTuple, overload
+from typing import Any, NamedTuple
 
 import cv2
 import numpy as np
@@ -15,8 +15,8 @@ from losh.core.media.patches import Patch
 from losh.core.media.resizing import resize_frame, resize_mask
 from losh.video_tool.predict.clips import Frame
 
-Part = tuple[np.ndarray, float]
-"""One object of a plural: its mask, bool [H, W], and its score."""
+Part = tuple[Patch, float]
+"""One object of a plural: its mask within its box, and its score."""
 _ABSENT = Patch(np.s_[0:0, 0:0], np.zeros((0, 0), bool))
 
 
@@ -51,40 +51,12 @@ class Boxed(NamedTuple):
         return columns.start, rows.start, columns.stop - columns.start, rows.stop - rows.start
 
 
-@dataclass(frozen=True)
-class Parts(Sequence[Part]):
-    """The objects of a plural. Each fills a whole frame only when it is asked for."""
-
-    patches: Sequence[tuple[Patch, float]]
-    size: tuple[int, ...]
-
-    @classmethod
-    def of_codes(cls, codes: Sequence[tuple[Rle | None, float]], size: tuple[int, ...]) -> Parts:
-        """Take encoded masks of any size, each with its score; None is an empty one."""
-        patches = [
-            (_resized(Patch.decode(code), code["size"], size) if code else _ABSENT, score)
-            for code, score in codes
-        ]
-        return cls(patches, size)
-
-    def __len__(self) -> int:
-        return len(self.patches)
-
-    @overload
-    def __getitem__(self, index: int) -> Part: ...
-    @overload
-    def __getitem__(self, index: slice) -> Parts: ...
-    def __getitem__(self, index: int | slice) -> Part | Parts:
-        if isinstance(index, slice):
-            return Parts(self.patches[index], self.size)
-        patch, score = self.patches[index]
-        return _whole(patch, self.size), score
-
-
-def _patches(parts: Sequence[Part]) -> Sequence[tuple[Patch, float]]:
-    if isinstance(parts, Parts):
-        return parts.patches
-    return [(_cropped(mask), float(score)) for mask, score in parts]
+def decode_parts(codes: Sequence[tuple[Rle | None, float]], size: tuple[int, ...]) -> list[Part]:
+    """Decode masks of any size, each with its score, for a frame of `size`; None is empty."""
+    return [
+        (_resized(Patch.decode(code), code["size"], size) if code else _ABSENT, score)
+        for code, score in codes
+    ]
 
 
 def _cropped(mask: np.ndarray, top: int = 0, left: int = 0) -> Patch:
@@ -145,8 +117,8 @@ class MaskedFrame:
         """The same without a whole frame for each, which suits a large frame with many objects."""
         every = (
             (place, number, *part)
-            for place, whole in enumerate(zip(self.masks, self.scores, strict=True))
-            for number, part in enumerate(_patches(self.parts.get(place, [whole])))
+            for place, (mask, score) in enumerate(zip(self.masks, self.scores, strict=True))
+            for number, part in enumerate(self.parts.get(place) or [(_cropped(mask), float(score))])
         )
         return [
             Boxed(place, number, track, patch, score)
@@ -165,7 +137,7 @@ class MaskedFrame:
             return self
         old = self.masks.shape[1:]
         parts = {
-            place: Parts([(_resized(one, old, size), score) for one, score in _patches(some)], size)
+            place: [(_resized(one, old, size), score) for one, score in some]
             for place, some in self.parts.items()
         }
         frame = replace(self.frame, image=resize_frame(self.frame.image, size))
@@ -176,9 +148,7 @@ class MaskedFrame:
         """Return the masks as run lengths, for a row of the file of --rle."""
         size = self.masks.shape[1:]
         objects = {
-            str(place + 1): [
-                {"mask": m.encode(size), "score": round(s, 4)} for m, s in _patches(some)
-            ]
+            str(place + 1): [{"mask": m.encode(size), "score": round(s, 4)} for m, s in some]
             for place, some in self.parts.items()
         }
         return {"masks": [*map(encode_mask, self.masks)]} | (
@@ -190,7 +160,7 @@ class MaskedFrame:
         """Return the frame that `codes` was called on."""
         masks = np.stack([*map(decode, row["masks"])])
         parts = {
-            int(number) - 1: Parts.of_codes(
+            int(number) - 1: decode_parts(
                 [(one["mask"], one["score"]) for one in some], masks.shape[1:]
             )
             for number, some in row.get("objects", {}).items()

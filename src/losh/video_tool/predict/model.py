@@ -23,7 +23,7 @@ from losh.networks.losh.header import SHORT_TEXT_MODE
 from losh.video_tool.candidates.candidate import FoundObject, Ranking, Target
 from losh.video_tool.predict.clips import ArrayClip, Clip, Frame, open_clip
 from losh.video_tool.predict.inverse import FOREGROUND, Subjects, rank
-from losh.video_tool.predict.masked import MaskedFrame, Parts
+from losh.video_tool.predict.masked import MaskedFrame, decode_parts
 from losh.video_tool.predict.photos import upright
 from losh.video_tool.predict.settings import Expression, Settings, check_sentences, find_model
 from losh.video_tool.predict.vocabulary import require_trained_subject, trained_words
@@ -166,9 +166,7 @@ class Model:
         self, sentence: str | Sequence[str], short: str | Sequence[str] | None
     ) -> tuple[Subjects, list[Expression]]:
         """Read sentences as `losh predict` does; also return what to search for."""
-        sentences = [sentence] if isinstance(sentence, str) else list(sentence)
-        shorts = [short] if isinstance(short, str) else short
-        check_sentences(sentences, shorts)
+        sentences, shorts = _checked(sentence, short)
         self.check_wording(sentences)
         subjects = Subjects.of(sentences, False, self.segmenter.network is None)
         for line in subjects.lines:
@@ -243,7 +241,7 @@ class Model:
                     np.array([found.score for found in objects], np.float32),
                     np.stack([found.stream_masks(size) for found in objects]) if streams else None,
                     {
-                        place: Parts.of_codes([*map(_code_of, found.parts)], size)
+                        place: decode_parts([*map(_code_of, found.parts)], size)
                         for place, found in enumerate(objects)
                         if isinstance(found, FoundObject) and found.parts
                     },
@@ -263,9 +261,7 @@ class Model:
             UserError: see `check_sentences`; a short expression is too long for the model, or
                 there is no tagger to make it.
         """
-        sentences = [sentence] if isinstance(sentence, str) else list(sentence)
-        shorts = [short] if isinstance(short, str) else short
-        check_sentences(sentences, shorts)
+        sentences, shorts = _checked(sentence, short)
         if not self.reads_short:
             return [Expression(*pair) for pair in zip(sentences, shorts or sentences, strict=True)]
         shorts = shorts or self._shortened(sentences)
@@ -309,6 +305,16 @@ class Model:
         return self.segmenter.is_cut(sentence)
 
 
+def _checked(
+    sentence: str | Sequence[str], short: str | Sequence[str] | None
+) -> tuple[list[str], Sequence[str] | None]:
+    """Return one or several sentences and short expressions as lists; see `check_sentences`."""
+    sentences = [sentence] if isinstance(sentence, str) else list(sentence)
+    shorts = [short] if isinstance(short, str) else short
+    check_sentences(sentences, shorts)
+    return sentences, shorts
+
+
 def _too_long(kind: str, text: str) -> UserError:
     what = f"the model would read only the beginning of the {kind} {excerpt(text, 40)}"
     return UserError(what, "Shorten it")
@@ -335,7 +341,7 @@ def clip_of(frames: Frames | Clip) -> Clip:
         return ArrayClip(np.stack(arrays))
     if isinstance(frames, np.ndarray | torch.Tensor):
         return ArrayClip(_as_array(frames))
-    if not (hasattr(frames, "frames") and hasattr(frames, "count")):  # a program's own clip
+    if not isinstance(frames, Clip):
         raise UserError(f"the frames are a {type(frames).__name__}", _KINDS_OF_FRAMES)
     return frames
 

@@ -15,7 +15,7 @@ from losh.core.runtime.seals import seal_beside
 from losh.core.runtime.spreadsheets import escaped
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import name_of
-from losh.video_tool.predict.job import Job, Write
+from losh.video_tool.predict.job import Job, Write, file_stem
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.ownership import MARK, TRACKS_HEADER, UNSEALED, marked_png, seal
 
@@ -43,7 +43,7 @@ def write_label_images(path: Path, job: Job) -> Iterator[Write]:
             mark = UNSEALED if t == job.clip.first else MARK
             stack.write(labels, compression="zlib", software=mark, metadata=None)
         else:
-            file = path / f"{masked.frame.name or f'{t:05d}'}.png" if path.is_dir() else path
+            file = path / f"{file_stem(t, masked.frame)}.png" if path.is_dir() else path
             file.write_bytes(marked_png(labels))
 
     with ExitStack() as files:

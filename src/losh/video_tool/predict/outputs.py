@@ -239,7 +239,7 @@ def _is_mask(file: Path) -> bool:
 
 
 @contextmanager
-def mask_folder(path: Path, option: str = "--masks") -> Iterator[Path]:
+def mask_folder(path: Path, option: str) -> Iterator[Path]:
     """Yield an empty folder for an option's files, which replaces the earlier one at the end.
 
     Raises:

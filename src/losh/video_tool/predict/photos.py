@@ -8,9 +8,8 @@ import gc
 
 from PIL import ExifTags, Image, ImageFile, ImageOps
 
+from losh.core.media.images import QUARTER_TURNS
 from losh.errors import UserError
-
-_QUARTER_TURNS = (5, 6, 7, 8)
 
 
 def upright(picture: Image.Image) -> Image.Image:
@@ -24,7 +23,7 @@ def upright(picture: Image.Image) -> Image.Image:
         return picture
     if picture.format:
         return ImageOps.exif_transpose(picture)
-    if orientation in _QUARTER_TURNS and (stored := _stored_size(picture)):
+    if orientation in QUARTER_TURNS and (stored := _stored_size(picture)):
         is_stored, is_turned = (_is_scaled(picture.size, size) for size in (stored, stored[::-1]))
         if is_stored != is_turned:
             return ImageOps.exif_transpose(picture) if is_stored else picture

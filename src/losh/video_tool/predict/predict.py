@@ -47,8 +47,8 @@ if TYPE_CHECKING:
 
 CORRECT_IT = "to correct a choice: --candidates FILE.png shows all; then --pick, --point or --box"
 Say = Callable[[str], None]
-Watch = Callable[[int, MaskedFrame, float], None]
-"""Takes a frame's number, the frame with its masks, and its time in seconds."""
+Watch = Callable[[MaskedFrame, float], None]
+"""Takes a frame with its masks, and its time in seconds."""
 
 
 @dataclass(frozen=True)
@@ -304,7 +304,7 @@ def write_stream(
             covered.append([np.count_nonzero(mask) / mask.size for mask in masked.masks])
             yield t, masked
             if watch:
-                watch(t, masked, job.seconds(masked.frame))
+                watch(masked, job.seconds(masked.frame))
 
     with closing(stream), closing(numbered()) as frames:
         write_outputs(job, frames, files)

@@ -32,33 +32,25 @@ class Range:
         return cls(first, None if end is None else _parse("--end", end))
 
     def timed(self, clock: Clock) -> "Range":
-        """Return it with seconds for timecodes; see `counted`."""
-        numbers, start, end = self.counted(clock.rate, clock.first), self.start, self.end
-        if isinstance(start, Timecode) and isinstance(numbers.start, int):
-            start = clock.seconds(numbers.start)
-        if isinstance(end, Timecode) and isinstance(numbers.end, int):
-            end = clock.seconds(numbers.end)
-        return Range(start, end)
-
-    def counted(self, rate: Fraction, first: Timecode | None) -> "Range":
-        """Return it with frames' numbers for timecodes, in a clip that begins at `first`.
+        """Return it with seconds for timecodes.
 
         A timecode is read on the clip's own clock, or from the clip's beginning if that is nearer.
 
         Raises:
             UserError: no frame has such a timecode at this rate.
         """
+        rate, first = clock.rate, clock.first
 
-        def number(option: str, code: Timecode) -> int:
+        def seconds(option: str, code: Timecode) -> Fraction:
             code = code._replace(drops=first.drops) if first else code
             if code.later(0, rate) != code:
                 what = f"{option} is {code}, which no frame has at {float(rate):.5g} a second"
                 raise UserError(what, "Give hours, minutes, seconds and frames")
-            return min(code.number(rate), code.since(first or Timecode(), rate))
+            return clock.seconds(min(code.number(rate), code.since(first or Timecode(), rate)))
 
         return Range(
-            number("--start", self.start) if isinstance(self.start, Timecode) else self.start,
-            number("--end", self.end) if isinstance(self.end, Timecode) else self.end,
+            seconds("--start", self.start) if isinstance(self.start, Timecode) else self.start,
+            seconds("--end", self.end) if isinstance(self.end, Timecode) else self.end,
         )
 
     def has_begun(self, number: int, seconds: Fraction) -> bool:

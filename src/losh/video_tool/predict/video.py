@@ -117,8 +117,8 @@ class VideoWriter:
         self,
         container: av.container.OutputContainer,
         clip: Clip,
-        encoding: Encoding = OVERLAY,
-        is_part: bool = False,
+        encoding: Encoding,
+        is_part: bool,
     ) -> None:
         """Add the video's stream. A part begins at time 0, and has only its own sound."""
         self.container, self.clip, self.notes = container, clip, list[str]()

@@ -18,7 +18,7 @@ from losh.errors import UserError, reason
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.dataset import dataset_entry, write_runs
 from losh.video_tool.predict.gathering import ENTRIES
-from losh.video_tool.predict.job import Job, Write
+from losh.video_tool.predict.job import Job, Write, file_stem
 from losh.video_tool.predict.labels import write_coco, write_yolo
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.objects import write_label_images, write_tracks
@@ -98,7 +98,6 @@ def write_outputs(job: Job, frames: Iterable[tuple[int, MaskedFrame]], files: Ou
                     part = places.enter_context(atomic_write(path))
                 writes.append((option, place, writers.enter_context(WRITERS[option](part, job))))
             for t, masked in frames:
-                job.seen.update(np.flatnonzero(masked.masks.any((1, 2))).tolist())
                 own = masked if job.clip.aspect == 1 else _as_stored(masked, next(stored))
                 for option, place, write in writes:
                     write(t, masked if option in SQUARE else _alone(own, place))
@@ -125,7 +124,7 @@ def _pictures(
     """Write what `draw` gives, uint8 grey, RGB or RGBA: as a video, a picture or PNGs."""
 
     def write_still(t: int, masked: MaskedFrame) -> None:
-        file = path / f"{_name(t, masked)}.png" if path.is_dir() else path
+        file = path / f"{file_stem(t, masked.frame)}.png" if path.is_dir() else path
         image = draw(masked)
         if file.suffix.lower() != ".png":
             file.write_bytes(marked_jpeg(image))
@@ -187,11 +186,7 @@ def _cutout(masked: MaskedFrame) -> np.ndarray:
 
 @contextmanager
 def _write_pngs(folder: Path, job: Job) -> Iterator[Write]:
-    yield lambda t, masked: write_masks(folder, _name(t, masked), masked.masks)
-
-
-def _name(t: int, masked: MaskedFrame) -> str:
-    return masked.frame.name or f"{t:05d}"
+    yield lambda t, masked: write_masks(folder, file_stem(t, masked.frame), masked.masks)
 
 
 @contextmanager

@@ -60,7 +60,4 @@ class Detector:
         return [i for i, (a, b) in enumerate(spans[:length]) if noun.start() <= a < b <= noun.end()]
 
 
-@lru_cache(maxsize=1)
-def load_detector(name: str, device: torch.device) -> Detector:
-    """Return the detector of these weights, loaded once per process."""
-    return Detector(name, device)
+load_detector = lru_cache(maxsize=1)(Detector)

@@ -22,11 +22,8 @@ class Matcher:
         weights = find_weights(name)
         self.processor = weights.load(transformers.AutoProcessor)
         self.model = weights.network(transformers.SiglipModel, device)
-        self.text = lru_cache(maxsize=1024)(self._text)
+        self.text = lru_cache(maxsize=1024)(lambda text: self._texts([text])[0])
         self.caption = lru_cache(maxsize=1024)(lambda text: self.captions([text])[0])
-
-    def _text(self, text: str) -> Tensor:
-        return self._texts([text])[0]
 
     @torch.inference_mode()
     def _texts(self, texts: Sequence[str]) -> Tensor:

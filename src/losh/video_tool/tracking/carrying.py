@@ -75,10 +75,6 @@ class Skipped:
             blended[i] = paste(torch.as_tensor(votes), self.window, self.size), float(agreement)
         return blended
 
-    def masks(self, tracked: np.ndarray, masks: Mapping[int, Rle]) -> dict[int, Rle | None]:
-        """Return the masks of `blend` alone."""
-        return {i: mask for i, (mask, _) in self.blend(tracked, masks).items()}
-
 
 def _carry(
     image: np.ndarray, masks: Mapping[int, Rle], target: np.ndarray, window: Window
