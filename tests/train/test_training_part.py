@@ -59,7 +59,8 @@ class Folder:
         """Write it, and run the stages before the training; return what DVC would compare."""
         self.write(source := root / "source")
         monkeypatch.setenv("LOSH_D", str(source))
-        store_dataset(root, data := root / "data", "d", FolderParams(kind="folder"))
+        shutil.rmtree(data := root / "data", ignore_errors=True)  # as DVC; leftovers would count
+        store_dataset(root, data, "d", FolderParams(kind="folder"))
         constant_flow(data, "d")
         if params:
             compute_features("d", params, data, root / "scratch")
