@@ -4,6 +4,7 @@ import json
 import shutil
 from contextlib import chdir
 from dataclasses import replace
+from unittest.mock import ANY
 
 import numpy as np
 import pytest
@@ -223,7 +224,11 @@ def test_the_stored_scores_of_release_0_5_serve(study, model, tmp_path):
     write_json(path, earlier | {"places": {}})
     old = Validation(study[1], root / "data")
     record = json.loads(json.dumps(old.run(model.tracker.network.predictor)[0]))
-    assert record["subjects"] == model.tracker.record["subjects"]
+    # Such a file has no scores of training clips, so the gain rests on the held-out ones alone.
+    assert record["subjects"] == {
+        name: one | {"unpaired_clips": 0, "gain": ANY}
+        for name, one in model.tracker.record["subjects"].items()
+    }
     assert old.targets.samples() and old.baselines[NAME].scores == earlier["scores"]
     assert (
         model.tracker.subjects["square"].uses_head
