@@ -10,9 +10,8 @@ import matplotlib
 import numpy as np
 from PIL import Image, ImageDraw, ImageFont, ImageOps
 
-from losh.core.media.decoding import decode_image
 from losh.core.media.drawing import outline, overlay
-from losh.core.media.images import open_image
+from losh.core.media.images import decode_image, open_image
 from losh.core.media.masks import area, decode
 from losh.core.runtime.files import atomic_write
 from losh.data.datasets.folder import Reader

@@ -13,7 +13,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from losh.core.media.decoding import VOID, decode_image
+from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import Rle, area
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams

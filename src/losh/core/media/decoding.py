@@ -21,9 +21,7 @@ from av.video.reformatter import ColorRange, VideoReformatter
 from PIL import Image
 
 from losh.core.media.containers import demux, is_merged, late_streams, open_media
-from losh.core.media.images import FETCH_AGAIN, open_image
-from losh.core.media.images import VOID as VOID
-from losh.core.media.images import decode_image as decode_image
+from losh.core.media.images import FETCH_AGAIN, VOID, open_image
 from losh.core.runtime.limits import check_pixels
 from losh.core.runtime.user_files import read_limited
 from losh.errors import UserError, reason

@@ -11,11 +11,11 @@ from losh.core.media.contrast import as_rgb, channel_colours, intensity, limits_
 from losh.core.media.decoding import (
     DEEP,
     TRANSPARENT_NOTE,
-    decode_image,
     in_frame_order,
     read_bytes,
     read_indices,
 )
+from losh.core.media.images import decode_image
 from losh.core.media.tiffs import TIFFS, Tiff, is_tiff, open_tiff
 from losh.errors import UserError
 

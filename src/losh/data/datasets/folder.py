@@ -11,7 +11,8 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.decoding import VOID, decode_video, read_bytes
+from losh.core.media.decoding import decode_video, read_bytes
+from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, area, checked_code, decode, encode_mask, union
 from losh.core.media.patches import encode_labels
 from losh.core.media.pictures import Pictures, is_raw, read_labels

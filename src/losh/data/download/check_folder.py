@@ -9,7 +9,8 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from losh.core.media.decoding import NOTHING, VOID
+from losh.core.media.decoding import NOTHING
+from losh.core.media.images import VOID
 from losh.core.runtime.limits import MAX_CHARACTERS, excerpt
 from losh.core.tables import Table, read_text, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, VIDEOS, object_name

@@ -11,18 +11,13 @@ from typing import NamedTuple
 
 import numpy as np
 
-from losh.core.media.decoding import (
-    VOID,
-    decode_image,
-    decode_video,
-    in_frame_order,
-    natural,
-)
+from losh.core.media.decoding import decode_video, in_frame_order, natural
+from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import area, checked_code
 from losh.core.media.pictures import frame_count, is_raw, read_labels
 from losh.core.media.tiffs import TIFFS
 from losh.core.runtime.limits import excerpt
-from losh.data.datasets.candidates import LITTER as LITTER
+from losh.data.datasets.candidates import LITTER
 from losh.data.datasets.folder import (
     BINARY,
     INDEXED,

@@ -12,7 +12,8 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.decoding import NOTHING, decode_image, read_indices
+from losh.core.media.decoding import NOTHING, read_indices
+from losh.core.media.images import decode_image
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.formats import names_in

@@ -3,19 +3,11 @@
 from dataclasses import dataclass, field, replace
 from random import Random
 
-from losh.video_tool.chooser.inputs import (
-    UNLABELLED,
-    Box,
-    Motion,
-    Object,
-    Question,
-    head_of,
-    names,
-    read,
-)
+from losh.video_tool.chooser.inputs import UNLABELLED, Box, Motion, Object, Question, head_of, read
 from losh.video_tool.chooser.kinds import CONFIDENT
 from losh.video_tool.chooser.scenes import area
 from losh.video_tool.chooser.vocabulary import PARTS
+from losh.video_tool.words.classes import names
 from losh.video_tool.words.things import WORN_OR_CARRIED
 from losh.video_tool.words.wording import heading_of, is_still
 

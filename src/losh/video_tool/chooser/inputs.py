@@ -17,7 +17,7 @@ from losh.short_text.negation import is_negated
 from losh.short_text.sides import Role, only_sides
 from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_THINGS
 from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
-from losh.video_tool.words.classes import names as names
+from losh.video_tool.words.classes import names
 from losh.video_tool.words.scope import split_lack
 from losh.video_tool.words.things import things_of
 from losh.video_tool.words.wording import (

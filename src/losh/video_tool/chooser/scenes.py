@@ -17,9 +17,10 @@ from safetensors.numpy import load_file
 from losh.core.runtime.files import fingerprint, read_json
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
-from losh.networks.pretrained.frozen.store import SCENES as SCENES
+from losh.networks.pretrained.frozen.store import SCENES
 from losh.video_tool.chooser.appearance import PROBES, Looks, colours_of, cues_of, sex_of
-from losh.video_tool.chooser.inputs import Box, Object, Question, names, read
+from losh.video_tool.chooser.inputs import Box, Object, Question, read
+from losh.video_tool.words.classes import names
 
 VECTORS = "scenes.safetensors"
 RIGHT = 0.5

@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 import numpy as np
 from scipy.optimize import linear_sum_assignment
 
-from losh.core.media.decoding import NOTHING, VOID
+from losh.core.media.decoding import NOTHING
+from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, box_of, encode_mask, mask_of_code, union
 from losh.core.tables import tidy
 from losh.data.datasets.folder import object_name

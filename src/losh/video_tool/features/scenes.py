@@ -21,9 +21,10 @@ from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import read_expressions
 from losh.data.sampling import draw
 from losh.errors import UserError
+from losh.networks.pretrained.frozen.store import SCENES
 from losh.networks.pretrained.weights import find_weights
 from losh.video_tool.chooser.appearance import PROBES, captions_of, colour_shares
-from losh.video_tool.chooser.scenes import SCENES, VECTORS
+from losh.video_tool.chooser.scenes import VECTORS
 from losh.video_tool.chooser.words import WordVectors, words_of
 from losh.video_tool.features.detections import detect_pictures, read_detections
 from losh.video_tool.features.looks import BATCH, Looker, read_looks

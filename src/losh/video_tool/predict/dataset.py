@@ -13,7 +13,8 @@ from typing import Any
 
 from pycocotools import mask as coco_mask
 
-from losh.core.media.decoding import NOTHING, VOID, natural
+from losh.core.media.decoding import NOTHING, natural
+from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, checked_code
 from losh.core.media.pictures import PICTURES
 from losh.core.runtime.files import atomic_write, content_digest, copy_file

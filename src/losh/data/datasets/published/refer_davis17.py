@@ -17,7 +17,8 @@ from typing import ClassVar
 
 import numpy as np
 
-from losh.core.media.decoding import VOID, damaged, read_indices, split_objects
+from losh.core.media.decoding import damaged, read_indices, split_objects
+from losh.core.media.images import VOID
 from losh.core.media.masks import Rle, encode_mask
 from losh.data.datasets.formats import complete_names, names_in, read_text
 from losh.data.datasets.reader import DatasetReader, Expression, Layout, PublishedFile, Video
