@@ -162,6 +162,13 @@ def test_the_picture_has_each_seed_and_interval_in_its_place(tmp_path):
     assert vector.startswith(b"%PDF") and b"/Subtype /Image" not in vector
 
 
+def test_a_single_run_has_the_interval_of_its_samples(tmp_path):
+    runs = newest(runs_of(experiments(["pretrained"])))
+    runs = runs.drop(columns=["j_and_f_interval.low", "j_and_f_interval.high"])  # as in metrics/
+    lines = draw(runs, "j_and_f", tmp_path / "a.png", samples).axes[0].collections[0]
+    assert lines.get_segments()[0][:, 0] == pytest.approx([0.66, 0.74])
+
+
 def test_runs_of_another_scoring_get_no_test_and_no_best_row(shown):
     runs = newest(runs_of(experiments()))
     runs["scored_samples"] = runs["row"].map({"base": "5 samples"}).fillna("6 samples")

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import pandas as pd
 
 from losh.core.runtime.files import atomic_write
+from losh.evaluate.bootstrap import score_intervals
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import (
     HEADINGS,
@@ -51,6 +52,12 @@ def draw(runs: pd.DataFrame, score: str, out: Path, samples: Samples = lambda *_
     from matplotlib.figure import Figure
 
     rows = summarise(runs, score)
+    # metrics/ holds no interval of J&F, so that of a single run comes from its samples.
+    single = rows.loc[rows["low"].isna(), GROUP].reset_index(names="place")
+    for run in single.merge(runs.dropna(subset=[score]), on=GROUP).itertuples():
+        table = samples(run.rev, run.dataset)
+        if table is not None and (interval := score_intervals(table, [score]).get(score)):
+            rows.loc[run.place, ["low", "high"]] = interval
     rows["name"] = [fill(name, _LABEL) for name in row_names(rows, runs)]
     panels, labels = _gains(runs, score, samples)
     notes = [line for note in caveats(runs) for line in fill(note, 100).splitlines()]
