@@ -9,13 +9,13 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.core.runtime.startup import prepare_process
+from losh.core.stage.startup import prepare_process
 
 prepare_process()  # before the imports that take seconds
 
 from losh.checks.advice import advising
 from losh.checks.check import check_inputs, require_runnable
-from losh.core.runtime.stage import running_stage
+from losh.core.stage.entry import running_stage
 
 if __name__ == "__main__":
     with running_stage(advising(require_runnable)) as params:

@@ -6,11 +6,11 @@ from pathlib import Path
 # The package next to this file: an experiment in another folder runs its own code.
 sys.path[0] = str(Path(__file__).resolve().parents[1] / "src")
 
-from losh.core.runtime.startup import prepare_process
+from losh.core.stage.startup import prepare_process
 
 prepare_process()  # before the imports that take seconds
 
-from losh.core.runtime.stage import dataset_stage
+from losh.core.stage.entry import dataset_stage
 from losh.data.download import download
 from losh.data.download.trial import Trial
 

@@ -20,7 +20,7 @@ os.environ.setdefault("LOSH_PROCESSES", "1")
 os.environ.setdefault("LOSH_WORKERS", "0")
 
 from losh.core.runtime.machine import core_count, keep_freed_memory, memory_size
-from losh.core.runtime.startup import tune_process
+from losh.core.stage.startup import tune_process
 
 # As in a stage: fewer garbage collections and page faults.
 gc.set_threshold(10_000)
@@ -32,7 +32,7 @@ from fixtures.repository import WHOLE_PARAMS
 
 TESTS = Path(__file__).parent
 QUICK = (
-    *("networks", "bases", "train", "plain", "inference", "evaluate", "short_text"),
+    *("networks", "bases", "train", "api", "inference", "evaluate", "report", "short_text"),
     *("data/datasets", "data/flow", "data/clips", "data/frames"),
     *(
         "data/download/test_real_sources.py",

@@ -10,7 +10,7 @@ from fixtures.repository import ROOT
 from scipy import stats
 
 from losh.core.dotted import flat, with_values
-from losh.core.params.unread import unread_keys
+from losh.core.params.no_effect import unread_keys
 from losh.core.recipes import recipe_values
 from losh.evaluate.bootstrap import read_table
 from losh.experiments.runs import Experiment

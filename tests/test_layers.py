@@ -13,7 +13,17 @@ PACKAGE = Path(__file__).parents[1] / "src" / "losh"
 LAYERS = [
     *("nn", "errors", "migrations"),
     *("core", "short_text", "networks", "model_kinds", "data", "bases", "inference"),
-    *("train", "evaluate", "checks", "plain", "experiments", "commands", "video_tool", "cli"),
+    *(
+        "train",
+        "evaluate",
+        "report",
+        "checks",
+        "api",
+        "experiments",
+        "commands",
+        "video_tool",
+        "cli",
+    ),
 ]
 """From the ground up, as in docs/design.md."""
 LEVELS = {name: level for level, name in enumerate(LAYERS)}
@@ -125,8 +135,8 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
     assert {module: " ".join(sorted(names)) for module, names in used.items()} == {
         "cache_key": "CacheKey cache_key changed_files library_versions may_reuse must_recompute "
         "say_reused",
-        "items": "AddedFiles gather_output link_item note_settings prune_items settings_mark "
-        "shared_items",
+        "video_cache": "AddedFiles gather_output link_item note_settings prune_items "
+        "settings_mark shared_items",
         "watching": "OUTPUTS RESUME resume_value watched",
         "added_files": "INDEXED added_digests",
         "cache_users": "note_experiment",
@@ -134,14 +144,14 @@ def test_the_stages_use_change_tracking_through_a_small_interface():
         "digests": "files_below remembered",
         "dvc_files": "STAGES locked_stages project_params",
         "loaded_files": "listen",
-        "program": "code_digest",
+        "ast_digest": "code_digest",
     }
 
 
-def test_of_the_runtime_only_a_stages_entry_imports_change_tracking():
+def test_the_runtime_imports_neither_change_tracking_nor_a_stages_entry():
     runtime = (file for file in FILES if file.startswith("core/runtime/"))
-    found = {file for file in runtime for name, _ in imports(file) if ".reuse" in name}
-    assert found == {"core/runtime/stage.py", "core/runtime/startup.py"}
+    above = ("losh.core.reuse", "losh.core.stage")
+    assert not {file for file in runtime for name, _ in imports(file) if name.startswith(above)}
 
 
 def test_only_the_schema_reads_start_from():

@@ -18,9 +18,9 @@ from uuid import uuid4
 from losh.core.configuration import load_params, read_yaml
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, friendly
-from losh.evaluate.report.provenance import Provenance
 from losh.experiments.ablation.results import read_table
 from losh.experiments.runs import cached_output, dvc
+from losh.report.provenance import Provenance
 
 SCORES = Path("metrics/eval/moving_shapes.json")
 RECORDED = Path("metrics/ablation.csv")
@@ -117,7 +117,7 @@ def check_default(train: bool) -> None:
 
 def check_parts() -> None:
     """Refuse, by a UserError, a default in which a part of LoSh did not run or gave no gradient."""
-    from losh.experiments.ablation.shares import shares  # imports torch
+    from losh.experiments.ablation.gradient_shares import shares  # imports torch
     from losh.networks.losh.checkpoint import read_model_file
 
     if not DEFAULT_MODEL.exists():

@@ -27,7 +27,7 @@ from losh.data.clips.pairing import source_of
 from losh.data.datasets.published.jhmdb_sentences import PERSON, Reader, part_of
 from losh.data.flow.compute import write_fields
 from losh.errors import UserError, friendly
-from losh.experiments.ablation.shares import shares
+from losh.experiments.ablation.gradient_shares import shares
 from losh.inference.predictor import Predictor
 from losh.networks.losh.structures import FrameSizes
 

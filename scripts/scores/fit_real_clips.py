@@ -35,7 +35,7 @@ from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import build_samples, group_samples, read_expressions
 from losh.data.datasets.published.refer_davis17 import Reader
 from losh.errors import UserError, friendly
-from losh.experiments.ablation.shares import shares
+from losh.experiments.ablation.gradient_shares import shares
 from losh.inference.predictor import Predictor
 from losh.networks.losh.cross_attention import ShortAttention
 from losh.networks.losh.losh import LoSh

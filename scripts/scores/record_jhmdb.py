@@ -35,8 +35,8 @@ from losh.evaluate.bootstrap import (
     percentile_interval,
     read_table,
 )
-from losh.evaluate.report.control import SET_BY_ROWS
 from losh.experiments.runs import Experiment, read_experiments, sample_table
+from losh.report.control import SET_BY_ROWS
 
 _ROOT = Path(__file__).resolve().parents[2]
 FOLDER = _ROOT / "metrics/real_video/jhmdb_gain"

@@ -17,21 +17,21 @@ if sys.version_info < (3, 11):  # noqa: UP036  (DVC starts a stage with any `pyt
     )
 
 if TYPE_CHECKING:
-    from losh.core.params import Params
-    from losh.data.clips.dataset import LoadedClip
-    from losh.networks.losh.losh import LoSh
-    from losh.networks.losh.structures import LoShOutput
-    from losh.plain.networks import (
+    from losh.api.networks import (
         build_criterion,
         build_network,
         load_network,
         load_params,
         save_network,
     )
-    from losh.plain.own_clips import ClipMaker
-    from losh.plain.prepared import TrainingClips
-    from losh.plain.scoring import predict_masks, score
-    from losh.plain.texts import shorten
+    from losh.api.own_clips import ClipMaker
+    from losh.api.prepared import TrainingClips
+    from losh.api.scoring import predict_masks, score
+    from losh.api.texts import shorten
+    from losh.core.params import Params
+    from losh.data.clips.dataset import LoadedClip
+    from losh.networks.losh.losh import LoSh
+    from losh.networks.losh.structures import LoShOutput
     from losh.train.criterion import Criterion
     from losh.train.step import TrainingBatch, TrainingStep
     from losh.video_tool.predict.masked import Instance, MaskedFrame
@@ -75,16 +75,16 @@ _PLACES = {
     "Criterion": "losh.train.criterion",
     "TrainingBatch": "losh.train.step",
     "TrainingStep": "losh.train.step",
-    "TrainingClips": "losh.plain.prepared",
-    "ClipMaker": "losh.plain.own_clips",
-    "predict_masks": "losh.plain.scoring",
-    "score": "losh.plain.scoring",
-    "shorten": "losh.plain.texts",
-    "build_criterion": "losh.plain.networks",
-    "build_network": "losh.plain.networks",
-    "load_network": "losh.plain.networks",
-    "load_params": "losh.plain.networks",
-    "save_network": "losh.plain.networks",
+    "TrainingClips": "losh.api.prepared",
+    "ClipMaker": "losh.api.own_clips",
+    "predict_masks": "losh.api.scoring",
+    "score": "losh.api.scoring",
+    "shorten": "losh.api.texts",
+    "build_criterion": "losh.api.networks",
+    "build_network": "losh.api.networks",
+    "load_network": "losh.api.networks",
+    "load_params": "losh.api.networks",
+    "save_network": "losh.api.networks",
     "Instance": "losh.video_tool.predict.masked",
     "MaskedFrame": "losh.video_tool.predict.masked",
     "Model": "losh.video_tool.predict.model",

@@ -18,7 +18,7 @@ from losh.commands import repeat_options, warn_of_other_code
 from losh.commands.ablation_app import app as ablation
 from losh.commands.app import app as workflow_commands
 from losh.core.runtime.layout import PACKAGE
-from losh.core.runtime.startup import tune_process
+from losh.core.stage.startup import tune_process
 from losh.errors import UserError, friendly, reason
 
 app = typer.Typer(

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from fixtures.dataset_fixtures import one_line_error
 
-from losh.commands.space import show_space
+from losh.commands.disk import show_space
 from losh.core.reuse.cache_users import note_checkout, note_experiment
 from losh.core.runtime.git import require_collectable, require_tracked
 

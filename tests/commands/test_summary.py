@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from evaluate.report.made_by_hand import Page, make_root, page_of, put
+from report.made_by_hand import Page, make_root, page_of, put
 
 from losh.commands.summary import print_summary
 

@@ -11,8 +11,8 @@ from losh.core.media.drawing import COLOUR
 from losh.evaluate.cases import choose
 from losh.evaluate.evaluation import evaluate
 from losh.evaluate.overlays import TRUTH, draw_masks, enlarged
-from losh.evaluate.report.dataset import read_cases
 from losh.evaluate.setup import ExpressionRow
+from losh.report.dataset import read_cases
 
 
 def row(video: str, iou: float) -> ExpressionRow:

@@ -17,8 +17,8 @@ from losh.data.download.check_folder import check_folder
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.diagnostics import is_right_code, is_right_object
 from losh.evaluate.main_scores import marks_of
-from losh.evaluate.report.scores import splits_of
 from losh.evaluate.video_scorer import VideoScorer
+from losh.report.scores import splits_of
 
 ROWS = [
     f"{video},{text},{number},test,{name}"

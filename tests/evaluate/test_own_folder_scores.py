@@ -17,7 +17,7 @@ from losh.evaluate import bootstrap
 from losh.evaluate.average_precision import Queries, average_precision
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.oracles import trivial_objects
-from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
+from losh.report.comparability import OTHER_SAMPLES, RunData
 
 pytestmark = pytest.mark.integration
 

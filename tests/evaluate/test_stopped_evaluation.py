@@ -9,7 +9,7 @@ from fixtures.scored_datasets import OUT, outputs, score, take_dataset
 
 from losh.core.reuse import cache_key
 from losh.evaluate import shards
-from losh.evaluate.finished import FinishedParts
+from losh.evaluate.score_cache import FinishedParts
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import load_model, save_model
 

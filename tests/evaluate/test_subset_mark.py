@@ -10,7 +10,7 @@ from fixtures.scored_datasets import score
 from fixtures.tiny_training import store_dataset
 
 from losh.core.params import PublishedParams
-from losh.data.identity import record_left_out
+from losh.data.sample_digest import record_left_out
 
 
 def store(monkeypatch, name, *gone):

@@ -14,10 +14,10 @@ from fixtures.tiny_training import changed, shipped, tiny_params
 from losh.core.configuration import check_params, parse_yaml
 from losh.core.dotted import flat
 from losh.experiments.ablation.comparison import differences, gain_text, summarise
+from losh.experiments.ablation.gradient_shares import shares
 from losh.experiments.ablation.picture import draw
 from losh.experiments.ablation.results import newest, params_digest, read_table, runs_of
 from losh.experiments.ablation.rows import BASE, RULE, SEED, SWITCHES, name_of, plan, row_of
-from losh.experiments.ablation.shares import shares
 from losh.experiments.ablation.show import effect, show
 from losh.experiments.ablation.tables import markdown
 from losh.experiments.runs import Experiment

@@ -14,7 +14,6 @@ from fixtures.tiny_training import changed, shipped
 
 from losh.core.configuration import check_params, parse_yaml
 from losh.core.dotted import flat, with_values
-from losh.evaluate.report.control import recorded_control
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import differences
 from losh.experiments.ablation.escaping import latex_text, markdown_text
@@ -23,6 +22,7 @@ from losh.experiments.ablation.results import newest, params_digest, runs_of
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
 from losh.experiments.runs import Experiment
+from losh.report.control import recorded_control
 
 RAW = shipped(datasets={"my_clips": {"kind": "folder"}}, train__datasets=["my_clips"])
 ODD = r"[50%] a&b_c #1 $x$ {y} ~^\z <|>"

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from evaluate.report.made_by_hand import Page, make_root, put
 from fixtures import fork_server
+from report.made_by_hand import Page, make_root, put
 
 from losh.cli import main
 from losh.evaluate.result_files import write_rows

@@ -6,20 +6,20 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from evaluate.report.made_by_hand import JF, Page, make_root, page_of, put
-from evaluate.report.test_earlier import commit, repository
 from fixtures.tiny_training import tiny_params
+from report.made_by_hand import JF, Page, make_root, page_of, put
+from report.test_earlier import commit, repository
 
 from losh.commands.summary import print_summary
 from losh.core.configuration import load_params
 from losh.core.dotted import flat
-from losh.evaluate.report.dataset import Workspace, dataset_section
-from losh.evaluate.report.page import write_report
 from losh.experiments import runs as experiments
 from losh.experiments.ablation.results import params_digest
 from losh.experiments.ablation.rows import SEED, plan
 from losh.experiments.ablation.show import show
 from losh.experiments.runs import Experiment
+from losh.report.dataset import Workspace, dataset_section
+from losh.report.page import write_report
 
 SAMPLES, TRAINING = "the scored samples differ", "the training data differ"
 
@@ -172,6 +172,6 @@ def test_the_summary_and_the_report_compare_with_the_best_rate_of_the_base(
     said = capsys.readouterr().out
     assert "best of 3 rates" in said and "mttr 0.625, LoSh 0.700" in said
     effects = Path("metrics/losh_effect.json").read_text()
-    monkeypatch.setattr("losh.evaluate.report.page.text_at", lambda *_: effects)
+    monkeypatch.setattr("losh.report.page.text_at", lambda *_: effects)
     write_report(params, Path("page.html"))
     assert "folder scores <b>0.625</b>" in Path("page.html").read_text()

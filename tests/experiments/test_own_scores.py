@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 import yaml
-from evaluate.report.made_by_hand import make_root, page_of, put
-from evaluate.report.test_earlier import commit, repository
 from fixtures.dataset_fixtures import one_line_error
 from fixtures.tiny_training import changed, shipped
+from report.made_by_hand import make_root, page_of, put
+from report.test_earlier import commit, repository
 from workflow.project import Project
 
 from losh.commands.summary import print_summary
-from losh.core.params.unread import unread_keys
-from losh.evaluate.report.provenance import Provenance
+from losh.core.params.no_effect import unread_keys
 from losh.experiments import runs as experiments
 from losh.experiments.report import write_comparison
+from losh.report.provenance import Provenance
 
 SCORES = "metrics/eval/folder.json"
 

@@ -14,11 +14,11 @@ from losh.core.runtime.files import sha256_of, write_json
 from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.frames import extract_frames
-from losh.data.identity import record_left_out
+from losh.data.sample_digest import record_left_out
 from losh.data.train_data import artefact_files, describe_train_data
 from losh.short_text.parse import parse_text
 from losh.train.inputs import load_train_samples
-from losh.train.stopped import Run
+from losh.train.saved_runs import Run
 
 
 def drop_columns(path, *names):

@@ -13,8 +13,8 @@ from losh.checks.check import require_watched_params
 from losh.commands.upgrade import rewrite, upgrade_params
 from losh.core.configuration import check_params, load_params, read_yaml
 from losh.core.recipes import use_recipe
-from losh.evaluate.report.scores import flat
 from losh.networks.backbones.weights import build_backbone
+from losh.report.scores import flat
 
 RELEASES = sorted((ROOT / "tests/fixtures/releases").glob("format_*"))
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)

@@ -83,13 +83,13 @@ STAND_INS = {
     "losh.data.download.prepare.fetch": _no_download,
     "losh.data.download.prepare._take_copies": _no_download,
     # No parameter reaches these, and they would take most of a case's time.
-    "losh.core.runtime.startup.prepare_process": lambda: None,
-    "losh.core.runtime.stage.watched": nullcontext,
+    "losh.core.stage.startup.prepare_process": lambda: None,
+    "losh.core.stage.entry.watched": nullcontext,
     "losh.core.reuse.code.Imports.follow": lambda self, *_: self,
     "losh.core.reuse.cache_key.StageCode.digests": lambda *_: {},
     "losh.core.reuse.cache_key.StageCode.files_of": lambda *_: {},
     **{
-        f"losh.evaluate.report.{name}_chart": lambda *_, **__: ""
+        f"losh.report.{name}_chart": lambda *_, **__: ""
         for name in ("page.line", "dataset.line", "dataset.bar", "dataset.interval")
     },
 }

@@ -17,7 +17,7 @@ from sweep_project import Project, Refused
 
 from losh.core.configuration import check_params, read_yaml
 from losh.core.dotted import as_options, flat, with_values
-from losh.core.params.unread import unread_keys
+from losh.core.params.no_effect import unread_keys
 from losh.core.runtime.layout import PARAMS
 from losh.errors import UserError
 

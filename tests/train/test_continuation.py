@@ -12,11 +12,11 @@ from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import tiny_params
 
 from losh.core.reuse import cache_key
-from losh.core.reuse.program import code_digest
+from losh.core.reuse.ast_digest import code_digest
 from losh.errors import UserError
 from losh.train import building, optimizers, trainer, training
 from losh.train.clip_training import ClipTraining
-from losh.train.stopped import Run, recently_stopped
+from losh.train.saved_runs import Run, recently_stopped
 from losh.train.trainer import Trainer
 
 pytestmark = pytest.mark.integration

@@ -14,11 +14,11 @@ from losh.core.params import EMBEDDED_START
 from losh.core.params.start import EMBEDDED_RECIPES, Start
 from losh.core.runtime.files import sha256_of
 from losh.data.moving_shapes.generate import clip_seed
-from losh.evaluate.report.scores import partial_start
 from losh.experiments.ablation.results import params_digest
 from losh.experiments.ablation.rows import plan
 from losh.networks.losh.checkpoint import build_model, read_model_file
 from losh.networks.losh.files import sections_of
+from losh.report.scores import partial_start
 from losh.train.start_weights import start_file, start_from, start_remarks
 
 START = Start("embedded_three_colours").file

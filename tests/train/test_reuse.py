@@ -11,7 +11,7 @@ from fixtures.tiny_training import tiny_params
 from losh.core.reuse.cache_key import cache_key
 from losh.core.runtime.files import fingerprint, write_json
 from losh.train.run_folder import run_inputs
-from losh.train.stopped import Run
+from losh.train.saved_runs import Run
 from losh.train.trainer import Trainer
 from losh.train.training import train
 

@@ -15,9 +15,9 @@ ORDER += ("find_candidates", "train_data", "train", "evaluate")
 if __name__ == "__main__":
     sys.path[0] = os.path.abspath("src")
     from losh.core.configuration import load_params, read_yaml
-    from losh.core.runtime import stage
+    from losh.core.stage import entry
 
-    stage.watched = nullcontext
+    entry.watched = nullcontext
     graph, commands = read_yaml(Path("dvc.yaml"))["stages"], []
     for name in filter(graph.__contains__, ORDER):
         each = [[name, dataset] for dataset in load_params().datasets]

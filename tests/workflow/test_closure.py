@@ -93,7 +93,7 @@ def test_every_form_of_import_is_followed(text, expected, tmp_path, monkeypatch)
     ("file", "readers"),
     [
         ("video_tool/chooser/geometry.py", {"objects"}),
-        ("video_tool/words/things.py", {"objects"}),
+        ("video_tool/words/noun_phrases.py", {"objects"}),
         ("bases/deformable/heads.py", {"referformer", "sgmg"}),
         ("core/params/zero_shot.py", set()),
         ("networks/losh/embedded_text_encoder/tokenizer.json", set(bases.names())),

@@ -134,7 +134,7 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
     project.run("git", "checkout", "-q", "params.yaml")
     project.repro()
     assert edit("video_tool/chooser/network.py") == set()
-    assert "train" not in edit("video_tool/words/things.py") | set(project.repro())
+    assert "train" not in edit("video_tool/words/noun_phrases.py") | set(project.repro())
     assert edit("bases/deformable/heads.py") == {"train", "evaluate"}
     (project.root / "tmp/network").mkdir(parents=True)
     (project.root / "tmp/network/config.json").write_text("{}")
@@ -146,7 +146,7 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
         project.set(f"zero_shot.{key}", "tmp/network")
     project.repro()
     assert "train" in edit("bases/objects/task.py") & set(project.repro())
-    for imported in ("video_tool/chooser/network.py", "video_tool/words/things.py"):
+    for imported in ("video_tool/chooser/network.py", "video_tool/words/noun_phrases.py"):
         edit(imported)
         assert "train" in project.repro()
     project.run("git", "checkout", "-q", ".")

@@ -168,7 +168,7 @@ ALLOWED = {
         *(f"bases/{name}/" for name in (*BASES, "deformable")),
         "bases/__init__.py",
         "model_kinds.py",
-        *("bases/task.py", "data/clips/", "data/identity.py", "data/validation.py", "train/"),
+        *("bases/task.py", "data/clips/", "data/sample_digest.py", "data/validation.py", "train/"),
         "core/media/overlap.py",  # the validation's scores
         "data/sampling.py",  # chooses the held-out videos
         *(f"inference/{n}.py" for n in ("cached", "finite", "predictor", "text_cache")),

@@ -17,7 +17,7 @@ from safetensors.numpy import load_file
 from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 from test_readme import commands, install, type_in
 
-from losh.train.stopped import STATE
+from losh.train.saved_runs import STATE
 
 pytestmark = pytest.mark.integration
 

@@ -20,14 +20,15 @@ from losh.core.configuration import check_params, print_notes, read_yaml
 from losh.core.params import PublishedParams
 from losh.core.recipes import use_recipe
 from losh.core.reuse import loaded_files
-from losh.core.runtime import stage, timing
+from losh.core.runtime import timing
 from losh.core.runtime.files import write_json
 from losh.core.runtime.progress import Progress
+from losh.core.stage import entry
 from losh.data.clips.samples import read_expressions
 from losh.data.download import download
 from losh.data.download.trial import Trial
 from losh.data.flow import compute
-from losh.evaluate.report.estimate import estimate
+from losh.report.estimate import estimate
 from losh.train.monitor import Monitor
 
 
@@ -49,7 +50,7 @@ def run(*names, dataset="a2d"):
             patch.object(sys, "path", [*sys.path]),
             patch.dict(os.environ),
             # As in a process of its own, a stage is not charged with what earlier ones read.
-            patch("losh.core.runtime.startup.prepare_process", loaded_files._seen.clear),
+            patch("losh.core.stage.startup.prepare_process", loaded_files._seen.clear),
         ):
             runpy.run_path(command[0], run_name="__main__")
 
@@ -72,11 +73,11 @@ def test_a_trial_that_was_left_in_params_yaml_is_not_taken_for_the_whole_run(mon
     write_params(tiny_raw({"tiny": TINY_SHAPES}, trial=3))
     monkeypatch.delenv(DVC_EXP_BASELINE_REV, raising=False)
     ran = []
-    with pytest.raises(SystemExit), stage.running_stage() as params:
+    with pytest.raises(SystemExit), entry.running_stage() as params:
         ran.append(params)
     assert not ran and "trial is set" in capsys.readouterr().err
     monkeypatch.setenv(DVC_EXP_BASELINE_REV, "0")
-    with stage.running_stage() as params:
+    with entry.running_stage() as params:
         ran.append(params)
     assert ran
 
@@ -85,7 +86,7 @@ def test_items_are_timed_without_the_start_and_without_inner_bars(tmp_path, monk
     now = [0.0]
     monkeypatch.setattr(timing.time, "monotonic", lambda: now[0])
     monkeypatch.setattr(sys, "argv", ["stages/evaluate.py", "d"])
-    with stage.recorded(tmp_path):
+    with entry.recorded(tmp_path):
         for split in ("val", "test"):
             with Progress(desc=f"evaluate {split}", total=12, mininterval=0, miniters=1) as bar:
                 now[0] += 50  # loading the model
@@ -159,4 +160,4 @@ def test_a_trial_marks_its_scores_and_leaves_the_whole_runs_work(tmp_path, monke
     inputs = Path("data/inputs/train.json").read_text()
     run("check")
     assert Path("data/inputs/train.json").read_text() != inputs, "DVC must time train again"
-    assert not stage.TRIAL.exists()
+    assert not entry.TRIAL.exists()

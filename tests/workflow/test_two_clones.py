@@ -13,13 +13,13 @@ import yaml
 from dvc.cli import main
 from fixtures.repository import ROOT
 
-from losh.checks.added import require_stored
+from losh.checks.dvc_add import require_stored
 from losh.errors import UserError
 
 SOURCE = "data/sources/clips"
 GUARD = f"""
 from pathlib import Path
-from losh.checks.added import require_stored
+from losh.checks.dvc_add import require_stored
 from losh.errors import friendly
 friendly(require_stored)([Path("{SOURCE}")])
 """

@@ -29,7 +29,7 @@ def project(tmp_path):
     project.environment["PYTHONPATH"] = str(root / "src")
     (package / "bases/toy").mkdir()
     for file in (ROOT / "tests/bases/elsewhere/toy").glob("*.py"):
-        text = file.read_text() + "\nimport losh.video_tool.tracking.cuts\n" * (
+        text = file.read_text() + "\nimport losh.video_tool.tracking.shot_boundaries\n" * (
             file.stem == "network"
         )
         (package / "bases/toy" / file.name).write_text(text)
@@ -52,7 +52,7 @@ def test_an_edit_of_them_or_of_what_they_import_reruns_their_stages(project):
     for file, stages in {
         "data/datasets/published/mine.py": {"download@tiny", "extract_frames@tiny"},
         "bases/toy/network.py": {"train", "evaluate@tiny"},
-        "video_tool/tracking/cuts.py": {"train", "evaluate@tiny"},
+        "video_tool/tracking/shot_boundaries.py": {"train", "evaluate@tiny"},
     }.items():
         with (project.root / "src/losh" / file).open("a") as opened:
             opened.write("EDITED = 1\n")

@@ -14,8 +14,8 @@ from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import load_tensors
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.precision import pick_precision
-from losh.core.runtime.startup import tune_process
 from losh.core.runtime.tagger import fetch_tagger
+from losh.core.stage.startup import tune_process
 from losh.data.sampling import draw
 
 ROOT = Path(__file__).parents[2]

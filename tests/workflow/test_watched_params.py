@@ -29,7 +29,8 @@ from losh.core.params import Params, Section
 from losh.core.recipes import merge, read_recipe
 from losh.core.reuse import dvc_files
 from losh.core.reuse.code import Imports
-from losh.core.runtime import files, stage
+from losh.core.runtime import files
+from losh.core.stage import entry
 from losh.data.flow import compute as flow
 from losh.errors import UserError
 from losh.train.features import compute, plan
@@ -173,7 +174,7 @@ class Reads(set):
 def run(name, params):
     command = [str(ROOT / "stages" / f"{name}.py"), *params.datasets]
     with (
-        patch.object(stage, "running_stage", lambda: nullcontext(params)),
+        patch.object(entry, "running_stage", lambda: nullcontext(params)),
         patch.object(sys, "argv", command),
         patch.object(sys, "path", [*sys.path]),
     ):

@@ -165,7 +165,7 @@ def test_a_project_reproduces_experiments_and_follows_an_upgrade(wheel, tmp_path
     baseline = re.search(r"git add .*", installed.advice)[0]
     subprocess.run(f"{name} && {baseline}", shell=True, cwd=root, check=True)
 
-    installed.upgrade("evaluate/report/page.py")
+    installed.upgrade("report/page.py")
     ran = re.findall(r"Running stage '(.+)'", run("dvc", "repro"))
     assert ran == ["installed_code", "check", "report"]
 

@@ -30,7 +30,7 @@ from unittest.mock import patch
 sys.modules["losh.video_tool"] = None  # every import of the package or of its modules now fails
 for script, *arguments in (line.split("|") for line in sys.argv[1:]):
     sys.argv = [script, *arguments]
-    with patch("losh.core.runtime.startup.prepare_process"):
+    with patch("losh.core.stage.startup.prepare_process"):
         runpy.run_path(script, run_name="__main__")
 """
 BRIEF = {"train.epochs": 1, "train.steps_per_epoch": 1, "train.validation_fraction": 0.3}

@@ -11,7 +11,7 @@ from losh.core.dotted import ABSENT, as_options, value_at, with_values
 from losh.core.params import Params
 from losh.core.params.risks import risks
 from losh.core.runtime.layout import PARAMS
-from losh.core.runtime.way_back import uncommitted_values
+from losh.core.stage.recovery_hints import uncommitted_values
 from losh.errors import Settings, UserError
 
 _MOST_TRIES = 40

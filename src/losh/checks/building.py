@@ -14,7 +14,7 @@ from losh.core.params.flow import FLOW_CHECKPOINTS
 from losh.core.reuse.cache_key import LIBRARIES, StageCode, library_versions
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.way_back import uncommitted_values
+from losh.core.stage.recovery_hints import uncommitted_values
 from losh.errors import UserError
 
 if TYPE_CHECKING:

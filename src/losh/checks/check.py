@@ -11,10 +11,10 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
-from losh.checks.added import BASELINE, require_stored
-from losh.checks.added_missing import way_to_restore
 from losh.checks.building import build_networks
 from losh.checks.disk import check_disk
+from losh.checks.dvc_add import BASELINE, require_stored
+from losh.checks.dvc_add_restore import way_to_restore
 from losh.checks.models import (
     NamedFile,
     checks_of,
@@ -28,8 +28,8 @@ from losh.checks.models import (
 from losh.checks.stage_needs import require_scored_model, require_settings
 from losh.core.configuration import print_notes, read_yaml
 from losh.core.params import MovingShapesParams, Params
+from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.params.risks import risk_notes
-from losh.core.params.unread import unread_keys, unread_notes
 from losh.core.recipes import recipe_files
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, library_versions
 from losh.core.reuse.cache_users import note_checkout, note_experiment, require_writable_cache
@@ -49,9 +49,9 @@ from losh.core.runtime.git import require_tracked
 from losh.core.runtime.hub import PREFIX, fetch_model, model_identity
 from losh.core.runtime.locks import prune
 from losh.core.runtime.machine import check_device, check_numbers, opencv_problem
-from losh.core.runtime.stage import TRIAL
 from losh.core.runtime.tagger import NoTagger, tagger_digest
-from losh.core.runtime.way_back import uncommitted_values
+from losh.core.stage.entry import TRIAL
+from losh.core.stage.recovery_hints import uncommitted_values
 from losh.errors import DISKS, UserError
 from losh.evaluate.metric_names import require_free_names
 from losh.networks.pretrained.frozen.named import frozen_weights

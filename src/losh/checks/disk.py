@@ -12,13 +12,13 @@ from typing import Any
 from losh.core.dotted import value_at
 from losh.core.params import Params, Section
 from losh.core.reuse.dvc_files import dvc_cache, locked_stages, project_params
-from losh.core.reuse.items import release_items, settings_mark
+from losh.core.reuse.video_cache import release_items, settings_mark
 from losh.core.runtime.files import resolve_in_repo
 from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import PARAMS, SCRATCH
 from losh.core.runtime.machine import whole_number
 from losh.errors import DISKS, UserError, disk_of
-from losh.train.stopped import LAST
+from losh.train.saved_runs import LAST
 
 QUIET = 1e9
 """Bytes below which a run that fits says nothing."""

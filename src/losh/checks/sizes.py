@@ -28,8 +28,8 @@ from losh.data.datasets.folder import MASKS, VIDEOS, read_frames, read_runs
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
 from losh.data.datasets.sources import unpacked_folder
 from losh.data.download.assemble import is_unpacked
-from losh.data.download.copies import takes_copies_first
 from losh.data.download.folder_media import frames_in, label_files, visible
+from losh.data.download.mirrors import takes_copies_first
 from losh.data.download.versions import files_of, place_of, survey_of
 from losh.data.flow.compute import neighbour_pairs, running_size
 from losh.data.frames import encode_frame, frames_of_windows

@@ -6,11 +6,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from losh.checks.added_missing import way_to_restore
+from losh.checks.dvc_add_restore import way_to_restore
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import resolve_in_repo
+from losh.data.datasets.discovery import Survey
 from losh.data.datasets.sources import HUB, SOURCES, open_reader, unpacked_folder, variable_of
-from losh.data.datasets.survey import Survey
 from losh.data.download.access import require_readable, require_writable
 from losh.data.download.assemble import leftovers, store_of
 from losh.data.download.prepare import require_faultless

@@ -52,6 +52,6 @@ def shares(
     """Print each part's share of the gradient."""
     require_repository("losh ablation")
     from losh.core.configuration import load_params
-    from losh.experiments.ablation.shares import shares as run
+    from losh.experiments.ablation.gradient_shares import shares as run
 
     print(run(load_params(), model, batches).round(3).to_string())

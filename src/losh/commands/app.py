@@ -29,7 +29,7 @@ def check_data(
 ) -> None:
     """Say what is wrong in a folder of your own data (docs/reference/own_data.md)."""
     from losh.commands.contact_sheet import require_picture, write_sheets
-    from losh.data.datasets.survey import survey
+    from losh.data.datasets.discovery import survey
     from losh.data.download.check_folder import check_folder
 
     if sheet:
@@ -238,7 +238,7 @@ def disk(
 ) -> None:
     """Show the space that DVC's cache and scratch/ take."""
     require_repository("losh disk")
-    from losh.commands.space import show_space
+    from losh.commands.disk import show_space
 
     show_space(free, own_cache, yes)
 

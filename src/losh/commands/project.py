@@ -14,13 +14,13 @@ import yaml
 
 from losh.checks.models import code_of_stages
 from losh.core.configuration import load_params, read_yaml
+from losh.core.reuse.ast_digest import summary_of
 from losh.core.reuse.cache_key import CODE_DIGESTS
 from losh.core.reuse.dvc_files import STAGES
-from losh.core.reuse.program import summary_of
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import PACKAGE, ROOT, SOURCE
-from losh.core.runtime.startup import prepare_process
-from losh.core.runtime.way_back import way_back
+from losh.core.stage.recovery_hints import recovery_hints
+from losh.core.stage.startup import prepare_process
 from losh.errors import UserError, friendly
 
 COPIED = (
@@ -153,4 +153,4 @@ def _digest_file(stage: str) -> str:
 
 if __name__ == "__main__":
     prepare_process()
-    friendly(way_back("installed_code")(write_code_digests))()
+    friendly(recovery_hints("installed_code")(write_code_digests))()

@@ -14,12 +14,12 @@ from losh.core.runtime.hub import MODEL
 from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError, first_line
 from losh.evaluate.main_scores import VARIANT
-from losh.evaluate.report.provenance import Provenance
-from losh.evaluate.report.scores import numbers
 from losh.inference.network import describe_training
 from losh.model_kinds import kind_of
 from losh.networks.losh.checkpoint import load_model, read_model_file
 from losh.networks.losh.files import FROZEN
+from losh.report.provenance import Provenance
+from losh.report.scores import numbers
 
 TEXT = """---
 {about}

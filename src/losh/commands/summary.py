@@ -10,10 +10,10 @@ from losh.core.configuration import load_params
 from losh.core.params import Params
 from losh.core.runtime.git import text_at
 from losh.evaluate.main_scores import BRIEF, GIVEN, main_keys, marks_of, parts_of
-from losh.evaluate.report.control import EFFECTS, Control, recorded_control
-from losh.evaluate.report.dataset import Workspace
-from losh.evaluate.report.provenance import Provenance
-from losh.evaluate.report.scores import (
+from losh.report.control import EFFECTS, Control, recorded_control
+from losh.report.dataset import Workspace
+from losh.report.provenance import Provenance
+from losh.report.scores import (
     KINDS,
     ORACLE,
     UNTRAINED,
@@ -27,7 +27,7 @@ from losh.evaluate.report.scores import (
     skipped_steps,
     splits_of,
 )
-from losh.evaluate.report.subjects import subject_table
+from losh.report.subjects import subject_table
 
 SHOWN = (
     "mean_iou",

@@ -83,7 +83,7 @@ def _count_missing_videos(name: str, is_trained: bool, data: Path = Path("data")
     """
     from losh.data.datasets.sources import MISSING
     from losh.data.download.prepare import missing_videos
-    from losh.data.identity import record_left_out
+    from losh.data.sample_digest import record_left_out
 
     record, index = data / "raw" / name / "dataset.json", data / "frames" / name / "index.json"
     dataset = read_json(record, "dvc repro")

@@ -18,7 +18,7 @@ from losh.core.media.masks import Rle, area
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
 from losh.core.reuse.cache_key import say_reused
-from losh.core.reuse.items import (
+from losh.core.reuse.video_cache import (
     AddedFiles,
     gather_output,
     link_item,

@@ -16,7 +16,7 @@ from losh.core.runtime.files import content_digest
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import tf32_products
-from losh.core.runtime.stage import scratch_of
+from losh.core.stage.entry import scratch_of
 from losh.errors import UserError
 from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.main_scores import GIVEN, LOWERED
@@ -28,7 +28,7 @@ from losh.evaluate.setup import DatasetSetup, Result
 from losh.evaluate.shards import resumable
 from losh.evaluate.subset import mark_trial
 from losh.evaluate.untrained import score_untrained
-from losh.inference.cached import open_features
+from losh.inference.cached_features import open_features
 from losh.inference.segmenter import Segmenter
 from losh.model_kinds import kind_of
 from losh.networks.losh.checkpoint import read_model_file

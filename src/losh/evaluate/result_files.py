@@ -12,7 +12,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.runtime.files import write_csv, write_json
 from losh.core.runtime.spreadsheets import write_table
 from losh.data.clips.samples import read_expressions
-from losh.data.identity import name_samples
+from losh.data.sample_digest import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
 from losh.evaluate.given_masks import GivenMasks
@@ -29,7 +29,7 @@ from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.metric_names import column_of
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
 from losh.evaluate.subset import subset_mark
-from losh.inference.cached import UncachedSize
+from losh.inference.cached_features import UncachedSize
 
 _OUTPUTS = """
     expressions.csv intervals.json masks.zip submission.zip subjects.json subjects cases pictures

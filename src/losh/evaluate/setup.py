@@ -15,8 +15,8 @@ from losh.core.params import EvaluateParams
 from losh.core.runtime.distributed import Processes
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import Queries
-from losh.evaluate.finished import FinishedParts
 from losh.evaluate.given_masks import GivenMasks
+from losh.evaluate.score_cache import FinishedParts
 from losh.inference.interface import Tracker
 from losh.inference.segmenter import Segmenter
 

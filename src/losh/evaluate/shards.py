@@ -21,9 +21,9 @@ from losh.core.runtime.layout import PARAMS
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample
 from losh.errors import NotFinite, UserError
-from losh.evaluate.finished import Part, finished_parts
 from losh.evaluate.identity import VideoIdentities, code_identity, input_identity
 from losh.evaluate.mask_files import MaskNames, mask_png
+from losh.evaluate.score_cache import Part, finished_parts
 from losh.evaluate.setup import DatasetSetup, ExpressionRow, ModelSetup, Result, ScoredSample
 from losh.inference.segmenter import SampleSet
 

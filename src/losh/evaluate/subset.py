@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import read_json, write_json
-from losh.data.identity import LEFT_OUT, left_out
+from losh.data.sample_digest import LEFT_OUT, left_out
 from losh.evaluate.main_scores import SUBSET, main_scores
 from losh.evaluate.setup import DatasetSetup, Result
 

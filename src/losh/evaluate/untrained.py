@@ -21,8 +21,8 @@ from losh.core.runtime.files import (
     write_json,
 )
 from losh.core.runtime.locks import keep_newest
-from losh.evaluate.finished import finished_parts
 from losh.evaluate.protocols import Protocol
+from losh.evaluate.score_cache import finished_parts
 from losh.evaluate.setup import ExpressionRow, ModelSetup, Result
 from losh.inference.segmenter import Segmenter
 

@@ -19,12 +19,12 @@ from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo
 from losh.evaluate.davis import UnsupervisedVideo, label_map, mean_scores
 from losh.evaluate.diagnostics import is_right_code
-from losh.evaluate.finished import Part
 from losh.evaluate.given_masks import MOST_PROPOSALS
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
 from losh.evaluate.mask_metrics import mean_metrics, measure_mask
 from losh.evaluate.oracles import trivial_objects
+from losh.evaluate.score_cache import Part
 from losh.evaluate.setup import (
     ExpressionRow,
     ModelSetup,

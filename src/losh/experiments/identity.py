@@ -13,12 +13,12 @@ import yaml
 from losh.core.configuration import add_defaults
 from losh.core.dotted import flat, with_values
 from losh.core.params import MovingShapesParams, Params
-from losh.core.params.unread import unread_keys
+from losh.core.params.no_effect import unread_keys
 from losh.core.runtime.files import content_digest, fingerprint
 from losh.core.runtime.git import git
 from losh.core.runtime.layout import PACKAGE, SOURCE
 from losh.errors import UserError
-from losh.evaluate.report.control import BASE, RULE, params_digest
+from losh.report.control import BASE, RULE, params_digest
 
 _MARK = "losh ablation "
 """The beginning of a row's commit message. The JSON of an `Origin` follows."""

@@ -55,7 +55,7 @@ def _is_of_this_project(experiment: Reference) -> bool:
 
 def _model_of(experiment: Reference) -> Path:
     from losh.core.reuse.dvc_files import cached_file
-    from losh.evaluate.report.provenance import MODEL, Provenance
+    from losh.report.provenance import MODEL, Provenance
 
     provenance, what = Provenance(experiment.commit), f"the experiment {experiment.name}"
     _, digest = provenance.outs.get(MODEL, ("", None))

@@ -17,7 +17,7 @@ import pandas as pd
 from tabulate import tabulate
 
 from losh.core.dotted import flat, with_values
-from losh.core.params.unread import NAMED, some_of, unread_keys, unread_notes
+from losh.core.params.no_effect import NAMED, some_of, unread_keys, unread_notes
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.children import run_with_children
 from losh.core.runtime.git import git
@@ -25,18 +25,18 @@ from losh.errors import UserError
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.main_scores import GIVEN, marks_of
 from losh.evaluate.mask_metrics import MASK_METRICS
-from losh.evaluate.report.likeness import OTHER_SAMPLES, RunData
-from losh.evaluate.report.provenance import Provenance, changed_code
-from losh.evaluate.report.scores import (
+from losh.experiments.identity import Origin
+from losh.experiments.overrides import overrides
+from losh.experiments.references import references
+from losh.report.comparability import OTHER_SAMPLES, RunData
+from losh.report.provenance import Provenance, changed_code
+from losh.report.scores import (
     as_text,
     code_changes,
     dropped_start,
     partial_start,
     splits_of,
 )
-from losh.experiments.identity import Origin
-from losh.experiments.overrides import overrides
-from losh.experiments.references import references
 from losh.train.short_texts import SHORTENED
 
 EVAL = "metrics/eval/"

@@ -8,7 +8,7 @@ import torch
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.precision import pick_precision
 from losh.errors import UserError
-from losh.inference.cached import open_features
+from losh.inference.cached_features import open_features
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options
 from losh.inference.predictor import Predictor

@@ -8,7 +8,7 @@ from typing import Any, Literal, Self
 from losh.core.media.resizing import InputSize
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
-from losh.inference.cached import UncachedSize
+from losh.inference.cached_features import UncachedSize
 from losh.inference.predictor import Rule
 
 

@@ -22,7 +22,7 @@ from losh.data.clips.batches import Batch, load_batches, make_batch
 from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples
 from losh.errors import UserError, is_out_of_memory
-from losh.inference.cached import open_features
+from losh.inference.cached_features import open_features
 from losh.inference.finite import require_finite
 from losh.inference.text_cache import TextCache
 from losh.networks.losh.contract import MaskRule

@@ -12,10 +12,10 @@ from losh.core.params.short_text_modes import Mode
 from losh.core.runtime.limits import check_length
 from losh.core.runtime.progress import Progress
 from losh.short_text import words as lists
+from losh.short_text.attachment import has_noun, is_worn_by_subject, shares_position
 from losh.short_text.colours import COLOURS
 from losh.short_text.negation import Denial, denials
 from losh.short_text.openings import opening
-from losh.short_text.owners import has_noun, is_worn_by_subject, shares_position
 from losh.short_text.questions import asks_for_object
 from losh.short_text.sides import Role, sides_of
 from losh.short_text.subject import (

@@ -1,6 +1,6 @@
 """Build a training's network, samples and criterion from the parameters.
 
-The stage `train` and the public interface, `losh.plain`, both use these.
+The stage `train` and the public interface, `losh.api`, both use these.
 """
 
 from collections import Counter

@@ -19,7 +19,7 @@ from losh.data.clips.dataset import ClipDataset, readable
 from losh.data.clips.samples import Sample, group_samples, protocol_of, read_expressions
 from losh.data.validation import valid_videos
 from losh.errors import NotFinite
-from losh.inference.cached import open_features
+from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.losh import LoSh

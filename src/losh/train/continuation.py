@@ -15,7 +15,15 @@ from losh.core.runtime.files import UNREADABLE, link, load_tensors
 from losh.core.runtime.git import text_at
 from losh.errors import UserError
 from losh.networks.backbones.weights import few_of
-from losh.train.stopped import BEST, MICRO_BATCH, SCHEDULE, STATE, Run, note_start, recently_stopped
+from losh.train.saved_runs import (
+    BEST,
+    MICRO_BATCH,
+    SCHEDULE,
+    STATE,
+    Run,
+    note_start,
+    recently_stopped,
+)
 from losh.train.trainer import rate_factor, warmup_steps
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from losh.core.params import Params
 from losh.core.runtime.distributed import launch, processes_wanted
-from losh.core.runtime.stage import scratch_of
+from losh.core.stage.entry import scratch_of
 
 
 def launch_training(params: Params) -> None:

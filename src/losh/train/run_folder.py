@@ -20,8 +20,8 @@ from losh.core.runtime.locks import keep_newest, locked, prune
 from losh.data.clips.batches import GlobalBatches
 from losh.errors import UserError
 from losh.train.continuation import continue_earlier
+from losh.train.saved_runs import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
 from losh.train.start_weights import start_file
-from losh.train.stopped import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
 from losh.train.trainer import Trainer, TrainingState
 
 KEPT = 4

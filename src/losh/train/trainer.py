@@ -38,8 +38,8 @@ from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching
 from losh.train.monitor import Monitor, log_folder
 from losh.train.optimizers import make_optimizer
+from losh.train.saved_runs import MICRO_BATCH
 from losh.train.step import TrainingStep
-from losh.train.stopped import MICRO_BATCH
 from losh.train.unsaved_state import ADVICE, ChangedAttributes, saved_weights
 
 SAVE_EVERY = 180.0

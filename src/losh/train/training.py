@@ -19,7 +19,7 @@ from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import tf32_products
 from losh.core.runtime.progress import Progress
 from losh.data.clips.batches import GlobalBatches
-from losh.data.identity import name_training_data, record_left_out
+from losh.data.sample_digest import name_training_data, record_left_out
 from losh.data.validation import VALID
 from losh.errors import UserError, memory_advice
 from losh.model_kinds import kind_of

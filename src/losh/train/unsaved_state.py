@@ -15,7 +15,7 @@ import torch
 from torch import Tensor, nn
 
 from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
-from losh.train.packing import NotPlain, Packed, checksum, pack, unpack
+from losh.train.serialization import NotPlain, Packed, checksum, pack, unpack
 
 ADVICE = (
     "Make each such object in `__init__`, or put it into Trainer.saved_too. If each step sets it "

@@ -7,7 +7,7 @@ import torch
 
 from losh.core.params.zero_shot_models import MODELS
 from losh.errors import UserError
-from losh.inference.cached import open_features
+from losh.inference.cached_features import open_features
 from losh.inference.factory import load_segmenter
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options

@@ -21,7 +21,7 @@ from losh.core.reuse import code, loaded_files
 from losh.core.reuse.cache_key import StageCode, cache_key
 from losh.core.reuse.watching import NAMED_FILES
 from losh.core.runtime.files import content_digest, write_json
-from losh.core.runtime.stage import running_stage
+from losh.core.stage.entry import running_stage
 
 KEEPING = [
     "extract_frames",

@@ -10,8 +10,8 @@ import yaml
 from fixtures.repository import WHOLE_PARAMS
 from fixtures.tiny_training import ROOT, shipped
 
-from losh.core.runtime import stage
 from losh.core.runtime.timing import read_records
+from losh.core.stage import entry
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def run(tmp_path, monkeypatch):
 
     def run_and_write(command, file, text):
         monkeypatch.setattr(sys, "argv", command.split())
-        with stage.running_stage():
+        with entry.running_stage():
             Path(file).write_text(text)
 
     return run_and_write

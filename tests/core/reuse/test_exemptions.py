@@ -13,7 +13,7 @@ from losh import bases
 from losh.checks.check import check_inputs
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import TOOL
-from losh.core.reuse.items import settings_mark
+from losh.core.reuse.video_cache import settings_mark
 from losh.train.run_folder import planned_run
 from losh.train.training import train
 

@@ -7,7 +7,7 @@ import pytest
 from fixtures.frozen_encoders import save_frozen_encoders
 from fixtures.tiny_training import TINY_FRAMES, tiny_params
 
-from losh.core.reuse.items import prune_items
+from losh.core.reuse.video_cache import prune_items
 from losh.data import frames
 from losh.data.flow import compute as flow
 from losh.train.features import compute as features

@@ -20,7 +20,7 @@ from losh.core.reuse import code, digests, loaded_files, watching
 from losh.core.reuse.cache_key import StageCode, cache_key
 from losh.core.reuse.dvc_files import STAGES, written_entry
 from losh.core.runtime.files import load_tensors, write_json
-from losh.core.runtime.stage import running_stage
+from losh.core.stage.entry import running_stage
 from losh.data.flow import compute, opencv
 from losh.data.flow.method import FlowMethod
 from losh.data.train_data import describe_train_data

@@ -9,7 +9,7 @@ from fixtures.tiny_training import shipped
 
 from losh.core import params
 from losh.core.configuration import base_names, parameters_class
-from losh.core.reuse import cache_key, program
+from losh.core.reuse import ast_digest, cache_key
 from losh.core.reuse.dvc_files import STAGES
 
 NETWORK = {"train", "evaluate"}
@@ -64,7 +64,7 @@ def test_an_edit_reaches_only_the_readers_of_its_section(section, codes, monkeyp
             (edited := tmp_path / file.name).write_text(text.replace(head, head + lines))
             copies = {file: edited}
             monkeypatch.setattr(
-                cache_key, "code_digest", lambda p, c=copies: program.code_digest(c.get(p, p))
+                cache_key, "code_digest", lambda p, c=copies: ast_digest.code_digest(c.get(p, p))
             )
             changed = {stage for stage, code in codes.items() if code.for_dvc() != before[stage]}
             assert changed == READERS[section], kind

@@ -10,7 +10,7 @@ from fixtures.repository import ROOT
 from losh.commands.doctor import _machine
 from losh.core.runtime import cgroups, machine, parallel
 from losh.core.runtime.memory import memory_limit
-from losh.core.runtime.startup import tune_process
+from losh.core.stage.startup import tune_process
 
 GIB = 2**30
 V1_CPU = {"cpu.cfs_quota_us": 250_000, "cpu.cfs_period_us": 100_000}

@@ -27,7 +27,7 @@ runpy.run_path(sys.argv[1], run_name="__main__")
 WORKING = """
 import os, time
 {first}
-from losh.core.runtime.stage import running_stage
+from losh.core.stage.entry import running_stage
 
 def work(seconds=600):
     os.write(1, b"ready\\n")
@@ -46,7 +46,7 @@ if __name__ == "__main__":
     with running_stage() as params:
         ({run})(params)
 """
-QUIETLY = "from losh.core.runtime.startup import prepare_process; prepare_process()"
+QUIETLY = "from losh.core.stage.startup import prepare_process; prepare_process()"
 
 
 def started(*arguments, cwd=None):

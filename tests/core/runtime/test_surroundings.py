@@ -15,7 +15,7 @@ from losh.core.reuse.cache_users import require_writable_cache
 
 
 def test_a_kernels_backend_is_ignored():
-    code = "from losh.core.runtime.startup import prepare_process as p; p(); import matplotlib"
+    code = "from losh.core.stage.startup import prepare_process as p; p(); import matplotlib"
     variables = {"MPLBACKEND": "of_another_environment", "PYTHONPATH": str(ROOT / "src")}
     subprocess.run([sys.executable, "-c", code], env=os.environ | variables, check=True)
 

@@ -9,7 +9,7 @@ import torch
 from fixtures.tiny_training import tiny_params
 
 import losh
-from losh.core.params.unread import unread_keys
+from losh.core.params.no_effect import unread_keys
 from losh.data.clips.augmentation import RandomStream
 from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipRequest, readable

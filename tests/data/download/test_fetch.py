@@ -16,7 +16,7 @@ import pytest
 from fixtures.dataset_fixtures import one_line_error
 from huggingface_hub import file_download
 
-from losh.data.datasets.survey import MARKS
+from losh.data.datasets.discovery import MARKS
 from losh.data.download import fetch as fetching
 from losh.data.download.fetch import fetch, unpack, unpacked_in
 

@@ -463,7 +463,7 @@ def test_masks_without_the_objects_numbers_are_refused(kind, value, made):
 
 @pytest.mark.parametrize("name", ["valid.tar", "x.tar", "train.tar"])
 def test_a_large_tar_with_an_optional_part_is_read_or_named(name, made, monkeypatch, capsys):
-    monkeypatch.setattr("losh.data.datasets.survey.LARGE", 0)
+    monkeypatch.setattr("losh.data.datasets.discovery.LARGE", 0)
     shutil.copytree(made(YOUTUBE) / "train/Annotations", "valid/Annotations")
     tar = pack(Path("valid"), SOURCE / name, "tar")
     run(YOUTUBE)

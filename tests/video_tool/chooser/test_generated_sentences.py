@@ -11,8 +11,8 @@ from fixtures.phrasings import row
 from losh.video_tool.chooser import examples
 from losh.video_tool.chooser.appearance import COLOURS, CUES
 from losh.video_tool.chooser.generator import Generator
+from losh.video_tool.chooser.horizontal_flip import mirror
 from losh.video_tool.chooser.inputs import Question
-from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.vocabulary import ORDINALS, plural
 
 LABELS = ["dog", "person", "car", "cat"]

@@ -26,8 +26,8 @@ from losh.evaluate.evaluation import evaluate
 from losh.networks.pretrained import computing
 from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.files import load_chooser
+from losh.video_tool.chooser.horizontal_flip import mirror
 from losh.video_tool.chooser.inputs import Question
-from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.task import Training
 
 pytestmark = pytest.mark.integration

@@ -21,8 +21,8 @@ from losh.video_tool.candidates.candidate import ONE_OF_ALL
 from losh.video_tool.candidates.trained import EMBEDDED
 from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.files import load_chooser
+from losh.video_tool.chooser.horizontal_flip import mirror
 from losh.video_tool.chooser.inputs import Question
-from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.predict.clips import open_clip
 from losh.video_tool.predict.predict import Session

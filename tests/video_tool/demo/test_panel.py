@@ -11,7 +11,7 @@ from video_tool.predict.made_clips import source
 import losh
 from losh.core.media.masks import encode_mask
 from losh.video_tool.demo.masking import export, mask_clip
-from losh.video_tool.demo.search import Result, Search
+from losh.video_tool.demo.session import Result, Search
 from losh.video_tool.predict.clips import open_clip
 
 

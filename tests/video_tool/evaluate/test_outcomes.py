@@ -5,11 +5,11 @@ import json
 import numpy as np
 import pandas as pd
 import pytest
-from evaluate.report.made_by_hand import Page, page_of
 from fixtures.dataset_fixtures import make_refer_davis17, write_palette
 from fixtures.losh_sam2_models import save_losh_sam2_models
 from fixtures.ready_models import save_ready_models
 from fixtures.tiny_training import ROOT
+from report.made_by_hand import Page, page_of
 
 import losh
 from losh.commands.summary import print_summary

@@ -19,7 +19,7 @@ from losh.video_tool.predict.predict import Request, Session
 from losh.video_tool.predict.seeking import FrameIndex
 from losh.video_tool.predict.settings import Settings
 from losh.video_tool.pretrained.sam2 import Sam2
-from losh.video_tool.tracking import cuts
+from losh.video_tool.tracking import shot_boundaries
 
 RANDOM = np.random.default_rng(0)
 
@@ -36,9 +36,9 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
 ):
     clip, calls = source(str(tmp_path / "in.mp4"), count=6), Counter()
     expected, frames, change = (
-        cuts.measure_changes(open_clip(clip)),
+        shot_boundaries.measure_changes(open_clip(clip)),
         FrameIndex.frames,
-        cuts._change,
+        shot_boundaries._change,
     )
     found = []
 
@@ -53,7 +53,9 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
     if not is_short:
         monkeypatch.setattr("losh.video_tool.predict.clips.KEPT_BYTES", 20_000, raising=False)
     monkeypatch.setattr(FrameIndex, "frames", read)
-    monkeypatch.setattr(cuts, "_change", lambda *pair: found.append(change(*pair)) or found[-1])
+    monkeypatch.setattr(
+        shot_boundaries, "_change", lambda *pair: found.append(change(*pair)) or found[-1]
+    )
     monkeypatch.setattr("losh.video_tool.tracking.follower.track", follow)
     monkeypatch.setattr("losh.video_tool.tracking.follower.mend", lambda masks, *_: masks)
     settings = Settings(zero_shot=weights | {"chooser": "rules", "absent_below": -1000})

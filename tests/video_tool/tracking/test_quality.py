@@ -16,7 +16,7 @@ from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import Outline, Prompt, Sighting
 from losh.video_tool.pretrained.sam2 import BATCH, Track, load_sam2
 from losh.video_tool.tracking.follower import Follower
-from losh.video_tool.tracking.trail import Trail
+from losh.video_tool.tracking.motion_model import Trail
 from losh.video_tool.zero_shot.find import make_model
 
 CPU, CUDA = torch.device("cpu"), torch.device("cuda")

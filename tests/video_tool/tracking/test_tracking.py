@@ -18,7 +18,7 @@ from losh.video_tool.tracking import propagation
 from losh.video_tool.tracking import track as tracking
 from losh.video_tool.tracking.encoder import WINDOWS, Encoder
 from losh.video_tool.tracking.follower import Follower
-from losh.video_tool.tracking.pictures import window_around
+from losh.video_tool.tracking.image_operations import window_around
 
 CPU = torch.device("cpu")
 CLIP = ArrayClip(np.random.default_rng(0).integers(0, 255, (6, 48, 64, 3), np.uint8))

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from losh.core.media.masks import decode
-from losh.video_tool.trained_head.pieces import parted
+from losh.video_tool.trained_head.instances import parted
 from losh.video_tool.trained_head.tracks import FLOW_SIDE, Tracks
 
 

@@ -7,7 +7,7 @@ import torch
 
 from losh.core.media.videos import StoredFrame
 from losh.inference.tracker import PredictedObject
-from losh.video_tool.trained_head.pieces import confirmed, parted, sharpened, steadied
+from losh.video_tool.trained_head.instances import confirmed, parted, sharpened, steadied
 
 
 def columns(*spans):

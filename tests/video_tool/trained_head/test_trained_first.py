@@ -28,9 +28,9 @@ from losh.data.clips.batches import make_batch
 from losh.data.clips.dataset import ClipDataset
 from losh.errors import UserError
 from losh.evaluate.protocols import Protocol
-from losh.evaluate.report.dataset import Workspace, dataset_section
 from losh.networks.losh.structures import Targets
 from losh.networks.pretrained.frozen.vision import FrameEncoders
+from losh.report.dataset import Workspace, dataset_section
 from losh.train.inputs import load_train_samples
 from losh.video_tool.candidates.candidate import Candidate, Ranking
 from losh.video_tool.predict.predict import Session

@@ -3,8 +3,8 @@
 import pytest
 
 from losh.video_tool.words.classes import class_of, names
+from losh.video_tool.words.noun_phrases import ALL, count_of, subject_of, things_of
 from losh.video_tool.words.scope import split_lack
-from losh.video_tool.words.things import ALL, count_of, subject_of, things_of
 from losh.video_tool.words.wording import denies_place, heading_of, is_still, places_of, rest_of
 
 

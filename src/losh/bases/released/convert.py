@@ -16,7 +16,7 @@ import torch
 from torch import Tensor
 
 from losh.bases.released.formats import FORMATS, ReleasedFormat, Shapes
-from losh.core.reuse.program import code_digest
+from losh.core.reuse.ast_digest import code_digest
 from losh.core.runtime.files import (
     UNREADABLE,
     atomic_write,

@@ -2,7 +2,7 @@
 
 If a file under a stage's deps in dvc.yaml changes, the stage computes anew. These are all excuses:
 
-1. The file is a Python module whose program is the same (`program`).
+1. The file is a Python module whose program is the same (`ast_digest`).
 2. It is a Python module that the stage does not import (`code`).
 3. DVC ignores it.
 
@@ -13,10 +13,10 @@ deps, also the outputs of other stages. A needless rerun is the smaller harm.
 A stage needs these three modules; tests/test_layers.py lists every name that stages import:
 
 - `cache_key` names work by its code, parameters and files.
-- `items` keeps finished videos under such names.
+- `video_cache` keeps finished videos under such names.
 - `watching` surrounds a running stage, and notices an edit meanwhile.
 
-Behind them, `code` follows imports, `program` digests a module without its comments,
+Behind them, `code` follows imports, `ast_digest` digests a module without its comments,
 `loaded_files` sees what else is opened, and `exemptions` guards the few keys that may change.
 `digests` hashes data files, and `added_files` those that no index covers. `dvc_files`, `run_cache`
 and `cache_users` read and write DVC's files, and `outdated` asks DVC which stages have yet to run.

@@ -23,6 +23,7 @@ from typing import Any
 
 from losh.core.dotted import ABSENT, value_at
 from losh.core.reuse.added_files import added_digests
+from losh.core.reuse.ast_digest import code_digest
 from losh.core.reuse.code import (
     HARMLESS,
     TOOL,
@@ -43,7 +44,6 @@ from losh.core.reuse.dvc_files import (
 )
 from losh.core.reuse.exemptions import new_readers
 from losh.core.reuse.loaded_files import MISSING, NO_INPUT, read_record
-from losh.core.reuse.program import code_digest
 from losh.core.runtime import layout
 from losh.core.runtime.files import fingerprint, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import PACKAGE, SCRATCH, SOURCE

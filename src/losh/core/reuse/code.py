@@ -16,7 +16,7 @@ from typing import Any, get_args
 from pydantic import BaseModel
 
 from losh.core.params import Params
-from losh.core.reuse.program import code_digest, summary_of
+from losh.core.reuse.ast_digest import code_digest, summary_of
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.layout import PACKAGE, SOURCE
 
@@ -25,8 +25,8 @@ _SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/sect
 on every section; for the stages `OF_A_BASE` their code counts."""
 HARMLESS = {
     *(f"core/reuse/{name}" for name in os.listdir(dirname(__file__))),
-    *(f"core/runtime/{name}.py" for name in ("git", "locks", "progress", "timing", "way_back")),
-    *("core/runtime/limits.py", "core/runtime/user_files.py"),
+    *(f"core/runtime/{name}.py" for name in ("git", "locks", "progress", "timing")),
+    *("core/runtime/limits.py", "core/runtime/user_files.py", "core/stage/recovery_hints.py"),
     *("errors.py", "core/dotted.py", "data/datasets/published/__init__.py"),
     *_SCHEMA,
 }

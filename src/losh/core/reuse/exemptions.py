@@ -8,7 +8,7 @@ import tomllib
 from functools import cache
 from pathlib import Path
 
-from losh.core.reuse.program import summary_of
+from losh.core.reuse.ast_digest import summary_of
 from losh.core.runtime.layout import SOURCE
 
 

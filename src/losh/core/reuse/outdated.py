@@ -11,7 +11,7 @@ from losh.core.reuse.dvc_files import STAGES, locked_stages, project_params
 from losh.core.reuse.loaded_files import forgetting
 from losh.core.runtime.files import fingerprint, read_json
 from losh.core.runtime.git import text_at
-from losh.core.runtime.way_back import PERSISTENT
+from losh.core.stage.recovery_hints import PERSISTENT
 
 
 def outdated_makers(files: Collection[str]) -> list[str]:

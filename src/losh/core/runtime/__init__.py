@@ -1,1 +1,1 @@
-"""How things run: files, the machine, processes, a stage's entry point."""
+"""How things run: files, the machine and processes."""

@@ -63,7 +63,7 @@ class ClipDataset(Dataset):
     """The clips of several datasets: groups of samples that share a window.
 
     Args:
-        features: dataset -> its cache of frozen features (`losh.inference.cached`).
+        features: dataset -> its cache of frozen features (`losh.inference.cached_features`).
     """
 
     def __init__(

@@ -16,8 +16,8 @@ from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.data.datasets.archives import ARCHIVES
+from losh.data.datasets.discovery import dead_link, survey, unreadable
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
-from losh.data.datasets.survey import dead_link, survey, unreadable
 from losh.errors import UserError
 
 SOURCES = Path("data/sources")

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 from typing import NoReturn
 
-from losh.data.datasets.survey import Survey, dead_link, unreadable
+from losh.data.datasets.discovery import Survey, dead_link, unreadable
 from losh.errors import UserError
 
 

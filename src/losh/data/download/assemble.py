@@ -15,7 +15,7 @@ from typing import Any
 
 from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import fingerprint
-from losh.data.datasets.survey import MARKS, Archive, Survey, base_of, survey
+from losh.data.datasets.discovery import MARKS, Archive, Survey, base_of, survey
 from losh.data.download.fetch import unpacked_in
 from losh.data.download.origins import origins
 from losh.errors import UserError

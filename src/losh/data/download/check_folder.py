@@ -15,9 +15,15 @@ from losh.core.runtime.limits import MAX_CHARACTERS, excerpt
 from losh.core.tables import Table, read_text, read_typed_table, tidy
 from losh.data.datasets.folder import ALL, CLASS, DENSE, MASKS, SPARSE, VIDEOS, object_name
 from losh.data.datasets.reader import Expression
-from losh.data.download.doubles import Pair, doubles, equal_videos, has_same_motion, kept_together
 from losh.data.download.folder_media import Fault, Inspected, label_files, visible
 from losh.data.download.folder_scan import Scanned, scan_videos
+from losh.data.download.split_leaks import (
+    Pair,
+    doubles,
+    equal_videos,
+    has_same_motion,
+    kept_together,
+)
 from losh.errors import UserError
 
 TABLE = "expressions.csv"

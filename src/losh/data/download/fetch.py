@@ -19,7 +19,7 @@ from losh.core.runtime.hub import explained
 from losh.core.runtime.limits import MAX_ARCHIVE_FILES, MAX_UNPACKED_BYTES
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.archives import broken, form_of
-from losh.data.datasets.survey import MARKS
+from losh.data.datasets.discovery import MARKS
 from losh.errors import UserError, first_line
 
 MAKE_ROOM = "Make room, or unpack it on another disk and name that folder as the source"

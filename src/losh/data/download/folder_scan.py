@@ -17,13 +17,13 @@ from losh.core.media.decoding import video_notes
 from losh.core.media.pictures import is_raw, picture_notes
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.digests import files_below, remembered
-from losh.core.reuse.items import prune_items, shared_items
+from losh.core.reuse.video_cache import prune_items, shared_items
 from losh.core.runtime.files import write_json
 from losh.core.runtime.parallel import map_items
 from losh.core.runtime.progress import Progress
 from losh.data.datasets.folder import MASKS
-from losh.data.download.doubles import SIDE, thumbnail
 from losh.data.download.folder_media import Fault, Inspected, inspect, label_files
+from losh.data.download.split_leaks import SIDE, thumbnail
 
 
 class Scanned(NamedTuple):
@@ -32,7 +32,7 @@ class Scanned(NamedTuple):
     inspected: Inspected
     faults: list[Fault]
     thumbnails: np.ndarray
-    """uint8 [T, cells]; see `doubles.thumbnail`."""
+    """uint8 [T, cells]; see `split_leaks.thumbnail`."""
     digest: str
     """Of the decoded frames, whatever file holds them; empty if all are of one plain colour."""
     video_notes: list[str]

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from losh.data.datasets.candidates import Candidate, require_agreeing, require_copy
-from losh.data.datasets.survey import Survey
+from losh.data.datasets.discovery import Survey
+from losh.data.datasets.duplicate_parts import Candidate, require_agreeing, require_copy
 
 _SHOWN = 8
 """Places that a note names."""

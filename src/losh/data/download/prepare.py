@@ -23,6 +23,7 @@ from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, wr
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import locked
 from losh.data.datasets.archives import form_of, unusable
+from losh.data.datasets.discovery import Survey, dead_link, survey
 from losh.data.datasets.folder import CLASS, MASKS, VIDEOS
 from losh.data.datasets.folder import Reader as FolderReader
 from losh.data.datasets.reader import DatasetReader, Expression, PublishedFile, Video, reader_class
@@ -39,13 +40,12 @@ from losh.data.datasets.sources import (
     variable_of,
     video_versions,
 )
-from losh.data.datasets.survey import Survey, dead_link, survey
 from losh.data.download.access import require_readable, require_writable
 from losh.data.download.assemble import assemble
 from losh.data.download.check_folder import MADE_BY, Checked, check_folder
-from losh.data.download.copies import COPIES, fetch_copies, takes_copies_first
 from losh.data.download.fetch import fetch, fetch_repository, unpacked_in
 from losh.data.download.folder_media import visible
+from losh.data.download.mirrors import COPIES, fetch_copies, takes_copies_first
 from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, missing_by_split, validate
 from losh.data.download.versions import SEEN, Version, WithFiles, files_of, version_of

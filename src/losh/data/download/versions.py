@@ -10,6 +10,7 @@ from pathlib import Path
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.progress import Progress
+from losh.data.datasets.discovery import Survey, survey
 from losh.data.datasets.reader import reader_class
 from losh.data.datasets.sources import (
     HUB,
@@ -19,7 +20,6 @@ from losh.data.datasets.sources import (
     given_source,
     unpacked_folder,
 )
-from losh.data.datasets.survey import Survey, survey
 from losh.errors import UserError
 
 SEEN = "source.json"

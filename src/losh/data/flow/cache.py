@@ -14,7 +14,7 @@ from losh.core.media.stores import UNREADABLE, FrameStore
 from losh.core.params import FlowParams
 from losh.core.params.flow import is_checkpoint_name
 from losh.core.reuse.cache_key import say_reused
-from losh.core.reuse.items import link_item, note_settings, prune_items, settings_mark
+from losh.core.reuse.video_cache import link_item, note_settings, prune_items, settings_mark
 from losh.core.runtime.files import fingerprint, quoted, read_json, resolve_in_repo, sha256_of
 from losh.errors import UserError
 

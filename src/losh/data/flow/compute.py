@@ -20,7 +20,7 @@ import numpy as np
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
-from losh.core.reuse.items import (
+from losh.core.reuse.video_cache import (
     AddedFiles,
     gather_output,
     settings_mark,

@@ -5,11 +5,11 @@ from typing import Any
 
 import pandas as pd
 
-from losh.evaluate.report.control import RULE, SWITCHES
-from losh.evaluate.report.likeness import SCORED
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import HEADINGS, row_names, summarise
 from losh.experiments.ablation.results import GROUP
+from losh.report.comparability import SCORED
+from losh.report.control import RULE, SWITCHES
 
 _OPTIONS = {RULE: "long", "evaluate.threshold": 0.5, "evaluate.refine": None}
 """Keys that are options of `losh predict` by their last part, with its defaults."""

@@ -9,11 +9,11 @@ import pandas as pd
 from scipy import stats
 
 from losh.evaluate import bootstrap
-from losh.evaluate.report.likeness import caveat_among
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.escaping import markdown_text
 from losh.experiments.ablation.results import GROUP, names_of, other_code
 from losh.experiments.ablation.rows import ORDER
+from losh.report.comparability import caveat_among
 from losh.train.short_texts import FEW, SHORTENED, few_short_texts
 
 Samples = Callable[[str, str], pd.DataFrame | None]

@@ -15,18 +15,18 @@ from ruamel.yaml import YAMLError
 
 from losh.core.configuration import parse_yaml
 from losh.core.dotted import flat
-from losh.core.params.unread import some_of
+from losh.core.params.no_effect import some_of
 from losh.core.runtime.git import text_at
 from losh.errors import UserError
 from losh.evaluate.mask_metrics import MASK_METRICS
-from losh.evaluate.report.control import SET_BY_ROWS, params_digest
-from losh.evaluate.report.likeness import SCORED, TRAINED, RunData
-from losh.evaluate.report.provenance import changed_code
-from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation import earlier_lines, pretrained
 from losh.experiments.ablation.rows import _AMOUNTS, BASE, RULE, SEED, row_of, rows_among
 from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.runs import Experiment, cached_output
+from losh.report.comparability import SCORED, TRAINED, RunData
+from losh.report.control import SET_BY_ROWS, params_digest
+from losh.report.provenance import changed_code
+from losh.report.scores import as_text
 from losh.train.short_texts import SHORTENED
 
 GROUP = ["base", "row", "changes", "weights", "dataset"]

@@ -23,8 +23,6 @@ from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import fingerprint
 from losh.core.runtime.git import git, prepare_collection
 from losh.errors import UserError
-from losh.evaluate.report.control import _AUGMENTATION, BASE, RULE, SEED, SET_BY_ROWS, SWITCHES
-from losh.evaluate.report.scores import as_text
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
 from losh.experiments.ablation.temporary import only_ablation, run_in_copy
@@ -32,6 +30,8 @@ from losh.experiments.identity import Origin, shared_parameters
 from losh.experiments.overrides import overrides
 from losh.experiments.references import references
 from losh.experiments.runs import Experiment, dvc, read_experiments
+from losh.report.control import _AUGMENTATION, BASE, RULE, SEED, SET_BY_ROWS, SWITCHES
+from losh.report.scores import as_text
 
 WEIGHTS = {"intersection": 0.8, "consistency": 0.5}
 """Weights of the losses where params.yaml has switched them off, and no `losh_` recipe fits it."""

@@ -9,12 +9,11 @@ from typing import Any
 
 import pandas as pd
 
-from losh.core.params.unread import some_of
+from losh.core.params.no_effect import some_of
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, read_json, write_json
 from losh.errors import UserError
 from losh.evaluate import bootstrap
-from losh.evaluate.report.control import MAIN_SCORES, MISLEADING
 from losh.experiments.ablation import pretrained, results
 from losh.experiments.ablation.best_row import best_rows
 from losh.experiments.ablation.comparison import Samples, differences
@@ -24,6 +23,7 @@ from losh.experiments.ablation.results import COLUMNS, DATA, IDENTITY, SCORES, n
 from losh.experiments.ablation.rows import ORDER
 from losh.experiments.ablation.tables import markdown
 from losh.experiments.runs import Experiment, cached_output, read_experiments
+from losh.report.control import MAIN_SCORES, MISLEADING
 
 _ROW = ["base", "row", "seed", "parameters", "amounts"]
 """Columns that are equal where a row was run again."""

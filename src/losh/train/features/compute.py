@@ -23,7 +23,7 @@ from losh.core.media.tiles import Tiling
 from losh.core.params import BackboneParams, Params, ZeroShotParams
 from losh.core.reuse.cache_key import cache_key, say_reused
 from losh.core.reuse.code import imported_code
-from losh.core.reuse.items import AddedFiles, gather_output, link_item, shared_items
+from losh.core.reuse.video_cache import AddedFiles, gather_output, link_item, shared_items
 from losh.core.runtime.files import (
     atomic_write,
     fingerprint,

@@ -16,7 +16,7 @@ from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrames
 from losh.video_tool.candidates.outlines import WHOLE
 from losh.video_tool.candidates.regions import NOISE, Region, cover_of
 from losh.video_tool.pretrained import detectors
-from losh.video_tool.tracking.pictures import warp
+from losh.video_tool.tracking.image_operations import warp
 from losh.video_tool.tracking.thresholds import (
     ALIKE,
     CERTAIN,
@@ -28,7 +28,7 @@ from losh.video_tool.tracking.thresholds import (
     PART,
     RECOGNISED,
 )
-from losh.video_tool.words.things import WORN_OR_CARRIED
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED
 
 Tracklet = list[Region]
 """One object's regions, the fittest first."""

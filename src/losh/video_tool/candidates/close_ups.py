@@ -9,7 +9,7 @@ import numpy as np
 
 from losh.core.media.masks import Box, Rle
 from losh.video_tool.pretrained.sam2 import Sam2, Window, paste
-from losh.video_tool.tracking.pictures import cut_square
+from losh.video_tool.tracking.image_operations import cut_square
 
 TILES = (0, 0), (0, 1), (1, 0), (1, 1)
 """Row and column of each close-up on the sheet."""

@@ -11,8 +11,8 @@ from torch import Tensor
 
 from losh.core.media.resizing import resize_frame
 from losh.core.media.videos import Video
-from losh.video_tool.tracking.cuts import NEW, Change, measure_changes
-from losh.video_tool.tracking.pictures import quick_flow, warp
+from losh.video_tool.tracking.image_operations import quick_flow, warp
+from losh.video_tool.tracking.shot_boundaries import NEW, Change, measure_changes
 
 GAP, QUIET_GAP = 15, 250
 """Frames from one key frame to the next while something moves, and while nothing does."""

@@ -20,7 +20,7 @@ from losh.core.media.masks import (
 )
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.regions import Region, region_of
-from losh.video_tool.tracking.pictures import filled
+from losh.video_tool.tracking.image_operations import filled
 from losh.video_tool.tracking.thresholds import PART
 
 SURE = 0.9

@@ -32,7 +32,7 @@ from losh.video_tool.pretrained.detectors import (
 )
 from losh.video_tool.pretrained.sam2 import load_sam2
 from losh.video_tool.words.classes import class_of
-from losh.video_tool.words.things import WORN_OR_CARRIED
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""

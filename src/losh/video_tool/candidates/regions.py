@@ -13,7 +13,7 @@ from losh.core.media.masks import Box, Rle, box_of, decode
 from losh.core.runtime.progress import Progress
 from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrame, KeyFrames
 from losh.video_tool.pretrained.siglip import Matcher
-from losh.video_tool.tracking.pictures import colours_under
+from losh.video_tool.tracking.image_operations import colours_under
 
 BATCH = 8
 """Regions that SigLIP embeds at once."""

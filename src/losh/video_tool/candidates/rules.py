@@ -19,7 +19,7 @@ from losh.video_tool.candidates.proposals import SURE_CLASS
 from losh.video_tool.candidates.regions import NOISE, Region, embed
 from losh.video_tool.pretrained.siglip import load_matcher
 from losh.video_tool.words.classes import class_of
-from losh.video_tool.words.things import subject_of
+from losh.video_tool.words.noun_phrases import subject_of
 from losh.video_tool.words.wording import (
     as_caption,
     denies_place,

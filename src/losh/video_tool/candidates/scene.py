@@ -25,7 +25,7 @@ from losh.video_tool.candidates.rules import salience
 from losh.video_tool.chooser.kinds import means_several
 from losh.video_tool.tracking.thresholds import PART, WEAKER
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.things import things_of
+from losh.video_tool.words.noun_phrases import things_of
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""

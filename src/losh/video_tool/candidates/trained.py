@@ -48,7 +48,7 @@ from losh.video_tool.chooser.presence import Evidence, presence_odds
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.pretrained.siglip import VIEWS, load_matcher
 from losh.video_tool.tracking.thresholds import SURE_DETECTION
-from losh.video_tool.words.things import ALL, BODY_PARTS, CLOTHES, count_of
+from losh.video_tool.words.noun_phrases import ALL, BODY_PARTS, CLOTHES, count_of
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 LOOKS = 3

@@ -9,12 +9,12 @@ from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 
 from losh.inference.finite import require_finite
+from losh.video_tool.chooser.horizontal_flip import mirror
 from losh.video_tool.chooser.inputs import Question, collate, size_of
 from losh.video_tool.chooser.kinds import contenders
-from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.network import NEVER, ChooserNetwork, Prediction
 from losh.video_tool.chooser.words import WordVectors
-from losh.video_tool.words.things import count_of
+from losh.video_tool.words.noun_phrases import count_of
 
 BATCH = 128
 PRESENT = 0.4

@@ -15,8 +15,8 @@ from scipy.special import logsumexp
 
 from losh.short_text.negation import affirmed
 from losh.video_tool.chooser.words import words_of
+from losh.video_tool.words.noun_phrases import things_of
 from losh.video_tool.words.scope import split_lack
-from losh.video_tool.words.things import things_of
 from losh.video_tool.words.wording import as_caption
 
 CUES = ("match", "colour", "pixels", "sex", "kind", "surroundings")

@@ -8,7 +8,7 @@ from losh.video_tool.chooser.kinds import CONFIDENT
 from losh.video_tool.chooser.scenes import area
 from losh.video_tool.chooser.vocabulary import PARTS
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.things import WORN_OR_CARRIED
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED
 from losh.video_tool.words.wording import heading_of, is_still
 
 STEPS = {"left": (-1, 0), "right": (1, 0), "up": (0, -1), "down": (0, 1)}

@@ -18,8 +18,8 @@ from losh.short_text.sides import Role, only_sides
 from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_THINGS
 from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
 from losh.video_tool.words.classes import names
+from losh.video_tool.words.noun_phrases import things_of
 from losh.video_tool.words.scope import split_lack
-from losh.video_tool.words.things import things_of
 from losh.video_tool.words.wording import (
     PLACES,
     denies_place,

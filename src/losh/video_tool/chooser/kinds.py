@@ -7,7 +7,7 @@ from losh.short_text.words import DETERMINERS
 from losh.video_tool.chooser.appearance import CUES
 from losh.video_tool.chooser.inputs import FOUND, Object, Question, head_of, read
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.things import WORN_OR_CARRIED, count_of
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, count_of
 
 CONFIDENT, MAX_ABSENCE = 0.8, 0.5
 """An object is surely of the named kind if either detector has this confidence in it, and it is

@@ -25,8 +25,8 @@ from losh.video_tool.chooser.appearance import colours_of, sex_of
 from losh.video_tool.chooser.examples import Example
 from losh.video_tool.chooser.files import load_chooser, require_encoders, save_chooser
 from losh.video_tool.chooser.generator import Generator
+from losh.video_tool.chooser.horizontal_flip import mirror
 from losh.video_tool.chooser.inputs import Question, collate, read, size_of
-from losh.video_tool.chooser.mirror import mirror
 from losh.video_tool.chooser.network import ChooserNetwork
 from losh.video_tool.chooser.objective import Answers, TrainingStep
 from losh.video_tool.chooser.photos import Photos

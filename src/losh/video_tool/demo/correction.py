@@ -17,7 +17,7 @@ from losh.core.media.resizing import resize_mask
 from losh.core.media.videos import frames_from
 from losh.errors import UserError
 from losh.video_tool.demo.masking import stored_masks
-from losh.video_tool.demo.search import Search
+from losh.video_tool.demo.session import Search
 from losh.video_tool.predict.candidate_picture import draw_tiles
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.corrections import Part

@@ -18,7 +18,7 @@ from losh.video_tool.demo.masking import (
     shows_streams,
     stored,
 )
-from losh.video_tool.demo.search import Result, Search, Upload
+from losh.video_tool.demo.session import Result, Search, Upload
 from losh.video_tool.demo.storage import Storage
 from losh.video_tool.predict.clips import VideoFile
 from losh.video_tool.predict.corrections import Choice, Part

@@ -27,8 +27,8 @@ from losh.video_tool.chooser.appearance import PROBES, captions_of, colour_share
 from losh.video_tool.chooser.scenes import VECTORS
 from losh.video_tool.chooser.words import WordVectors, words_of
 from losh.video_tool.features.detections import detect_pictures, read_detections
-from losh.video_tool.features.looks import BATCH, Looker, read_looks
 from losh.video_tool.features.plan import scene_settings
+from losh.video_tool.features.region_embeddings import BATCH, Looker, read_looks
 from losh.video_tool.pretrained.siglip import VIEWS
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=3.5)

@@ -14,7 +14,7 @@ from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.exports.files import MOVIES
 from losh.video_tool.predict.dataset import name_of
-from losh.video_tool.predict.gathering import ENTRIES, gathered
+from losh.video_tool.predict.merged_labels import ENTRIES, gathered
 from losh.video_tool.predict.objects import join_tracks
 from losh.video_tool.predict.outputs import KINDS, OutputPaths
 from losh.video_tool.predict.ownership import is_marked

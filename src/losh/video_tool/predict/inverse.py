@@ -16,7 +16,7 @@ from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.masked import MaskedFrame
 from losh.video_tool.predict.settings import Expression
 from losh.video_tool.sentences.grammar import parse
-from losh.video_tool.words import things
+from losh.video_tool.words import noun_phrases
 
 if TYPE_CHECKING:
     from losh.video_tool.zero_shot.model import CandidateModel
@@ -150,7 +150,7 @@ def inverse_of(sentence: str) -> str | None:
 
     "All but the two largest" is none: it means the other things of their kind.
     """
-    inverse = things.inverse_of(sentence)
+    inverse = noun_phrases.inverse_of(sentence)
     if inverse and not re.search(r"(?i)thing\b|whole|entire", sentence.rpartition(inverse)[0]):
         excepted = (one for phrase in parse(sentence).phrases for one in phrase.exceptions)
         return None if any(one.geometry for one in excepted) else inverse

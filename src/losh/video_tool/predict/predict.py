@@ -24,10 +24,10 @@ from losh.video_tool.predict.candidate_picture import draw_candidates
 from losh.video_tool.predict.clips import Clip, open_clip, spans
 from losh.video_tool.predict.corrections import Choice, Correction, in_part, needs_search, parts_of
 from losh.video_tool.predict.dataset import check_entry, name_of
-from losh.video_tool.predict.gathering import ENTRIES, check_gathering, gathered
 from losh.video_tool.predict.inverse import Subjects, rank
 from losh.video_tool.predict.job import Job
 from losh.video_tool.predict.masked import MaskedFrame
+from losh.video_tool.predict.merged_labels import ENTRIES, check_gathering, gathered
 from losh.video_tool.predict.outputs import OutputPaths
 from losh.video_tool.predict.ownership import is_gathered, marked_png
 from losh.video_tool.predict.ranges import Bound
@@ -40,7 +40,7 @@ from losh.video_tool.predict.settings import (
 )
 from losh.video_tool.predict.writers import check_sizes, write_outputs
 from losh.video_tool.pretrained.prompts import Prompt
-from losh.video_tool.tracking.cuts import ChangeMeter
+from losh.video_tool.tracking.shot_boundaries import ChangeMeter
 
 if TYPE_CHECKING:
     from losh.video_tool.predict.model import Model

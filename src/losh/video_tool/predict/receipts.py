@@ -16,7 +16,7 @@ from losh.core.runtime.machine import pick_device
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import masks_of, name_of
-from losh.video_tool.predict.gathering import gathered
+from losh.video_tool.predict.merged_labels import gathered
 from losh.video_tool.predict.outputs import OutputPaths
 from losh.video_tool.predict.ownership import is_own, read_receipt, receipt_of
 from losh.video_tool.predict.predict import Request, Session

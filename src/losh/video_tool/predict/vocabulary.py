@@ -8,7 +8,7 @@ from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
 from losh.networks.losh.header import FINE_TUNED
 from losh.video_tool.predict.settings import READY_MODEL, WORD
-from losh.video_tool.words.things import singular, things_of
+from losh.video_tool.words.noun_phrases import singular, things_of
 
 SHORT_TEXTS = Path("data/short_text")
 

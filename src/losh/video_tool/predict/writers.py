@@ -17,10 +17,10 @@ from losh.core.runtime.seals import seal_beside
 from losh.errors import UserError, reason
 from losh.video_tool.predict.clips import Clip
 from losh.video_tool.predict.dataset import dataset_entry, write_runs
-from losh.video_tool.predict.gathering import ENTRIES
 from losh.video_tool.predict.job import Job, Write, file_stem
 from losh.video_tool.predict.labels import write_coco, write_yolo
 from losh.video_tool.predict.masked import MaskedFrame
+from losh.video_tool.predict.merged_labels import ENTRIES
 from losh.video_tool.predict.objects import write_label_images, write_tracks
 from losh.video_tool.predict.outputs import (
     KINDS,

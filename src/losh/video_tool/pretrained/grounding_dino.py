@@ -10,7 +10,7 @@ from torch import Tensor
 from torchvision.ops import nms
 
 from losh.networks.pretrained.weights import find_weights
-from losh.video_tool.words.things import subject_of
+from losh.video_tool.words.noun_phrases import subject_of
 
 SAME = 0.7
 """IoU above which two boxes are one object's."""

@@ -19,8 +19,8 @@ from losh.core.media.videos import Size
 from losh.core.params import ZeroShotParams
 from losh.networks.pretrained.computing import autocast, is_best, precision_of
 from losh.networks.pretrained.weights import find_weights, set_existing
-from losh.video_tool.pretrained.focus import focused
 from losh.video_tool.pretrained.prompts import Outline, Prompt
+from losh.video_tool.pretrained.token_pruning import focused
 
 FAST_SIDE, DETAIL_SIDE = 448, 672
 """The encoder's attention windows divide both, so that no work goes into padding."""

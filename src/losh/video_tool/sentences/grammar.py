@@ -33,7 +33,14 @@ from losh.video_tool.sentences.meaning import (
     State,
 )
 from losh.video_tool.sentences.tokens import ADJECTIVES, Token, tokens_of
-from losh.video_tool.words.things import NAMING, PORTIONS, noun_phrase, singular, tagged, things_of
+from losh.video_tool.words.noun_phrases import (
+    NAMING,
+    PORTIONS,
+    noun_phrase,
+    singular,
+    tagged,
+    things_of,
+)
 
 DEEPEST = 6
 """Phrases within phrases at most."""

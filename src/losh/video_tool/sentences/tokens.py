@@ -11,7 +11,7 @@ from losh.short_text import words as lists
 from losh.short_text.colours import COLOURS
 from losh.short_text.openings import opening
 from losh.short_text.words import any_of, word_set
-from losh.video_tool.words.things import COUNTS, singular, tagged
+from losh.video_tool.words.noun_phrases import COUNTS, singular, tagged
 
 ADJECTIVES = {
     "large": ("size", 1, "big huge giant great"),

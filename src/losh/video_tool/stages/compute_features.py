@@ -12,7 +12,11 @@ from losh.train.features.compute import is_whole, items_folder
 from losh.video_tool.chooser.scenes import SceneStore
 from losh.video_tool.features.scenes import compute_scenes
 
-SCENE_ITEMS = {"detections": "detections.py", "looks": "looks.py", "captions": "looks.py"}
+SCENE_ITEMS = {
+    "detections": "detections.py",
+    "looks": "region_embeddings.py",
+    "captions": "region_embeddings.py",
+}
 """The kinds of items of a scene -> the module in video_tool/features that computes them."""
 
 

@@ -9,9 +9,9 @@ import torch
 
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import Sam2, Track, paste_all
-from losh.video_tool.tracking.company import Found, kept_neighbours, share_pixels
 from losh.video_tool.tracking.propagation import Propagation, has_neighbours
 from losh.video_tool.tracking.thresholds import SAME
+from losh.video_tool.tracking.tracked_objects import Found, kept_neighbours, share_pixels
 
 
 def follow_in_batches(

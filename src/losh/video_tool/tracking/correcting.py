@@ -10,8 +10,8 @@ import numpy as np
 from losh.core.media.masks import Rle, area, box_of, decode, encode_mask, mask_iou, union
 from losh.video_tool.pretrained.prompts import Outline, Prompt
 from losh.video_tool.tracking.clicks import CRUMB
-from losh.video_tool.tracking.mending import Follow
 from losh.video_tool.tracking.thresholds import APART, JOINED
+from losh.video_tool.tracking.track_repair import Follow
 
 Masks = Sequence[Rle | None]
 """Of one object, in every frame."""

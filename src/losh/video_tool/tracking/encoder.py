@@ -8,8 +8,8 @@ import numpy as np
 from losh.core.media.masks import Box, box_iou
 from losh.core.media.videos import Size
 from losh.video_tool.pretrained.sam2 import Encoded, Sam2
-from losh.video_tool.tracking.carrying import SIDE
-from losh.video_tool.tracking.pictures import Window, holds, window_around
+from losh.video_tool.tracking.flow_warping import SIDE
+from losh.video_tool.tracking.image_operations import Window, holds, window_around
 
 BUFFER = 200 << 20
 """Bytes of frames that wait for the backward pass, and as many of features."""

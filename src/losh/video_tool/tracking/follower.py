@@ -17,13 +17,13 @@ from losh.video_tool.pretrained.prompts import Outline, Prompt
 from losh.video_tool.pretrained.sam2 import Sam2, Track, load_sam2
 from losh.video_tool.tracking.clicks import apply_clicks
 from losh.video_tool.tracking.correcting import Masks, correct
-from losh.video_tool.tracking.cuts import find_shots
-from losh.video_tool.tracking.mending import Follow, mend
+from losh.video_tool.tracking.image_operations import colours_under
 from losh.video_tool.tracking.outlining import outline
-from losh.video_tool.tracking.pictures import colours_under
 from losh.video_tool.tracking.propagation import has_neighbours
+from losh.video_tool.tracking.shot_boundaries import find_shots
 from losh.video_tool.tracking.thresholds import SAME_LOOKS
 from losh.video_tool.tracking.track import Scores, images_of, retrack, track
+from losh.video_tool.tracking.track_repair import Follow, mend
 
 
 @dataclass(frozen=True)

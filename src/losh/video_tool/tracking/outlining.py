@@ -5,7 +5,7 @@ import numpy as np
 from losh.core.media.masks import Box, Rle, box_of, decode, encode, encode_mask, mask_iou, union
 from losh.video_tool.pretrained.prompts import Outline, Prompt, Sighting
 from losh.video_tool.pretrained.sam2 import Encoded, Sam2
-from losh.video_tool.tracking.pictures import filled, reaches_edge, window_around
+from losh.video_tool.tracking.image_operations import filled, reaches_edge, window_around
 
 MARGIN = 0.25
 """Around the object in its close-up, as a share of its longer side."""

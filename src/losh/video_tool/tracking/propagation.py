@@ -10,7 +10,10 @@ import numpy as np
 from losh.core.media.masks import Box, Rle, box_iou, box_of, mask_iou
 from losh.video_tool.pretrained.prompts import Prompt, Sighting
 from losh.video_tool.pretrained.sam2 import Encoded, Track
-from losh.video_tool.tracking.company import (
+from losh.video_tool.tracking.encoder import Encoder
+from losh.video_tool.tracking.image_operations import cut_square, holds, reaches_edge, window_around
+from losh.video_tool.tracking.thresholds import SAME
+from losh.video_tool.tracking.tracked_objects import (
     NEIGHBOURS,
     Followed,
     Found,
@@ -19,9 +22,6 @@ from losh.video_tool.tracking.company import (
     rivals_of,
     settle,
 )
-from losh.video_tool.tracking.encoder import Encoder
-from losh.video_tool.tracking.pictures import cut_square, holds, reaches_edge, window_around
-from losh.video_tool.tracking.thresholds import SAME
 
 PATIENCE = 24
 """Frames for which a lost object keeps its place in the window of those that are in view."""

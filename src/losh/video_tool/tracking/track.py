@@ -13,10 +13,10 @@ from losh.core.runtime.progress import Progress
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import Sam2
 from losh.video_tool.tracking.batches import BatchedSweep, follow_in_batches
-from losh.video_tool.tracking.company import Found
 from losh.video_tool.tracking.encoder import BUFFER, Encoder
+from losh.video_tool.tracking.frame_skipping import Sweep
 from losh.video_tool.tracking.propagation import has_neighbours
-from losh.video_tool.tracking.sweep import Sweep
+from losh.video_tool.tracking.tracked_objects import Found
 
 COMPRESSION = 8
 """Of JPEG at quality 95, about."""

@@ -10,9 +10,9 @@ parted into objects, and the rest of the sentence is computed: place, order, siz
 | targets.py | the head's training targets in each labelled frame |
 | tiled.py | training clips, cut into tiles |
 | validation.py, selection.py | after training: both models' scores, and which one answers |
-| subjects.py, footage.py | what the model file keeps of that |
+| subjects.py, domain_shift.py | what the model file keeps of that |
 | model.py | from a sentence to its candidates |
 | scaling.py, detection.py | the scale at which a video is read, and the head's pass through it |
-| pieces.py, tracks.py | masks to objects, objects to tracks |
+| instances.py, tracks.py | masks to objects, objects to tracks |
 | choosing.py | tracks to an answer |
 """

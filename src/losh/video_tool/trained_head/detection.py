@@ -14,7 +14,7 @@ from losh.core.media.videos import Video
 from losh.core.runtime.progress import Progress
 from losh.inference.tracker import WholeVideoTracker
 from losh.video_tool.candidates.candidate import Candidate
-from losh.video_tool.trained_head.pieces import confirmed, parted, sharpened, steadied
+from losh.video_tool.trained_head.instances import confirmed, parted, sharpened, steadied
 from losh.video_tool.trained_head.requests import Drawing, Request
 from losh.video_tool.trained_head.scaling import at_scale
 from losh.video_tool.trained_head.subjects import CORES

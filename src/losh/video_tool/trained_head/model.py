@@ -29,7 +29,7 @@ from losh.video_tool.candidates.trained import TrainedChooser
 from losh.video_tool.sentences.meaning import IGNORED, Phrase
 from losh.video_tool.trained_head.choosing import choose
 from losh.video_tool.trained_head.detection import detect
-from losh.video_tool.trained_head.pieces import large_pieces
+from losh.video_tool.trained_head.instances import large_pieces
 from losh.video_tool.trained_head.requests import Request, Vocabulary
 from losh.video_tool.trained_head.scaling import is_familiar
 from losh.video_tool.trained_head.subjects import Subject

@@ -8,7 +8,7 @@ import numpy as np
 from losh.short_text.colours import BASIC_COLOURS
 from losh.video_tool.sentences.meaning import Phrase, Sentence
 from losh.video_tool.sentences.tokens import LOOKS
-from losh.video_tool.sentences.unread import understood
+from losh.video_tool.sentences.unparsed import understood
 from losh.video_tool.trained_head.subjects import Pair, Subject
 from losh.video_tool.trained_head.words import (
     Description,

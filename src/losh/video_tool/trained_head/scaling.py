@@ -16,7 +16,7 @@ import numpy as np
 from losh.core.media.tiles import Tiling, whole_scale
 from losh.core.media.videos import Size, StoredVideo, Video, frames_from, measures_of
 from losh.inference.tracker import WholeVideoTracker
-from losh.video_tool.trained_head.footage import Footage, likeness, scene_of
+from losh.video_tool.trained_head.domain_shift import Footage, likeness, scene_of
 
 FAR = 0.5
 """A model that does not know its training's scale has a note for frames that shrink below this."""

@@ -16,7 +16,7 @@ import numpy as np
 from losh.core.media.decoding import NOTHING
 from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import Sample, group_samples
-from losh.video_tool.trained_head.pieces import is_thin
+from losh.video_tool.trained_head.instances import is_thin
 from losh.video_tool.trained_head.subjects import CORES, Pair, Subject
 from losh.video_tool.trained_head.words import Description, describe, is_ranking
 

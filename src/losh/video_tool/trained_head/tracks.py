@@ -14,9 +14,9 @@ from losh.core.media.masks import Rle, encode, union
 from losh.core.media.patches import patches_of
 from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.candidates.measures import Measures, pixels_of
-from losh.video_tool.tracking.pictures import quick_flow
+from losh.video_tool.tracking.image_operations import quick_flow
 from losh.video_tool.tracking.thresholds import HIDDEN, ON_OTHERS
-from losh.video_tool.trained_head.pieces import nearest_number
+from losh.video_tool.trained_head.instances import nearest_number
 
 FLOW_SIDE = 192
 """Pixels of both sides at which flow is estimated, in a frame that is read whole."""

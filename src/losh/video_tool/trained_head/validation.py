@@ -21,10 +21,10 @@ from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
 from losh.data.clips.samples import Sample, build_samples, protocol_of, read_expressions
 from losh.data.validation import held_out_videos
-from losh.inference.cached import open_features
+from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.inference.tracker import WholeVideoTracker
-from losh.video_tool.trained_head.footage import FAMILIAR, Footage, likeness, scene_of
+from losh.video_tool.trained_head.domain_shift import FAMILIAR, Footage, likeness, scene_of
 from losh.video_tool.trained_head.model import CHUNK, TrainedFirst
 from losh.video_tool.trained_head.selection import ASSUMED, Evidence, select
 from losh.video_tool.trained_head.subjects import MARGIN, Baseline, Subject

@@ -14,7 +14,7 @@ from losh.short_text.colours import COLOURS
 from losh.video_tool.sentences.grammar import REGIONS, parse
 from losh.video_tool.sentences.meaning import Phrase
 from losh.video_tool.sentences.tokens import LOOKS
-from losh.video_tool.words.things import SINGULARS, singular, things_of
+from losh.video_tool.words.noun_phrases import SINGULARS, singular, things_of
 
 Embed = Callable[[str], np.ndarray]
 """Returns a text's unit vector."""

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from functools import lru_cache
 
 from losh.short_text.words import MOVERS, ROLES, word_set
-from losh.video_tool.words.things import things_of
+from losh.video_tool.words.noun_phrases import things_of
 
 PEOPLE = re.compile(
     r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"

@@ -8,7 +8,7 @@ from losh.short_text.negation import denials, written_out
 from losh.short_text.openings import opening
 from losh.short_text.words import Word, word_set
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.things import CLOTHES, noun_phrase, singular, tagged, things_of
+from losh.video_tool.words.noun_phrases import CLOTHES, noun_phrase, singular, tagged, things_of
 
 LACK = re.compile(
     r"(?<!\S)(?:(?:and|but) )?(?:(?:who|that|which) )?"

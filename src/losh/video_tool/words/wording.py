@@ -11,8 +11,8 @@ from losh.short_text.colours import BASIC_COLOURS, COMMON_COLOURS
 from losh.short_text.negation import is_negated, negations, written_out
 from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.words import any_of
+from losh.video_tool.words.noun_phrases import subject_of, things_of
 from losh.video_tool.words.scope import is_of_subject, may_be_carried
-from losh.video_tool.words.things import subject_of, things_of
 
 PLACES = {
     "left": r"left(most)?",

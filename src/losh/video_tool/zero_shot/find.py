@@ -13,7 +13,7 @@ from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
 from losh.core.reuse.cache_key import cache_key, say_reused
-from losh.core.reuse.items import prune_items, shared_items
+from losh.core.reuse.video_cache import prune_items, shared_items
 from losh.core.runtime.files import fingerprint, link, quoted, read_json, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device

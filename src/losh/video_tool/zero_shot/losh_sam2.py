@@ -22,7 +22,7 @@ from losh.video_tool.candidates.rules import CHOSEN, CUES, Rules, choose
 from losh.video_tool.candidates.scene import propose_scene
 from losh.video_tool.candidates.stored import START
 from losh.video_tool.candidates.trained import TrainedChooser, chooser_file
-from losh.video_tool.words.things import subject_of
+from losh.video_tool.words.noun_phrases import subject_of
 from losh.video_tool.zero_shot.model import CandidateModel, missing_weights
 
 

@@ -12,7 +12,7 @@ from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.tracking.correcting import share_out
 from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.tracking.instances import instances
-from losh.video_tool.tracking.support import supported_part
+from losh.video_tool.tracking.track_termination import supported_part
 
 
 def follow_targets(follower: Follower, targets: Sequence[Target]) -> list[list[Candidate]]:

@@ -1,0 +1,113 @@
+"""`losh disk`: show what takes space, and free that of removed experiments."""
+
+import os
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import typer
+from tabulate import tabulate
+
+from losh.checks.disk import SHARED, as_size
+from losh.commands.unused_outputs import Unused, find_unused
+from losh.core.reuse.digests import COPIES
+from losh.core.reuse.dvc_files import cached_file, dvc_cache
+from losh.core.reuse.video_cache import release_items
+from losh.core.runtime.layout import SCRATCH
+from losh.core.runtime.locks import keep_newest
+from losh.errors import UserError
+from losh.train.saved_runs import LAST
+
+
+def show_space(free: bool = False, own_cache: bool = False, yes: bool = False) -> None:
+    """Print the sizes of DVC's cache and of scratch/.
+
+    Args:
+        free: first list what `find_unused` finds, and remove it.
+        own_cache: no other project uses DVC's cache, although it lies outside this one.
+        yes: do not ask first, as is done on a terminal.
+
+    Raises:
+        UserError: something else may still need those outputs.
+    """
+    sizes = _sizes()
+    if free:
+        _require_sole_use(own_cache)
+        # A notebook's cell has a terminal, into which nobody can type.
+        can_ask = sys.stdin.isatty() and sys.stdout.isatty() and "JPY_PARENT_PID" not in os.environ
+        _free(own_cache, ask=can_ask and not yes)
+        before, sizes = sum(sizes.values()), _sizes()
+        print(f"freed {as_size(before - sum(sizes.values()))}\n")
+    rows = [(as_size(size), name) for name, size in sizes.items() if size >= 50_000]
+    print(tabulate([*rows, (as_size(sum(sizes.values())), "in all")], tablefmt="plain"))
+    print("\nA file that scratch/ shares with the cache counts for the cache.")
+    if not free:
+        print("To free an experiment's space: `dvc exp remove NAME && losh disk --free`")
+
+
+def _sizes() -> dict[str, int]:
+    seen = set[tuple[int, int]]()
+
+    def size_of(folder: Path) -> int:
+        total = 0
+        for file in (Path(at, name) for at, _, names in os.walk(folder) for name in names):
+            with suppress(FileNotFoundError):
+                status = file.lstat()
+                if (identity := (status.st_dev, status.st_ino)) not in seen:
+                    seen.add(identity)
+                    total += status.st_size
+        return total
+
+    sizes = {f"{os.path.relpath(dvc_cache())}: DVC's cache": size_of(dvc_cache())}
+    for folder in sorted(SCRATCH.glob("train/[!.]*")):
+        state = "a finished" if (folder / LAST).exists() else "an unfinished"
+        sizes[f"{folder}: {state} training"] = size_of(folder)
+    return sizes | {str(folder): size_of(folder) for folder in sorted(SCRATCH.glob("[!.]*"))}
+
+
+def _require_sole_use(own_cache: bool) -> None:
+    if not (own_cache or dvc_cache().resolve().is_relative_to(Path.cwd())):
+        raise UserError(
+            f"DVC's cache is in {dvc_cache()}, where other projects may use it too",
+            "If none does, add --own-cache. Otherwise use `dvc gc --projects`",
+        )
+    for lock in [Path(".dvc/tmp/rwlock"), *Path(COPIES).glob("**/.dvc/tmp/rwlock")]:
+        if lock.is_file() and "pid" in lock.read_text(encoding="utf-8"):
+            raise UserError("DVC is running a stage", f"Wait for it, or after a kill delete {lock}")
+
+
+def _free(own_cache: bool, ask: bool) -> None:
+    unused = find_unused()
+    _list(unused)
+    if unused.outputs and ask:
+        if not typer.confirm("Remove these?"):
+            return
+        # A run may have begun, or ended, while the question was open.
+        _require_sole_use(own_cache)
+        if find_unused() != unused:
+            raise UserError("the project has changed meanwhile", "Run `losh disk --free` again")
+    keep_newest(unused.trainings, 0)
+    for hashes in unused.outputs.values():
+        for md5 in hashes:
+            cached_file(md5).unlink(missing_ok=True)
+    for stage in SHARED:
+        for folder in SCRATCH.glob(f"{stage}/[!.]*"):
+            release_items(folder, dvc_cache)
+
+
+def _list(unused: Unused) -> None:
+    for name in unused.failed:
+        print(f"keeping the work of the experiment {name}, which did not finish")
+    if unused.unknown:
+        print(
+            f"keeping {as_size(_size_in_cache(unused.unknown))} that no commit or experiment here "
+            "has held: uncommitted runs, or another checkout's. `dvc gc` removes those too"
+        )
+    for path, hashes in sorted(unused.outputs.items()):
+        print(f"to remove: {as_size(_size_in_cache(hashes))} of earlier versions of {path}")
+    for folder in unused.trainings:
+        print(f"to remove: the finished training in {folder}")
+
+
+def _size_in_cache(hashes: set[str]) -> int:
+    return sum(cached_file(md5).stat().st_size for md5 in hashes)

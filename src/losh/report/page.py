@@ -1,0 +1,242 @@
+"""Stage report: the page metrics/report/index.html, one file that opens anywhere."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markupsafe import Markup
+
+from losh.core.configuration import parse_yaml, without_trial
+from losh.core.params import Params
+from losh.core.params.risks import risk_notes
+from losh.core.reuse.dvc_files import STAGES
+from losh.core.runtime.files import atomic_write, read_json
+from losh.core.runtime.git import text_at
+from losh.core.runtime.layout import DATA_METRICS
+from losh.core.runtime.timing import read_records
+from losh.data.flow.quality import flow_warning
+from losh.errors import UserError
+from losh.report.charts import Points, line_chart
+from losh.report.control import EFFECTS, Control, recorded_control
+from losh.report.dataset import Case, Workspace, dataset_section, read_points
+from losh.report.earlier import ComparedRun
+from losh.report.estimate import print_estimate
+from losh.report.flow import flow_pictures
+from losh.report.scores import (
+    Intervals,
+    code_changes,
+    dropped_start,
+    numbers,
+    parameter_count,
+    partial_start,
+    skipped_steps,
+)
+from losh.train.curves import BY_STEP, curve_panels
+
+LISTS = (
+    "`git log --oneline -- metrics/eval` lists the commits that changed scores, "
+    "`losh compare --all` the experiments with their scores"
+)
+"""Advice for an unknown name to compare with."""
+PAGE = Path("metrics/report/index.html")
+"""The output of the stage `report`."""
+TEMPLATES = Path(__file__).parent
+HERE = Workspace()
+
+
+@dataclass(frozen=True)
+class TrainingSection:
+    """What a training left; both empty where there was none."""
+
+    summary: dict[str, float]
+    """metrics/train.json by dotted key."""
+    charts: list[Markup]
+    held_out: dict[str, dict[str, list[str]]] = field(default_factory=dict)
+    """Dataset -> split -> the videos held out for validation."""
+    skipped: str = ""
+    """`skipped_steps`."""
+    dropped_start: str = ""
+    """`dropped_start`."""
+    code_changes: str = ""
+    """`code_changes`."""
+    parameters: str = ""
+    """`parameter_count`."""
+    partial_start: str = ""
+    """`partial_start`."""
+
+
+def write_report(
+    params: Params,
+    out: Path,
+    places: Workspace = HERE,
+    chosen: ComparedRun | None = None,
+    paired: Mapping[str, Intervals] | None = None,
+    side_by_side: Mapping[str, list[Case]] | None = None,
+) -> None:
+    """Write the page of all datasets of params.yaml.
+
+    The same inputs and the same git history give the same bytes: no date and no times of this
+    machine are in it.
+
+    Args:
+        params: of this run.
+        out: the page.
+        places: of the artefacts.
+        chosen: what the run is compared with; None: each dataset's newest earlier scores.
+        paired: dataset -> intervals of the differences to the scores of `chosen`.
+        side_by_side: dataset -> samples with the masks of this run and of `chosen`.
+
+    Raises:
+        UserError: none of them has been evaluated, or for none of those both this run and `chosen`
+            have scores of their own.
+    """
+    # As the file has them, like those of the earlier commit: the schema would add its defaults.
+    text = (places.root / "params.yaml").read_text(encoding="utf-8")
+    raw = parse_yaml(text)
+    done = evaluated_datasets(params, places)
+    sections = [
+        dataset_section(name, places, raw, chosen, (paired or {}).get(name)) for name in done
+    ]
+    if chosen and not any(section.earlier for section in sections):
+        if outdated := next(filter(None, (section.outdated for section in sections)), ""):
+            raise UserError(outdated)
+        files = ", ".join(places.scores_of(name).as_posix() for name in done)
+        raise UserError(f"{chosen.name} has no scores to compare with: no {files}", LISTS)
+    comparisons = {
+        section.earlier.commit: section for section in reversed(sections) if section.earlier
+    }
+    of_data = _data_metrics(places.root / places.metrics / DATA_METRICS.name, params.datasets)
+    weak_flow = (flow_warning(name, one) for kind, name, one in of_data if kind == "flow")
+    page = render(
+        title=", ".join(done),
+        datasets=sections,
+        comparisons=list(comparisons.values())[::-1],
+        chosen=chosen,
+        side_by_side=side_by_side or {},
+        given=next(filter(None, (section.given for section in sections)), ""),
+        waiting=[name for name in params.datasets if name not in done],
+        training=training_section(places.root / places.metrics),
+        risks=[*risk_notes(params), *filter(None, weak_flow)],
+        of_data=of_data,
+        controls=_controls(text, [one.name for one in sections if not one.outdated], places),
+        base=params.model.base,
+        subject=_subject(params),
+        flow=[
+            x
+            for name in params.flow_datasets[:1]
+            for x in flow_pictures(places.root / places.data, name)
+        ],
+        rule=params.evaluate.rule,
+        checkpoint=None if params.train.epochs else params.train.start.name,
+    )
+    with atomic_write(out) as part:
+        part.write_text(page, encoding="utf-8")
+
+
+def _controls(params: str, names: list[str], places: Workspace) -> dict[str, Control]:
+    """Return the committed control of each dataset that has one for these parameters."""
+    effects, training = text_at("HEAD", EFFECTS, places.root), places.training()
+    scores = {name: read_json(places.root / places.scores_of(name), "dvc repro") for name in names}
+    found = {
+        name: recorded_control(effects, params, name, scores[name], training) for name in names
+    }
+    return {name: control for name, control in found.items() if control}
+
+
+def _data_metrics(folder: Path, names: Iterable[str]) -> list[tuple[str, str, dict[str, float]]]:
+    """Return (kind, dataset, metrics) of the data stages; earlier projects have none."""
+    found = [
+        (path.stem, name, read_json(path, "dvc repro").get(path.stem, {}).get(name, {}))
+        for name in names
+        for path in sorted((folder / name).glob("[!.]*.json"))
+    ]
+    return [one for one in found if any(one[2].values())]
+
+
+def _subject(params: Params) -> str:
+    """Name the model for the page's title."""
+    if not params.train.epochs:
+        return str(params.train.start.name)
+    has_losh = params.model.short_stream or params.flow_datasets
+    return f"LoSh on {params.model.base}" if has_losh else f"{params.model.base} without LoSh"
+
+
+def write_stage_page(params: Params) -> None:
+    """Write the output of the stage `report`, and print time and memory of the longer stages.
+
+    They are not on the page, so that the same run gives the same bytes. After a trial, the time
+    of the whole run is printed instead.
+    """
+    write_report(params, PAGE)
+    if params.trial:
+        print_estimate(without_trial(), read_records())
+        return
+    records = [(name, one) for name, one in read_records().items() if one.seconds >= 1]
+    heading = ". Time and peak memory of each stage's last run:" if records else ""
+    print(f"report: wrote {PAGE}{heading}")
+    order = {stage: place for place, stage in enumerate(STAGES)}
+    for name, record in sorted(
+        records, key=lambda x: order.get(x[0].partition("@")[0], len(order))
+    ):
+        gpu = f", {record.gpu_memory_mb} MB of GPU memory" if record.gpu_memory_mb else ""
+        is_plain = record.processes == 1 and record.device.startswith("CPU")
+        where = "" if is_plain else f"   processes: {record.processes}, {record.device}{gpu}"
+        print(f"{name:32}{record.seconds:>10.1f} s{record.memory_mb:>8} MB{where}")
+
+
+def evaluated_datasets(params: Params, places: Workspace = HERE) -> list[str]:
+    """Return the datasets of params.yaml that have scores.
+
+    Raises:
+        UserError: there are none.
+    """
+    done = [name for name in params.datasets if (places.root / places.scores_of(name)).is_file()]
+    if not done:
+        raise UserError("no dataset has been evaluated", "Run `dvc repro`")
+    return done
+
+
+def training_section(metrics: Path) -> TrainingSection:
+    """Read the folder metrics/: a model may have been taken as it is, without curves."""
+    path = metrics / "train.json"
+    summary = read_json(path, "dvc repro train") if path.is_file() else {}
+    by_epoch, by_step = (_curves(metrics / "train" / name) for name in ("plots/metrics", BY_STEP))
+    # A single epoch gives no curve; its values are in the summary.
+    curves = {n: x for n, x in by_epoch.items() if len(x) > 1 or not by_step} | by_step
+    charts = []
+    for title, names in curve_panels([dict.fromkeys(curves, 0.0)]).items():
+        lines = {name.split("/", 1)[1]: curves[name] for name in names}
+        charts.append(line_chart(lines, title, "step" if names[0] in by_step else "epoch"))
+    return TrainingSection(
+        numbers(summary),
+        charts,
+        summary.get("held_out", {}),
+        skipped_steps(summary),
+        dropped_start(summary),
+        code_changes(summary),
+        parameter_count(summary),
+        partial_start(summary),
+    )
+
+
+def _curves(folder: Path) -> dict[str, Points]:
+    """Read the curves below a folder that have points, by their paths without suffix."""
+    files = {str(file.relative_to(folder).with_suffix("")): file for file in folder.rglob("*.tsv")}
+    return {name: points for name, file in files.items() if (points := read_points(file, "\t"))}
+
+
+_JINJA = Environment(
+    loader=FileSystemLoader(TEMPLATES),
+    autoescape=True,
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    lstrip_blocks=True,
+)
+
+
+def render(**content: Any) -> str:
+    """Fill the template; everything but our own SVG and style is escaped."""
+    style = Markup((TEMPLATES / "page.css").read_text(encoding="utf-8"))
+    return _JINJA.get_template("page.html.j2").render(style=style, **content)

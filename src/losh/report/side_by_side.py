@@ -1,0 +1,105 @@
+"""The masks of two runs on the same samples, at the frames' full size, for `losh report`."""
+
+import base64
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import cv2
+import numpy as np
+import pandas as pd
+
+from losh.core.media.masks import areas_of, iou
+from losh.core.media.resizing import resize_frame
+from losh.core.media.stores import FrameStore
+from losh.evaluate.bootstrap import SAMPLE
+from losh.evaluate.mask_files import MaskFiles, MaskNames
+from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, draw_masks, enlarged, grey
+from losh.report.dataset import Case
+
+EXTREMES = 3
+"""Samples of each run's largest lead that are shown where none is chosen."""
+FRAMES = 3
+"""Most frames shown of an expression that is chosen without a frame."""
+
+Shown = tuple[Any, int]
+"""A row of the table of samples, and the index of a frame."""
+
+
+@dataclass
+class SideBySide:
+    """Chooses and draws samples of one dataset that both runs have scored."""
+
+    store: FrameStore
+    ours: pd.DataFrame
+    theirs: pd.DataFrame
+    """The tables of samples (`read_table`)."""
+
+    def __post_init__(self) -> None:
+        self.names = MaskNames(self.store.index)
+        keys = [*SAMPLE, "instance", "text"]
+        ours, theirs = (
+            table[keys].assign(quality=table["j_and_f"].fillna(table["iou"])).dropna()
+            for table in (self.ours, self.theirs)
+        )
+        self.rows = list(ours.merge(theirs, on=keys, suffixes=("", "_other")).itertuples())
+
+    def named(self, name: str) -> list[Shown]:
+        """Return what VIDEO, VIDEO/EXPRESSION or VIDEO/EXPRESSION/FRAME means; empty if nothing."""
+        beginning = name.removesuffix(".png").rstrip("/").removeprefix(self.names.folder) + "/"
+        found: dict[str, list[Shown]] = {}
+        for row in self.rows:
+            for t in self._frames(row) if beginning.startswith(f"{row.video}/") else ():
+                if f"{self.name_of((row, t))}/".startswith(beginning):
+                    found.setdefault(self.names.expression(row), []).append((row, t))
+        return [
+            frames[i]
+            for frames in found.values()
+            for i in np.unique(np.linspace(0, len(frames) - 1, FRAMES).round().astype(int))
+        ]
+
+    def extremes(self) -> list[Shown]:
+        """Return the samples on which each run leads most, each of another video."""
+        chosen = []
+        for sign in (1, -1):
+            leads = [(sign * (row.quality - row.quality_other), row) for row in self.rows]
+            by_video: dict[str, Any] = {}
+            for lead, row in sorted(leads, key=lambda pair: -pair[0]):
+                if lead > 0:
+                    by_video.setdefault(row.video, row)
+            chosen += [*by_video.values()][:EXTREMES]
+        return [self.middle_of(row) for row in chosen]
+
+    def middle_of(self, row: Any) -> Shown:
+        """Return a row with the middle one of its scored frames."""
+        frames = self._frames(row)
+        return row, frames[len(frames) // 2]
+
+    def name_of(self, shown: Shown) -> str:
+        """Return VIDEO/EXPRESSION/FRAME."""
+        return self.names.mask(*shown).removesuffix(".png")
+
+    def draw(self, shown: Shown, runs: Mapping[str, MaskFiles]) -> Case:
+        """Draw the frame with the true outline, and the mask of each run by its label."""
+        row, t = shown
+        annotation = self.store.annotation(row.video, t)
+        truth, counted = annotation.mask(row.instance), ~annotation.void()
+        frame = enlarged(resize_frame(self.store.frame(row.video, t), annotation.size))
+        tiles: list[tuple[dict[str, Any], str]] = [
+            ({"label": "truth"}, _data_uri(draw_masks(frame, None, truth)))
+        ]
+        for label, files in runs.items():
+            mask = files.mask(self.names.mask(row, t), annotation.size)
+            overlap = float(iou(*areas_of(mask & counted, truth & counted)))
+            picture = draw_masks(grey(frame), mask, truth, TINT)
+            tiles.append(({"label": label, "iou": overlap}, _data_uri(picture)))
+        return Case({"name": self.name_of(shown), "text": row.text}, tiles)
+
+    def _frames(self, row: Any) -> list[int]:
+        return [int(row.frame)] if row.frame else self.store.videos[row.video]["annotated"]
+
+
+def _data_uri(picture: np.ndarray) -> str:
+    options = [cv2.IMWRITE_JPEG_QUALITY, 92, *JPEG_FULL_COLOUR]
+    data = cv2.imencode(".jpg", picture[:, :, ::-1], options)[1]
+    return f"data:image/jpeg;base64,{base64.b64encode(data.tobytes()).decode()}"

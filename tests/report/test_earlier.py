@@ -1,0 +1,119 @@
+"""What a run is compared with: the last committed run, if something was changed since."""
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+from report.made_by_hand import NASTY, Page, make_root, page_of, put
+
+from losh.report.scores import intervals_of, score_rows
+
+NAME = "jhmdb_sentences"
+SCORES = Path(f"metrics/eval/{NAME}.json")
+ROOT = Path(__file__).parents[3]
+
+
+def git(root: Path, *arguments: str) -> str:
+    done = subprocess.run(["git", *arguments], cwd=root, check=True, capture_output=True, text=True)
+    return done.stdout
+
+
+def repository(root: Path) -> Path:
+    root.mkdir(parents=True, exist_ok=True)
+    git(root, "init", "-q")
+    git(root, "config", "user.email", "t@example.invalid")
+    git(root, "config", "user.name", "t")
+    return root
+
+
+def commit(root: Path, message: str) -> str:
+    git(root, "add", "-A")
+    git(root, "commit", "-qm", message)
+    return git(root, "rev-parse", "--short", "HEAD").strip()
+
+
+def scores(mean_iou: float) -> dict:
+    interval = {"low": mean_iou - 0.05, "high": mean_iou + 0.05}
+    return {"mean_iou": mean_iou, "mean_iou_interval": interval, "samples": 9, "skipped": 0}
+
+
+def run(root: Path, mean_iou: float, epochs: int) -> str:
+    """What a run with other parameters leaves; its page."""
+    params = make_root(root, {NAME: scores(mean_iou)}, train__epochs=epochs)
+    return page_of(root, params)
+
+
+def test_the_committed_run_is_shown_only_beside_a_changed_one(tmp_path):
+    root = repository(tmp_path)
+    (root / ".gitignore").write_text("metrics/report\n")
+    first = run(root, 0.4, 3)
+    assert "no earlier scores" in " ".join(first.split())
+    before = commit(root, NASTY)
+    page = run(root, 0.5, 4)
+    found = Page(page)
+    assert found.cells["earlier:mean_iou"] == "0.4000" and found.cells["mean_iou"] == "0.5000"
+    assert '<td class="number beyond">+0.1000</td>' in page
+    rows = found.text[found.text.index("train.epochs") :]
+    assert rows[:3] == ["train.epochs", "3", "4"] and before in found.text
+    assert NASTY in " ".join(found.text) and "b" not in found.tags
+    commit(root, "the run")
+    put(root / "README", "a later commit that changes no score")
+    commit(root, "words")
+    assert "earlier:mean_iou" not in Page(run(root, 0.5, 4)).cells
+    assert "+0.0000" in run(root, 0.5, 5)
+    assert "+0.0300" in run(root, 0.53, 4)
+    assert '<td class="number beyond">' not in run(root, 0.53, 4)
+
+
+@pytest.mark.parametrize(("was", "now"), [(0.41, False), (0.35, True), (0.37, False), (0.47, True)])
+def test_beyond_the_interval(was, now):
+    run = scores(0.41)
+    [row] = score_rows(run, {"mean_iou": was}, intervals_of(run), {})
+    assert row.significant == now and row.difference == pytest.approx(0.41 - was)
+    # Paired over the same clips, the difference has an interval of its own, and that decides.
+    [row] = score_rows(run, {"mean_iou": was}, {}, {"mean_iou": (-0.01, 0.02)})
+    assert not row.significant
+
+
+def test_scores_that_only_another_processor_changed_are_not_compared(tmp_path):
+    root = repository(tmp_path)
+
+    def compares(mean_iou, code):
+        deps = [{"path": "data/code/x.json", "md5": code}, {"path": "data/flow", "md5": mean_iou}]
+        put(root / "dvc.lock", json.dumps({"stages": {"x": {"deps": deps}}}))
+        return "earlier:mean_iou" in Page(run(root, mean_iou, 3)).cells
+
+    compares(0.4, "a")
+    commit(root, "ours")
+    assert not compares(0.401, "a")
+    words = " ".join((root / "metrics/report/index.html").read_text().split())
+    assert "scored 0.4000" in words and "no earlier scores" not in words
+    assert compares(0.401, "b")
+
+
+def test_later_commits_of_code_that_no_stage_runs_are_no_change(tmp_path):
+    root = repository(tmp_path)
+
+    def page(epochs, code):
+        deps = [{"path": "data/code/x.json", "md5": code}]
+        put(root / "dvc.lock", json.dumps({"stages": {"x": {"deps": deps}}}))
+        return run(root, 0.4, epochs)
+
+    page(3, "a")
+    commit(root, "the run")
+    put(root / "src/later.py", "X = 1")
+    commit(root, "code")
+    put(root / "src/mine.py", "X = 1")
+    assert "later.py" not in page(4, "a") and "mine.py" in page(4, "a")
+    assert "later.py" in page(4, "b")
+
+
+def test_a_number_that_is_written_otherwise_is_no_changed_parameter(tmp_path):
+    root = repository(tmp_path)
+    params = make_root(root, {NAME: scores(0.4)}, train__weight_decay=0.00001)
+    commit(root, "the run")
+    text = (root / "params.yaml").read_text()
+    assert "weight_decay: 1.0e-05" in text
+    put(root / "params.yaml", text.replace("weight_decay: 1.0e-05", "weight_decay: 1e-5"))
+    assert "earlier:mean_iou" not in Page(page_of(root, params)).cells
