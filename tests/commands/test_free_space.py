@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from fixtures.dataset_fixtures import one_line_error
 
-from losh.commands.disk import show_space
+from losh.commands.disk import show_disk
 from losh.core.reuse.cache_users import note_checkout, note_experiment
 from losh.core.runtime.git import require_collectable, require_tracked
 
@@ -69,7 +69,7 @@ def removed_experiment(seed):
 
 
 def survive(*files):
-    show_space(free=True)
+    show_disk(free=True)
     (exists,) = {file.exists() for file in files}
     return exists
 

@@ -29,7 +29,7 @@ from losh.data.datasets.reader import DatasetReader, Video, reader_class
 from losh.data.datasets.sources import unpacked_folder
 from losh.data.download.assemble import is_unpacked
 from losh.data.download.folder_media import frames_in, label_files, visible
-from losh.data.download.mirrors import takes_copies_first
+from losh.data.download.mirrors import prefers_mirrors
 from losh.data.download.versions import files_of, place_of, survey_of
 from losh.data.flow.compute import neighbour_pairs, running_size
 from losh.data.frames import encode_frame, frames_of_windows
@@ -142,7 +142,7 @@ def download_sizes(names: Sequence[str], params: Params) -> tuple[float, float]:
         and dataset.source is None
         and place_of(name, dataset) is None
     )
-    official = [one for one in missing.values() if not takes_copies_first(one)]
+    official = [one for one in missing.values() if not prefers_mirrors(one)]
     packed = sum(_ARCHIVES.get(one.kind, 0) for one in official)
     # A copy's archive is removed once it is unpacked.
     return packed + 2 * _JHMDB_COPY * (len(missing) - len(official)), packed

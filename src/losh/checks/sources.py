@@ -9,7 +9,7 @@ from pathlib import Path
 from losh.checks.dvc_add_restore import way_to_restore
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import resolve_in_repo
-from losh.data.datasets.discovery import Survey
+from losh.data.datasets.discovery import Discovery
 from losh.data.datasets.sources import HUB, SOURCES, open_reader, unpacked_folder, variable_of
 from losh.data.download.access import require_readable, require_writable
 from losh.data.download.assemble import leftovers, store_of
@@ -78,7 +78,7 @@ def version_for_dvc(name: str, params: WithFiles, data: Path) -> Version:
     return _anew(now) if seen and (is_repacked or now == checked) else now
 
 
-def _is_packed(found: Survey | None, version: Version) -> bool:
+def _is_packed(found: Discovery | None, version: Version) -> bool:
     """Whether a dataset is or was read from data/sources-unpacked."""
     return "unpacked" in version or (found is not None and found.root is None)
 
@@ -104,7 +104,7 @@ def _without_files(
     return seen.get("checked", {})
 
 
-def _require_place_to_fetch(name: str, params: WithFiles, found: Survey) -> None:
+def _require_place_to_fetch(name: str, params: WithFiles, found: Discovery) -> None:
     """Refuse a read-only folder in data/sources, if download would fetch files into it."""
     is_ours = found.source.parent == resolve_in_repo(SOURCES)
     if is_ours and found.is_known and found.missing() and can_be_fetched(name, params):
@@ -112,7 +112,7 @@ def _require_place_to_fetch(name: str, params: WithFiles, found: Survey) -> None
         require_writable(found.source, " and ".join(f.file for f in wanted if not f.optional))
 
 
-def _left_behind(name: str, found: Survey) -> list[Path]:
+def _left_behind(name: str, found: Discovery) -> list[Path]:
     """Return the folders that were unpacked from archives which the source no longer has."""
     folder = unpacked_folder(name)
     return leftovers(folder, [store_of(one.path, found.source, folder) for one in found.archives])

@@ -29,12 +29,12 @@ def check_data(
 ) -> None:
     """Say what is wrong in a folder of your own data (docs/reference/own_data.md)."""
     from losh.commands.contact_sheet import require_picture, write_sheets
-    from losh.data.datasets.discovery import survey
+    from losh.data.datasets.discovery import discover
     from losh.data.download.check_folder import check_folder
 
     if sheet:
         require_picture(sheet)
-    folder = survey(folder, "folder").root or folder  # it may wrap the one that is meant
+    folder = discover(folder, "folder").root or folder  # it may wrap the one that is meant
     checked = check_folder(folder)
     print("\n".join(checked.lines(str(folder))))
     for page in write_sheets(folder, checked, sheet) if sheet else ():
@@ -238,9 +238,9 @@ def disk(
 ) -> None:
     """Show the space that DVC's cache and scratch/ take."""
     require_repository("losh disk")
-    from losh.commands.disk import show_space
+    from losh.commands.disk import show_disk
 
-    show_space(free, own_cache, yes)
+    show_disk(free, own_cache, yes)
 
 
 @app.command()

@@ -19,7 +19,7 @@ from losh.errors import UserError
 from losh.train.saved_runs import LAST
 
 
-def show_space(free: bool = False, own_cache: bool = False, yes: bool = False) -> None:
+def show_disk(free: bool = False, own_cache: bool = False, yes: bool = False) -> None:
     """Print the sizes of DVC's cache and of scratch/.
 
     Args:

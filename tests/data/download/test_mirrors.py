@@ -22,7 +22,7 @@ from losh.core.runtime.files import content_digest
 from losh.data.datasets.published.jhmdb_sentences import Reader
 from losh.data.datasets.sources import downloaded_videos, open_reader
 from losh.data.download import download
-from losh.data.download.mirrors import COPIES
+from losh.data.download.mirrors import MIRRORS
 from losh.data.download.prepare import SOURCES, _find
 from losh.data.download.versions import files_of
 from losh.errors import UserError
@@ -56,7 +56,7 @@ def served(tmp_path, monkeypatch):
             write_avi(sorted((whole / "Rename_Images" / name).glob("0*.png")), avi)
             videos.write(avi, f"repo-abc/data/{name}.avi")
             masks.write(whole / f"puppet_mask/{name}/puppet_mask.mat", f"repo-abc/mask/{name}.mat")
-    for copy in COPIES[KIND][2:]:
+    for copy in MIRRORS[KIND][2:]:
         shutil.copy(whole / copy.target, served / copy.part)
     handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=served)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
@@ -64,9 +64,9 @@ def served(tmp_path, monkeypatch):
         url = f"http://127.0.0.1:{server.server_port}"
         local = [
             replace(copy, url=f"{url}/{copy.part}", digest=content_digest(whole / copy.target))
-            for copy in COPIES[KIND]
+            for copy in MIRRORS[KIND]
         ]
-        monkeypatch.setitem(COPIES, KIND, local)
+        monkeypatch.setitem(MIRRORS, KIND, local)
         monkeypatch.setattr(Reader, "files", [replace(f, url=f"{url}/gone") for f in Reader.files])
         monkeypatch.delenv("LOSH_JHMDB_SENTENCES", raising=False)
         monkeypatch.chdir(tmp_path)
@@ -95,7 +95,7 @@ def test_other_contents_are_refused_and_finished_parts_are_kept(served):
 
 
 def test_an_unreachable_sample_list_stops_only_those_who_require_it(served, capsys):
-    (served / COPIES[KIND][-1].part).unlink()
+    (served / MIRRORS[KIND][-1].part).unlink()
     with pytest.raises(UserError, match="by hand"):
         download(KIND, PARAMS, Path("raw"))
     assert download(KIND, PublishedParams(kind=KIND), Path("raw"))["found"]["videos"] == 4

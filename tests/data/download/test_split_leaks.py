@@ -15,7 +15,7 @@ from PIL import Image
 from losh.core.media.decoding import decode_video
 from losh.data.download import split_leaks as search
 from losh.data.download.check_folder import check_folder, splits_of
-from losh.data.download.split_leaks import doubles, has_same_motion, kept_together, thumbnail
+from losh.data.download.split_leaks import has_same_motion, kept_together, possible_leaks, thumbnail
 
 ROOM = cv2.resize(
     np.random.default_rng(0).integers(256, size=(9, 12, 3), dtype=np.uint8), (160, 120)
@@ -40,7 +40,7 @@ def compressed(frames, size=(96, 72)):
 def found(one, other, split="test"):
     videos = {"a": one, "b": other}
     small = {name: np.array([thumbnail(x) for x in frames]) for name, frames in videos.items()}
-    return doubles(small, {"a": "train", "b": split}) == [("a", "b")]
+    return possible_leaks(small, {"a": "train", "b": split}) == [("a", "b")]
 
 
 def test_copies_are_found_in_another_split_only():
@@ -162,5 +162,5 @@ def test_many_videos_are_compared_with_few_and_their_copies_are_found(is_one_cam
     splits = {name: "test" if name[0] == "c" or int(name[1:]) % 2 else "train" for name in videos}
     compared, nearest = [], search._nearest
     monkeypatch.setattr(search, "_nearest", lambda a, b: compared.append(len(a)) or nearest(a, b))
-    assert {(f"copy{n}", f"v{n}") for n in range(0, 200, 40)} <= {*doubles(videos, splits)}
+    assert {(f"copy{n}", f"v{n}") for n in range(0, 200, 40)} <= {*possible_leaks(videos, splits)}
     assert sum(compared) <= len(videos) * 6 * search.LIKELY

@@ -66,7 +66,7 @@ class _Other:
 
 
 @dataclass
-class Survey:
+class Discovery:
     """What a source has of one kind of dataset."""
 
     source: Path
@@ -225,7 +225,7 @@ class Survey:
         return self._words.get(word, set())
 
 
-def survey(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Survey:
+def discover(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Discovery:
     """Look through a folder or an archive for the parts of a kind of dataset.
 
     What lies in a foreign folder, such as old/valid, counts only if the rest is no dataset yet.
@@ -234,7 +234,7 @@ def survey(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Survey:
     Args:
         above: of a folder into which an archive was unpacked, `Archive.above`.
     """
-    found = Survey(source, reader_class(kind))
+    found = Discovery(source, reader_class(kind))
     root = source.parent if source.is_file() else source
 
     def entries(at: Names) -> dict[str, bool]:
@@ -276,7 +276,7 @@ def survey(source: Path, kind: str, above: tuple[Names, ...] = ((),)) -> Survey:
     return found
 
 
-def _is_settled(found: Survey, kind: str) -> bool:
+def _is_settled(found: Discovery, kind: str) -> bool:
     """Whether deeper folders may add nothing."""
     # One's own folder is in one place: predictions/masks must never stand in for masks.
     return not found.missing() or (kind == "folder" and bool(found.parts()))
@@ -314,7 +314,7 @@ def unreadable(path: Path | str, error: OSError) -> UserError:
     )
 
 
-def _entries(found: Survey, root: Path, at: Names) -> dict[str, bool]:
+def _entries(found: Discovery, root: Path, at: Names) -> dict[str, bool]:
     """Return name -> whether it is a folder, of a folder on the disk; note what is out of reach."""
     folder, entries = root.joinpath(*at), {}
     try:
@@ -334,7 +334,7 @@ def _entries(found: Survey, root: Path, at: Names) -> dict[str, bool]:
     return entries
 
 
-def _note_fault(found: Survey, other: _Other, is_denied: bool) -> None:
+def _note_fault(found: Discovery, other: _Other, is_denied: bool) -> None:
     """Note a closed folder or a dead link. At a documented place, the reader would trip on it."""
     place = "/".join(other.names)
     is_part = place in found.reader.layout.parts.get(found.paths.get(place, ""), ())[:1]
@@ -346,7 +346,7 @@ def _note_fault(found: Survey, other: _Other, is_denied: bool) -> None:
 
 
 def _walk(
-    found: Survey, entries: Callable[[Names], dict[str, bool]], above: tuple[Names, ...]
+    found: Discovery, entries: Callable[[Names], dict[str, bool]], above: tuple[Names, ...]
 ) -> Iterator[tuple[Names, str | None]]:
     """Yield files and folders, the nearest first, each with the documented path that it stands for.
 
@@ -378,14 +378,14 @@ def _walk(
 
 
 def _offer(
-    found: Survey,
+    found: Discovery,
     root: Path,
     above: tuple[Names, ...],
     places: list[tuple[Names, str | None]],
     kind: str,
-) -> Survey:
+) -> Discovery:
     """Return what one wrapping folder has."""
-    offer, nearest = Survey(found.source, found.reader), dict[str, int]()
+    offer, nearest = Discovery(found.source, found.reader), dict[str, int]()
     for names, path in places:
         if path and nearest.setdefault(path, len(names)) == len(names):
             offer.loose.append((path, root.joinpath(*names)))
@@ -427,7 +427,7 @@ def _offer(
     return offer
 
 
-def _look_into(found: Survey, path: Path, folders: list[Names]) -> Archive:
+def _look_into(found: Discovery, path: Path, folders: list[Names]) -> Archive:
     """Return what an archive holds, which lies in one of `folders`.
 
     Raises:
@@ -471,7 +471,7 @@ def _look_into(found: Survey, path: Path, folders: list[Names]) -> Archive:
     return Archive(path, above, holds, has_archives, where)
 
 
-def _take(found: Survey, offers: list[Survey], at_top: set[str], is_settled: bool) -> None:
+def _take(found: Discovery, offers: list[Discovery], at_top: set[str], is_settled: bool) -> None:
     """Add what wrapping folders of one depth have. A part that is there already gets a rival.
 
     Args:
@@ -500,7 +500,7 @@ def _take(found: Survey, offers: list[Survey], at_top: set[str], is_settled: boo
                 found.archives.append(archive)
 
 
-def _leave_spare_archives(found: Survey) -> None:
+def _leave_spare_archives(found: Discovery) -> None:
     """Unpack nothing if no archive has a further part; else all that have anything further."""
     loose = found.parts(packed=False)
     names = {found.paths[path]: place for path, place in found.loose}

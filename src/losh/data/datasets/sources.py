@@ -16,7 +16,7 @@ from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.data.datasets.archives import ARCHIVES
-from losh.data.datasets.discovery import dead_link, survey, unreadable
+from losh.data.datasets.discovery import dead_link, discover, unreadable
 from losh.data.datasets.reader import DatasetReader, Video, reader_class
 from losh.errors import UserError
 
@@ -89,7 +89,7 @@ def source_of(name: str, kind: str) -> Path:
     """
     source, unpacked = given_source(name, configured_source(name)), unpacked_folder(name)
     if source is not None:
-        found = survey(source, kind)
+        found = discover(source, kind)
         if found.refusals:
             raise found.refusals[0]
         found.require_equal_rivals()

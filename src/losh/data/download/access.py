@@ -4,11 +4,11 @@ import os
 from pathlib import Path
 from typing import NoReturn
 
-from losh.data.datasets.discovery import Survey, dead_link, unreadable
+from losh.data.datasets.discovery import Discovery, dead_link, unreadable
 from losh.errors import UserError
 
 
-def require_readable(found: Survey, every_file: bool) -> None:
+def require_readable(found: Discovery, every_file: bool) -> None:
     """Raise the UserError of the first table or folder of a source's parts that is closed to us.
 
     Args:

@@ -15,7 +15,7 @@ from typing import Any
 
 from losh.core.reuse.digests import remembered
 from losh.core.runtime.files import fingerprint
-from losh.data.datasets.discovery import MARKS, Archive, Survey, base_of, survey
+from losh.data.datasets.discovery import MARKS, Archive, Discovery, base_of, discover
 from losh.data.download.fetch import unpacked_in
 from losh.data.download.origins import origins
 from losh.errors import UserError
@@ -51,8 +51,8 @@ def _holds(store: Path, version: str) -> bool:
     return (store / _VERSION).is_file() and (store / _VERSION).read_text() == version
 
 
-def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
-    """Return the folder with a source's layout, and the survey with what its archives held.
+def assemble(found: Discovery, kind: str, folder: Path) -> tuple[Path, Discovery]:
+    """Return the folder with a source's layout, and the discovery with what its archives held.
 
     That folder is the user's if it has the layout as it is; else it is `folder`.
 
@@ -99,7 +99,7 @@ def assemble(found: Survey, kind: str, folder: Path) -> tuple[Path, Survey]:
 
 
 def _say_origins(
-    kind: str, found: Survey, whole: Survey, opened: list[tuple[Path, Survey]]
+    kind: str, found: Discovery, whole: Discovery, opened: list[tuple[Path, Discovery]]
 ) -> None:
     lines = origins(found, whole, opened)
     is_own_folder = kind == "folder" and found.root == found.source  # nothing was chosen
@@ -114,8 +114,8 @@ def leftovers(folder: Path, used: list[Path]) -> list[Path]:
 
 def _unpack(
     archive: Archive, store: Path, version: str, kind: str, depth: int
-) -> Iterator[tuple[Path, Survey]]:
-    """Unpack an archive unless that was done, and those in it; yield each with its survey."""
+) -> Iterator[tuple[Path, Discovery]]:
+    """Unpack an archive unless that was done, and those in it; yield each with its discovery."""
     if not _holds(store, version):
         with unpacked_in(archive.path, store.with_name(f".part-{store.name}")) as part:
             (part / _VERSION).write_text(version)
@@ -123,7 +123,7 @@ def _unpack(
                 (store / _VERSION).unlink(missing_ok=True)  # half removed, it fits no archive
                 shutil.rmtree(store)
             os.replace(part, store)
-    inner = survey(store, kind, archive.above)
+    inner = discover(store, kind, archive.above)
     if archive.holds and not (inner.loose or inner.archives):  # videos without a folder around
         inner.loose = [(path, store) for path in archive.holds]
         inner.others = []
@@ -134,7 +134,7 @@ def _unpack(
         yield from _unpack(one, inner_store, version, kind, depth - 1)
 
 
-def _not_hiding(found: Survey, packed: list[tuple[str, Path]]) -> Iterator[tuple[str, Path]]:
+def _not_hiding(found: Discovery, packed: list[tuple[str, Path]]) -> Iterator[tuple[str, Path]]:
     """Leave out what a reader would prefer to the user's own file for its other name."""
     loose = {path for path, _ in found.loose}
     for path, place in packed:
@@ -143,7 +143,7 @@ def _not_hiding(found: Survey, packed: list[tuple[str, Path]]) -> Iterator[tuple
             yield path, place
 
 
-def _tree(found: Survey) -> _Tree:
+def _tree(found: Discovery) -> _Tree:
     """Return the links of the layout. Of two files at one place, the earlier in `loose` wins."""
     tree: _Tree = {}
     for path, place in found.loose:
@@ -174,7 +174,7 @@ def _opened(folder: _Tree, name: str) -> _Tree:
     return folder[name]
 
 
-def _add_others(tree: _Tree, folder: Path, at: str, found: Survey) -> None:
+def _add_others(tree: _Tree, folder: Path, at: str, found: Discovery) -> None:
     for child in _children(folder):
         path = at + child.name
         if any(one.startswith(f"{path}/") for one in found.paths):

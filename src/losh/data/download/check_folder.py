@@ -19,10 +19,10 @@ from losh.data.download.folder_media import Fault, Inspected, label_files, visib
 from losh.data.download.folder_scan import Scanned, scan_videos
 from losh.data.download.split_leaks import (
     Pair,
-    doubles,
     equal_videos,
     has_same_motion,
     kept_together,
+    possible_leaks,
 )
 from losh.errors import UserError
 
@@ -179,7 +179,7 @@ def _find_copies(scanned: dict[str, Scanned], drawn: set[str], checked: Checked)
     digests = {video: one.digest for video, one in scanned.items()}
     first, copies = checked.splits, set[Pair]()
     while True:  # a video that moves may leave further copies behind
-        similar = doubles(thumbnails, checked.splits)
+        similar = possible_leaks(thumbnails, checked.splits)
         sure = {*equal_videos(digests, checked.splits)}
         sure |= {
             (one, other)

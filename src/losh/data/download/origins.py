@@ -4,20 +4,22 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from losh.data.datasets.discovery import Survey
+from losh.data.datasets.discovery import Discovery
 from losh.data.datasets.duplicate_parts import Candidate, require_agreeing, require_copy
 
 _SHOWN = 8
 """Places that a note names."""
 
 
-def origins(found: Survey, whole: Survey, unpacked: Sequence[tuple[Path, Survey]]) -> list[str]:
+def origins(
+    found: Discovery, whole: Discovery, unpacked: Sequence[tuple[Path, Discovery]]
+) -> list[str]:
     """Return a line for each part that is read, and notes on the candidates that are not.
 
     Args:
-        found: the survey of the source.
+        found: the discovery of the source.
         whole: the same with the files of its archives, as they are linked.
-        unpacked: each archive, and the survey of the folder that it was unpacked into.
+        unpacked: each archive, and the discovery of the folder that it was unpacked into.
 
     Raises:
         UserError: two candidates differ, unless one is the user's and the other an archive's.

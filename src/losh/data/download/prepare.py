@@ -23,7 +23,7 @@ from losh.core.runtime.files import atomic_write, read_json, resolve_in_repo, wr
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import locked
 from losh.data.datasets.archives import form_of, unusable
-from losh.data.datasets.discovery import Survey, dead_link, survey
+from losh.data.datasets.discovery import Discovery, dead_link, discover
 from losh.data.datasets.folder import CLASS, MASKS, VIDEOS
 from losh.data.datasets.folder import Reader as FolderReader
 from losh.data.datasets.reader import DatasetReader, Expression, PublishedFile, Video, reader_class
@@ -45,7 +45,7 @@ from losh.data.download.assemble import assemble
 from losh.data.download.check_folder import MADE_BY, Checked, check_folder
 from losh.data.download.fetch import fetch, fetch_repository, unpacked_in
 from losh.data.download.folder_media import visible
-from losh.data.download.mirrors import COPIES, fetch_copies, takes_copies_first
+from losh.data.download.mirrors import MIRRORS, fetch_mirrors, prefers_mirrors
 from losh.data.download.trial import Trial
 from losh.data.download.validate import SHOWN, missing_by_split, validate
 from losh.data.download.versions import SEEN, Version, WithFiles, files_of, version_of
@@ -151,14 +151,14 @@ def _locked(name: str, sources: Path) -> AbstractContextManager[bool]:
     return locked(folder, wait=True)
 
 
-def _gather(name: str, params: WithFiles, sources: Path) -> tuple[Path, Survey | None]:
+def _gather(name: str, params: WithFiles, sources: Path) -> tuple[Path, Discovery | None]:
     """Return the folder with what the user's source has; without a source, what was unpacked."""
     source, folder = given_source(name, params.source, sources), unpacked_folder(name, sources)
     if source is None:
         if is_assembled(folder):
             print(f"note: {name} has no source any more, so it is read from {folder}")
         return folder, None
-    found = survey(source, params.kind)
+    found = discover(source, params.kind)
     if source.is_file() and not (found.archives or form_of(source) or unusable(source)):
         raise UserError(
             f"{source} is neither a folder nor a zip or tar archive",
@@ -169,7 +169,7 @@ def _gather(name: str, params: WithFiles, sources: Path) -> tuple[Path, Survey |
     return assemble(found, params.kind, folder)
 
 
-def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Survey | None]:
+def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Discovery | None]:
     """Return the folder with the published layout, and what the source has.
 
     The folder is the user's, or is unpacked from the user's archives or from those that we fetch.
@@ -206,7 +206,7 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Surv
     require_writable(ours, " and ".join(file.file for file in required))
     if found:
         print(f"note: {name} lacks {', '.join(missing)}, which is fetched. {found.found()}")
-    if params.kind in COPIES:
+    if params.kind in MIRRORS:
         # First: once the required files are there, nothing is fetched any more.
         optional = [part for file in wanted if file.optional for part in file.parts]
         try:
@@ -220,7 +220,7 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Surv
         if file.optional and file.url:
             _take_parts(file, [reader.layout.parts[part][0] for part in file.parts], ours, manual)
     for file in required:
-        if takes_copies_first(params):
+        if prefers_mirrors(params):
             try:
                 _take_copies(params.kind, file.parts, ours, manual)
                 continue
@@ -229,7 +229,7 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Surv
         try:
             fetch(file.url, ours / file.file, file.md5)
         except UserError as error:
-            if params.kind not in COPIES:
+            if params.kind not in MIRRORS:
                 raise UserError(f"{error}\nOr by hand: {manual}") from None
             print(f"{name}: {error.what}")
             _take_copies(params.kind, file.parts, ours, manual)
@@ -259,7 +259,7 @@ def _fetch_or_explain(manual: str, url: str, target: Path, md5: str) -> None:
 
 def _take_copies(kind: str, parts: Sequence[str], folder: Path, manual: str) -> None:
     """Fetch unofficial copies; where none can be reached, say how to get the files by hand."""
-    fetch_copies(kind, parts, folder, partial(_fetch_or_explain, manual))
+    fetch_mirrors(kind, parts, folder, partial(_fetch_or_explain, manual))
 
 
 def _generate(

@@ -42,7 +42,7 @@ def thumbnail(frame: np.ndarray) -> np.ndarray:
     return (small / (1, 2, 2)).astype(np.uint8).ravel()  # codecs keep colours far less exactly
 
 
-def doubles(thumbnails: Mapping[str, np.ndarray], splits: Mapping[str, str]) -> list[Pair]:
+def possible_leaks(thumbnails: Mapping[str, np.ndarray], splits: Mapping[str, str]) -> list[Pair]:
     """Return the pairs of videos of different splits that may share footage, sorted.
 
     Args:

@@ -10,7 +10,7 @@ from pathlib import Path
 from losh.core.params import FolderParams, PairsParams, PublishedParams
 from losh.core.reuse.digests import files_below, remembered
 from losh.core.runtime.progress import Progress
-from losh.data.datasets.discovery import Survey, survey
+from losh.data.datasets.discovery import Discovery, discover
 from losh.data.datasets.reader import reader_class
 from losh.data.datasets.sources import (
     HUB,
@@ -51,7 +51,7 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
         source = given_source(name, params.source, sources)
     except UserError:  # download names the place
         return {}
-    found, places = source and survey(source, params.kind), {}
+    found, places = source and discover(source, params.kind), {}
     if found:
         places["given"] = found.source, _given_files(found)
     if not (found and found.root):
@@ -66,7 +66,7 @@ def version_of(name: str, params: WithFiles, sources: Path = SOURCES) -> Version
     return version
 
 
-def _given_files(found: Survey) -> list[tuple[str, str]]:
+def _given_files(found: Discovery) -> list[tuple[str, str]]:
     """Return the names and paths of the archives, then of loose files by their documented paths."""
     folder = found.source.parent if found.source.is_file() else found.source
     # As in earlier releases, whose versions stay valid: all archives at the top count, or none.
@@ -92,7 +92,7 @@ def place_of(name: str, params: WithFiles) -> Path | None:
         return None
 
 
-def survey_of(name: str, params: WithFiles) -> Survey | None:
+def survey_of(name: str, params: WithFiles) -> Discovery | None:
     """Look through the source that the user gave for a dataset; None if there is none.
 
     Raises:
@@ -101,7 +101,7 @@ def survey_of(name: str, params: WithFiles) -> Survey | None:
     if not isinstance(params, FolderParams):
         name, params = files_of(name, params)
     source = given_source(name, params.source)
-    return survey(source, params.kind) if source else None
+    return discover(source, params.kind) if source else None
 
 
 def lacking_parts(name: str, params: WithFiles) -> list[str]:
