@@ -2,11 +2,9 @@
 
 import numpy as np
 import pytest
-import torch
 
-from losh.core.params import ZeroShotParams
-from losh.video_tool.candidates.key_frames import KeyFrame
-from losh.video_tool.candidates.trained import EMBEDDED, TrainedChooser
+from losh.video_tool.candidates.selection import select
+from losh.video_tool.sentences.grammar import parse
 from losh.video_tool.trained_head.choosing import choose
 from losh.video_tool.trained_head.tracks import add_mask, empty_track
 from losh.video_tool.trained_head.words import describe
@@ -50,8 +48,9 @@ def objects():
     ],
 )
 def test_a_sentence_gets_its_objects(objects, sentence, meant):
-    frame = KeyFrame(np.zeros((200, 200, 3), np.uint8), np.zeros((192, 320, 2), np.float32))
-    chooser = TrainedChooser(ZeroShotParams(), torch.device("cpu"), EMBEDDED)
-    said, frames = describe(sentence, "cell"), dict.fromkeys(range(3), frame)
-    chosen = [one.masks for one in choose(sentence, said, objects, chooser, lambda: frames).chosen]
-    assert [i for i, one in enumerate(objects) if one.masks in chosen] == meant
+    assert sorted(select(parse(sentence).phrases, objects).chosen) == meant
+
+
+def test_without_objects_nothing_fits_and_no_frame_is_read():
+    ranking = choose("the red cell", describe("the red cell"), [], None, pytest.fail)
+    assert (ranking.options, ranking.fits) == ([], False)

@@ -9,7 +9,7 @@ from losh.video_tool.trained_head.words import describe, kind_of, kinds_of
 
 def subject(kind, *texts, whole=(), several=True):
     sentences = [(text, f"the {kind}") for text in texts]
-    return Subject(sentences, 1, 0.9, 0.1, True, whole=whole, several=several)
+    return Subject(sentences, 1, 0.9, 0.1, True, trusted=True, whole=whole, several=several)
 
 
 WIRES = "the wire", "the red wire", "the dark blue wire", "the light blue wire"
@@ -75,7 +75,7 @@ def test_the_head_draws_the_own_words_and_the_chooser_gets_the_rest(
 
 def test_a_record_of_format_5_is_asked_its_own_sentences():
     texts = "the fold on the left", "the fold on the right"
-    old = Vocabulary({"fold": Subject([(text, "the fold") for text in texts], 1, 0.9, 0.1, True)})
+    old = Vocabulary({"fold": subject("fold", *texts, whole=None, several=False)})
 
     def asked(sentence):
         request = old.request(sentence, old.subjects_of(sentence))

@@ -7,7 +7,6 @@ from fixtures.study import NAME, my_videos
 
 from losh.data.clips.batches import GlobalBatches
 from losh.data.validation import held_out_videos
-from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.words import synonym_of
 from losh.video_tool.words.wording import subject_name
 
@@ -27,10 +26,6 @@ def test_another_name_needs_a_near_embedding_and_another_last_noun():
     names = ["tube", "suction tube", "tumour", "dog"]
     found = [synonym_of(name, known, encoders) for name in names]
     assert found == ["intubation tube", None, "tumor", None]
-
-
-def test_a_tie_in_an_earlier_file_stays_with_the_untrained_model():
-    assert [Subject([], 1, score, 0.5, True).uses_head for score in (0.51, 0.6)] == [False, True]
 
 
 def test_the_only_clip_of_a_subject_is_never_held_out(tmp_path):

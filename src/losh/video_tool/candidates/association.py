@@ -12,7 +12,7 @@ import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.masks import Rle, decode, mask_iou, share_within
-from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrames
+from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.outlines import WHOLE
 from losh.video_tool.candidates.regions import NOISE, Region, cover_of
 from losh.video_tool.pretrained import detectors
@@ -28,7 +28,7 @@ from losh.video_tool.tracking.thresholds import (
     PART,
     RECOGNISED,
 )
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_of
 
 Tracklet = list[Region]
 """One object's regions, the fittest first."""
@@ -61,21 +61,18 @@ class _Object:
 
 
 def link(
-    regions: Sequence[Region],
-    searched: Sequence[int],
-    frames: KeyFrames | None = None,
-    follow: Follow | None = None,
+    regions: Sequence[Region], searched: Sequence[int], frames: KeyFrames, follow: Follow | None
 ) -> list[Tracklet]:
     """Group regions into objects; the fittest to start a track from comes first in each.
 
     Args:
         searched: the frames in which regions were looked for, in order.
-        frames: all key frames, for their flow. None: objects are expected where they were.
+        frames: all key frames, for their flow.
     """
     objects: list[_Object] = []
     is_cut = False  # since the last searched frame
-    for t in sorted({*searched, *(frames or ())}):
-        back = frames[t].back if frames else np.zeros((*FLOW_SIZE[::-1], 3), np.float32)
+    for t in sorted({*searched, *frames}):
+        back = frames[t].back
         is_cut |= back is None
         live = [one for one in objects if one.missed < MAX_AGE]
         for one in live:
@@ -85,7 +82,7 @@ def link(
                 else warp(one.cover, back[..., :2]) * (back[..., 2] < 0.5)
             )
             # What has left its place before a still picture is not on its way to another one.
-            has_left = frames and frames[t].has_rested and one.cover.sum() < LEFT * one.extent
+            has_left = frames[t].has_rested and one.cover.sum() < LEFT * one.extent
             one.missed += MAX_AGE * bool(has_left)
         if t not in searched:
             continue
@@ -212,7 +209,7 @@ def _coincide(phrased: Tracklet, classed: Tracklet) -> bool:
 
 def is_same(region: Region, classed: Region) -> bool:
     """Whether a region shows the object of a classed one, and not just its clothes."""
-    is_part = classed.label == "person" and region.label.rpartition(" ")[2] in WORN_OR_CARRIED
+    is_part = classed.label == "person" and head_of(region.label) in WORN_OR_CARRIED
     limit = WHOLE if is_part else detectors.SAME
     return region.frame == classed.frame and mask_iou(region.mask, classed.mask) > limit
 

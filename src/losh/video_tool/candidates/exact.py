@@ -17,7 +17,7 @@ MEASURES = {"x", "y", "size", "width", "height"}
 
 
 def exact_selection(
-    sentence: str, candidates: Sequence[Candidate], confirmed: Collection[int] = ()
+    sentence: str, candidates: Sequence[Candidate], confirmed: Collection[int]
 ) -> Selection | None:
     """Return the candidates that a sentence means, or None if geometry does not decide it.
 
@@ -33,7 +33,7 @@ def exact_selection(
     (phrase,), every = reading.phrases, enumerate(candidates)
     named = [i for i, one in every if one.cues.get("classed") and one.label == phrase.kind]
     sure = [i for i in named if candidates[i].score >= SURE_DETECTION or i in confirmed]
-    members = sure if len(sure) >= max(phrase.count, 1, *map(abs, phrase.ranks)) else named
+    members = sure if len(sure) >= phrase.least_objects else named
     objects = [candidates[i] for i in members]
     # Tracklets that no key frame shows together may be pieces of one object.
     if not sure or not any(map(all, zip(*(one.masks for one in objects), strict=True))):
@@ -55,5 +55,4 @@ def _is_exact(phrase: Phrase) -> bool:
         and all(isinstance(one, Region) and not one.is_vague for one in part.conditions)
         for part in phrase.parts()
     )
-    is_counted = phrase.count > 1 or any(abs(rank) > 1 for rank in phrase.ranks)
-    return is_measured and (is_counted or (phrase.several and bool(phrase.exceptions)))
+    return is_measured and (phrase.least_objects > 1 or bool(phrase.several and phrase.exceptions))

@@ -32,7 +32,7 @@ from losh.video_tool.pretrained.detectors import (
 )
 from losh.video_tool.pretrained.sam2 import load_sam2
 from losh.video_tool.words.classes import class_of
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_of
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
@@ -139,7 +139,7 @@ class Proposer(Outliner):
                 ]
                 for t, found in named.items()
             }
-            is_part = phrase.rpartition(" ")[2] in WORN_OR_CARRIED
+            is_part = head_of(phrase) in WORN_OR_CARRIED
             regions[phrase] = self._parts(shares) if is_part else self._regions(shares)
         return regions, list(detected)
 

@@ -65,8 +65,7 @@ def select(
             continue
 
         def look_up(other: Phrase, subject: Phrase = phrase) -> Measures | None:
-            is_own = other.kind in ("", subject.kind) and not (other.words or other.denied)
-            found = find(other) if find else objects if is_own else None
+            found = find(other) if find else objects if _is_bare(other, subject) else None
             if found is None:
                 raise Unknown(f'"{other.text}" cannot be looked for')
             return measures(found, subject.when)
@@ -148,7 +147,7 @@ class _Selector(Judge):
         """Return which objects are exceptions. "Except the largest" is the largest that fits."""
         excepted = np.zeros_like(fits)
         for one in phrase.exceptions:
-            if one.kind in ("", self.subject.kind) and not (one.words or one.denied):
+            if _is_bare(one, self.subject):
                 near = _flags(self.chosen(one, own, fits), fits)
                 known = len(self.notes)
                 is_same = fits.all() or (near == _flags(self.chosen(one, own), fits) & fits).all()
@@ -208,12 +207,11 @@ class _Selector(Judge):
         if order.measure == "speed" or (order.measure == "travel" and order.sign > 0):
             moves = self.moves(own)
             resting = (fits & ~moves).sum()
-            wanted = max([phrase.count, 1, *map(abs, phrase.ranks)])
             if order.sign > 0 and not (fits & moves).any():
                 self.notes.append("nothing moves")
                 fits = fits & moves
             elif order.sign < 0 and resting:
-                are_out = resting > wanted and (fits & moves).any()
+                are_out = resting > phrase.least_objects and (fits & moves).any()
                 self.notes.append(f"{resting} at rest {'do not ' * bool(are_out)}count as slow")
                 fits = fits & moves if are_out else fits
         return values, tie, fits & np.isfinite(values)
@@ -249,6 +247,11 @@ class _Selector(Judge):
         again = sorted(ranked, key=lambda i: -other[i])
         if {again[place] for place in places} != {ranked[place] for place in places}:
             self.notes.append(reading)
+
+
+def _is_bare(phrase: Phrase, subject: Phrase) -> bool:
+    """Whether a phrase is of the subject's kind, and has no describing words."""
+    return phrase.kind in ("", subject.kind) and not (phrase.words or phrase.denied)
 
 
 def _flags(indices: list[int], like: np.ndarray) -> np.ndarray:

@@ -26,14 +26,9 @@ from losh.video_tool.candidates.regions import NOISE, embed
 from losh.video_tool.candidates.scene import SUREST
 from losh.video_tool.candidates.selection import Selection
 from losh.video_tool.chooser.answers import PRESENT, Answer, answer
-from losh.video_tool.chooser.appearance import (
-    CUES,
-    Looks,
-    colour_shares,
-    cues_of,
-)
+from losh.video_tool.chooser.appearance import Looks, colour_shares, cues_of
 from losh.video_tool.chooser.files import load_chooser, read_chooser, require_encoders
-from losh.video_tool.chooser.inputs import UNLABELLED, Object, Question, head_of, motion_of, read
+from losh.video_tool.chooser.inputs import UNLABELLED, Object, Question, motion_of, read
 from losh.video_tool.chooser.kinds import (
     CONFIDENT,
     HOLDS,
@@ -48,7 +43,7 @@ from losh.video_tool.chooser.presence import Evidence, presence_odds
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.pretrained.siglip import VIEWS, load_matcher
 from losh.video_tool.tracking.thresholds import SURE_DETECTION
-from losh.video_tool.words.noun_phrases import ALL, BODY_PARTS, CLOTHES, count_of
+from losh.video_tool.words.noun_phrases import ALL, BODY_PARTS, CLOTHES, count_of, head_of
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
 LOOKS = 3
@@ -208,7 +203,7 @@ def _without_false_people(
     """
     is_person = np.array([one.label == "person" for one in objects])
     is_sure = np.array([one.score >= SURE_DETECTION for one in candidates])
-    resembles = np.array([one.cues[CUES.index("kind")] >= RESEMBLES for one in objects])
+    resembles = np.array([one.kind_match >= RESEMBLES for one in objects])
     if not (result.several and (is_person & is_sure)[result.chosen].any()):
         return result
     is_false = is_person & ~is_sure & ~resembles

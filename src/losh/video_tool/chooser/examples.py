@@ -3,12 +3,12 @@
 from dataclasses import dataclass, field, replace
 from random import Random
 
-from losh.video_tool.chooser.inputs import UNLABELLED, Box, Motion, Object, Question, head_of, read
+from losh.video_tool.chooser.inputs import UNLABELLED, Box, Motion, Object, Question, read
 from losh.video_tool.chooser.kinds import CONFIDENT
 from losh.video_tool.chooser.scenes import area
 from losh.video_tool.chooser.vocabulary import PARTS
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_of
 from losh.video_tool.words.wording import heading_of, is_still
 
 STEPS = {"left": (-1, 0), "right": (1, 0), "up": (0, -1), "down": (0, 1)}

@@ -18,7 +18,7 @@ from losh.short_text.sides import Role, only_sides
 from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_THINGS
 from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.noun_phrases import things_of
+from losh.video_tool.words.noun_phrases import head_of, things_of
 from losh.video_tool.words.scope import split_lack
 from losh.video_tool.words.wording import (
     PLACES,
@@ -109,6 +109,11 @@ class Object:
     """`CUES` of the long text, then of the short one."""
     odds: float | None = None
     """`Evidence.odds`, where it has been measured. The network does not read it."""
+
+    @property
+    def kind_match(self) -> float:
+        """The long text's cue `kind`."""
+        return self.cues[CUES.index("kind")]
 
 
 @dataclass(slots=True)
@@ -211,11 +216,6 @@ def read(text: str) -> _Reading:
 @lru_cache(maxsize=2**16)
 def _is_known(thing: str) -> bool:
     return any(names((thing,), name) for name in CLASSES)
-
-
-def head_of(thing: str) -> str:
-    """Return the last word of a noun phrase."""
-    return thing.rpartition(" ")[2]
 
 
 def size_of(question: Question) -> int:

@@ -4,10 +4,9 @@ from collections.abc import Callable, Iterable
 
 from losh.core.media.masks import box_within
 from losh.short_text.words import DETERMINERS
-from losh.video_tool.chooser.appearance import CUES
-from losh.video_tool.chooser.inputs import FOUND, Object, Question, head_of, read
+from losh.video_tool.chooser.inputs import FOUND, Object, Question, read
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, count_of
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, count_of, head_of
 
 CONFIDENT, MAX_ABSENCE = 0.8, 0.5
 """An object is surely of the named kind if either detector has this confidence in it, and it is
@@ -58,7 +57,7 @@ def _by_odds(question: Question) -> list[bool]:
         if one.confidence and names(things, one.label):
             return True
         if one.label != "person":  # a car that passes behind a go-kart does not rule it out
-            return odds[one] >= least or (not lasts and one.cues[CUES.index("kind")] >= UNLIKE)
+            return odds[one] >= least or (not lasts and one.kind_match >= UNLIKE)
         # SigLIP sees the held thing in its holder's crop too, and all that is said of the holder.
         holds = not is_named(one, things) and any(odds[one] < other + LEAD for other in named)
         return _means_wearer(question.long) or (odds[one] >= least and not holds)
@@ -93,7 +92,7 @@ def _beside_sure(question: Question) -> list[bool]:
         if not question.searched and (one.label == "person" or are_people):
             return False
         holds = any(box_within(other.box, one.box) > HOLDS for other in sure)
-        return question.seen and not holds and one.cues[CUES.index("kind")] >= RESEMBLES
+        return question.seen and not holds and one.kind_match >= RESEMBLES
 
     return [one in named or may_be(one) for one in objects]
 
@@ -118,7 +117,7 @@ def confirmed(
         return {}
     classes: dict[int, str] = {}
     for i in sorted(things, key=lambda i: (i not in named, -objects[i].confidence)):
-        agrees = i not in sure and objects[i].cues[CUES.index("kind")] >= AGREES
+        agrees = i not in sure and objects[i].kind_match >= AGREES
         if agrees and not any(is_nested(i, member) for member in (*sure, *classes)):
             classes[i] = objects[i if i in named else sure[0]].label
     return classes

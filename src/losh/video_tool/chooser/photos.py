@@ -6,7 +6,7 @@ from random import Random
 
 from losh.core.media.masks import box_iou
 from losh.video_tool.chooser import examples as change
-from losh.video_tool.chooser.appearance import CUES, captions_of
+from losh.video_tool.chooser.appearance import captions_of
 from losh.video_tool.chooser.examples import Example
 from losh.video_tool.chooser.generator import side_of
 from losh.video_tool.chooser.inputs import Question, read
@@ -56,7 +56,7 @@ class Photos:
             (label, box)
             for label, box in scene.truth.values()
             if counts[label] == 1 and {*captions_of(f"the {label}")} <= store.captions.keys()
-            if any(box_iou(one["box"], box) >= RIGHT for one in scene.regions or ())
+            if scene.is_detected(box)
         ]
         if not lone:
             return None
@@ -75,11 +75,11 @@ class Photos:
         return self.stores[of.dataset].on_detections(of.scene, said.long, said.short, texts)
 
     def _foreign(self, sentence: Sentence, rng: Random) -> Question | None:
-        is_alike, kind = rng.random() < LOOK_ALIKE, CUES.index("kind")
+        is_alike = rng.random() < LOOK_ALIKE
         draws = 1 if is_alike else DRAWS
         drawn = [foreign(sentence, self.sentences, rng, is_alike) for _ in range(draws)]
         questions = [self._ask(other, sentence) for other in drawn if other]
-        return max(questions, key=lambda q: max(o.cues[kind] for o in q.objects), default=None)
+        return max(questions, key=lambda q: max(o.kind_match for o in q.objects), default=None)
 
     def _own(self, sentence: Sentence, rng: Random) -> Example:
         example, truth = Example(self._ask(sentence, sentence), []), sentence.scene.truth

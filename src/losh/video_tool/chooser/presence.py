@@ -63,6 +63,6 @@ def presence_odds(objects: Sequence[Object], is_plural: bool) -> float:
     add up. An absent noun has weak hits too, but on things that SigLIP knows as something else.
     """
     odds = np.array([one.odds for one in objects], float)
-    is_hit = [one.found > 0 and one.cues[CUES.index("kind")] >= RESEMBLES for one in objects]
+    is_hit = [one.found > 0 and one.kind_match >= RESEMBLES for one in objects]
     pooled = logsumexp(odds[is_hit]) if is_plural and sum(is_hit) >= MANY else -np.inf
     return float(max(odds.max(), pooled))

@@ -14,6 +14,7 @@ import numpy as np
 from safetensors import SafetensorError
 from safetensors.numpy import load_file
 
+from losh.core.media.masks import box_iou
 from losh.core.runtime.files import fingerprint, read_json
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
@@ -42,6 +43,10 @@ class Scene:
     regions: list[dict[str, Any]] | None
     """Each has `label`, `confidence`, `box` (of its mask), `area`, `colours`, and the `row` of its
     embeddings."""
+
+    def is_detected(self, box: Box) -> bool:
+        """Whether a detection is right for a true box."""
+        return any(box_iou(one["box"], box) >= RIGHT for one in self.regions or ())
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,13 +30,7 @@ from losh.video_tool.chooser.inputs import Question, collate, read, size_of
 from losh.video_tool.chooser.network import ChooserNetwork
 from losh.video_tool.chooser.objective import Answers, TrainingStep
 from losh.video_tool.chooser.photos import Photos
-from losh.video_tool.chooser.scenes import (
-    RIGHT,
-    SceneStore,
-    Sentence,
-    foreign,
-    true_objects,
-)
+from losh.video_tool.chooser.scenes import RIGHT, SceneStore, Sentence, foreign, true_objects
 from losh.video_tool.chooser.words import WordVectors
 
 PARTS = (0, 0.5, 0.88, 1)
@@ -62,7 +56,7 @@ class Training(TrainingTask):
         draws = {name: draw(f"{options.seed}/{name}") for name in {s.scene.name for s in usable}}
         self.held_out = [s for s in usable if draws[s.scene.name] < options.validation_fraction]
         usable = [s for s in usable if draws[s.scene.name] >= options.validation_fraction]
-        self.seen = [one for one in usable if self._is_detected(one)]
+        self.seen = [one for one in usable if one.scene.is_detected(one.box)]
         self.layouts = [
             one
             for one in usable
@@ -112,11 +106,6 @@ class Training(TrainingTask):
                     "Set the parameters of that file, or start from another",
                 ) from None
         self.step = TrainingStep(self.model, self.own.losses, params.train.losses)
-
-    @staticmethod
-    def _is_detected(sentence: Sentence) -> bool:
-        boxes = (tuple(one["box"]) for one in sentence.scene.regions or ())
-        return any(box_iou(box, sentence.box) >= RIGHT for box in boxes)
 
     def __len__(self) -> int:
         return len(self.items)

@@ -32,10 +32,11 @@ from losh.video_tool.sentences.meaning import (
     Spot,
     State,
 )
-from losh.video_tool.sentences.tokens import ADJECTIVES, Token, tokens_of
+from losh.video_tool.sentences.tokens import ADJECTIVES, SIDE, Token, plain_text, tokens_of
 from losh.video_tool.words.noun_phrases import (
     NAMING,
     PORTIONS,
+    head_of,
     noun_phrase,
     singular,
     tagged,
@@ -77,10 +78,9 @@ _FUNCTION = (
 )
 
 # The patterns read plain tokens, each followed by a space.
-_S = "(?:left|right|top|bottom|middle)"
 _SPOT = (
     r"(?:(?:top|bottom) (?:left|right|middle)|(?:left|right) (?:top|bottom|middle)"
-    rf"|middle (?:of the )?(?:left|right|top|bottom)|{_S}) (?!rows? |columns? )"
+    rf"|middle (?:of the )?(?:left|right|top|bottom)|{SIDE}) (?!rows? |columns? )"
     r"(?:hand (?=side|corner|edge|half|one))?"
 )
 _PART = rf"(?:{any_of(_SHARES)}|sides?|edge|corners?|{any_of(REGIONS)}|end)"
@@ -94,7 +94,7 @@ _BECOMES = r"(?:gets?|getting|got|becom\w+|became|grow\w*|grew) "
 _MOVES = r"(?:mov(?:es?|ed|ing)|go(?:es|ing)?|went|travel\w*|drift(?:s|ed|ing)|heading|in motion) "
 _HAS_CHANGED = r"\b(?:moved|went|travell?ed|drifted|grown|grew|expanded|shr[au]nk|got|became) "
 _WAY = (
-    rf"(?:directly |fast |slow )?(?:(?:(?:from|to) (?:the )?)?(?:{_S}|up|down|\w+ward) {_NO_THING}"
+    rf"(?:directly |fast |slow )?(?:(?:(?:from|to) (?:the )?)?(?:{SIDE}|up|down|\w+ward) {_NO_THING}"
     r"|towards |away from )"
 )
 _AFTER_SUBJECT = "|".join(f"(?<={word} )" for word in ("that", "which", "who", "not", "and", "or"))
@@ -199,7 +199,7 @@ class _Reader:
     def __init__(self, tokens: list[Token], things: int) -> None:
         self.things = things
         """How many kinds `things_of` finds, which knows what people wear and hold."""
-        self.tokens, self.text = tokens, "".join(f"{token.plain} " for token in tokens)
+        self.tokens, self.text = tokens, plain_text(tokens)
         self.at, self.depth, self.when = 0, 0, ""
         self.skipped: set[int] = set()
         self.steps: dict[int, bool] = {}
@@ -283,7 +283,7 @@ class _Reader:
         is_place = re.match(rf"the (?:{_SPOT}(?:{_PART} |$)|(?:\S+ ){{1,2}}(?:row|column) )", rest)
         if is_place and draft.is_past_noun and draft.clauses and draft.role != "exception":
             return False
-        noun = draft.kind.rpartition(" ")[2]
+        noun = head_of(draft.kind)
         is_like = re.match(
             rf"(?:the |all )+(?:most |-?\d|(?:\S+ ){{0,3}}(?:ones?|{re.escape(noun)}s?) )", rest
         )
@@ -437,7 +437,7 @@ class _Reader:
         self.skip(said.start())
         draft.several = True if said[0].startswith("every") else draft.several
 
-    @_rule(rf"(?:behind|in front of|past|before|after|opposite|beyond|along) (?={_DET}(?!{_S} ))")
+    @_rule(rf"(?:behind|in front of|past|before|after|opposite|beyond|along) (?={_DET}(?!{SIDE} ))")
     def _unknown_relation(self, draft: Draft, said: re.Match[str]) -> None:
         self.landmark(draft)
         self.skip(said.start())
@@ -515,7 +515,7 @@ class _Reader:
 
     @_rule(
         r"(?:no more long(?! than)|not|never|non|no|neither|without|hardly|barely) "
-        rf"|outside (?:of )?(?=the (?:{_S}|{_NTH}))"
+        rf"|outside (?:of )?(?=the (?:{SIDE}|{_NTH}))"
     )
     def _not(self, draft: Draft, said: re.Match[str]) -> None:
         draft.denies, draft.negation = not draft.denies, said.span()
@@ -597,7 +597,7 @@ class _Reader:
             self.doubt(start, "as not negated")
 
     @_rule(
-        rf"(?:directly )?(?:(?:from (?:the )?)?{_S} (?=to (?:the )?{_S} ))?(?:"
+        rf"(?:directly )?(?:(?:from (?:the )?)?{SIDE} (?=to (?:the )?{SIDE} ))?(?:"
         r"(?:to|towards) (?:the )?(?P<to>"
         rf"(?!middle ){_SPOT})"
         r"(?:side |edge |corner )?|(?P<way>(?:(?:left|right|up|down)"
@@ -638,7 +638,7 @@ class _Reader:
     @_rule(
         rf"(?:by )?(?:very |a )?{_GRADE}(?:(?P<pace>fast|slow|far|long|short|large|small) "
         r"(?:distance |way |amount )?|(?<=most )|(?<=least )|(?<=more )|(?<=less ))"
-        rf"(?!{_ADJECTIVE} |{_S} (?!$)|near )"
+        rf"(?!{_ADJECTIVE} |{SIDE} (?!$)|near )"
     )
     def _pace(self, draft: Draft, said: re.Match[str]) -> bool | None:
         pace, verb = said["pace"], draft.verb
@@ -689,7 +689,7 @@ class _Reader:
 
     @_rule(
         rf"(?:starting )?(?:from (?:the )?(?:far |very )?(?P<spot>{_SPOT})(?:side |edge |corner )?"
-        rf"(?!{_PART} )(?:to (?:the )?{_S} )?|(?P<first>{_S}) to {_S} )"
+        rf"(?!{_PART} )(?:to (?:the )?{SIDE} )?|(?P<first>{SIDE}) to {SIDE} )"
     )
     def _counted_from(self, draft: Draft, said: re.Match[str]) -> bool | None:
         pick = draft.picks[-1]
@@ -807,7 +807,7 @@ class _Reader:
         if self.take("(?:a|any|the) corners? "):
             order = Order("corner", sign)
         elif self.take("the (?:camera|viewer) |us |me ") or not (
-            self.sees(f"{_DET}|{_S} |edge |one another ") or said[0].endswith(("to ", "from "))
+            self.sees(f"{_DET}|{SIDE} |edge |one another ") or said[0].endswith(("to ", "from "))
         ):
             order = Order("size", -sign)
             self.doubt(said.start(), f'for "{order}", since depth is not known')

@@ -203,6 +203,11 @@ class Phrase:
         said = self.order, self.ranks, self.conditions, self.exceptions, self.among, self.per
         return (*said, self.count, self.when) if any(said) else ()
 
+    @property
+    def least_objects(self) -> int:
+        """How many objects its count or its ranks need."""
+        return max(self.count, 1, *map(abs, self.ranks))
+
     def parts(self) -> Iterator[Phrase]:
         """Yield the phrase itself and all within it, such as landmarks and exceptions."""
         return _phrases(self)

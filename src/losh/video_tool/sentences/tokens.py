@@ -103,13 +103,13 @@ _JOINED = {*_PLAIN, *_CARDINALS, *lists.PLACES} | word_set(
     "most to from the next non moving growing shrinking up down hand sized size medium row column "
     "half quarter above below than average median leftward rightward"
 )
-_SIDE = "(?:left|right|top|bottom|middle)"
+SIDE = "(?:left|right|top|bottom|middle)"
 _NO_NOUN = lists.FUNCTION_WORDS | lists.DETERMINERS | lists.AUXILIARIES | lists.PRONOUNS
 _NO_NOUN |= lists.RELATIVES | word_set("all any both each every another one other others no not")
 _WITHOUT_ARTICLE = re.compile(
     r"\b(?P<relation>(?:touch|overlap|intersect|cross)(?:e?s|p?ing)?(?: with)?|contact with|off by"
     r"|near|next to|beside|adjacent to|away from|behind|(?:in|out)side(?: of)?|within) "
-    rf"(?={_SIDE} |most |(?!{any_of(_NO_NOUN)} |away |neighbou?rs? |\w{(3,)}(?:ly|ing) $)[a-zA-Z])"
+    rf"(?={SIDE} |most |(?!{any_of(_NO_NOUN)} |away |neighbou?rs? |\w{(3,)}(?:ly|ing) $)[a-zA-Z])"
     r"|\b(?:at|in|on|by|along) (?=(?:start|beginning|end|-?1th frame|edge|diagonal|same) )"
     rf"|\b(?:most \w+ of|among) (?!{any_of(_NO_NOUN)} |\d)(?=\S)"
     r"|^(?:all|every) (?:\S+ )*?but (?=most )"
@@ -166,6 +166,11 @@ def tokens_of(sentence: str, own: Collection[str] = (), names: Collection[str] =
     return _with_articles(_with_landmark(_with_names(tokens, names)))
 
 
+def plain_text(tokens: Collection[Token]) -> str:
+    """Return what patterns read: the plain tokens, each followed by a space."""
+    return "".join(f"{token.plain} " for token in tokens)
+
+
 def _with_names(tokens: list[Token], names: Collection[str]) -> list[Token]:
     """Mark the words of names, but not in "in the left part" or as the verb of "that flies"."""
     for name in names:
@@ -178,7 +183,7 @@ def _with_names(tokens: list[Token], names: Collection[str]) -> list[Token]:
                 " ".join(x.plain for x in some) for some in (tokens[:start], tokens[end:])
             )
             is_keyword = (
-                re.search(rf"\b(?:in|on|at)(?: the)?(?: {_SIDE}| -?1th)+$| (?:that|which)$", before)
+                re.search(rf"\b(?:in|on|at)(?: the)?(?: {SIDE}| -?1th)+$| (?:that|which)$", before)
                 or re.match(rf"of the {any_of(lists.PICTURE)}\b", after)
                 or (
                     name in lists.PICTURE
@@ -205,7 +210,7 @@ def _is_noun(token: Token) -> bool:
 
 def _with_articles(tokens: list[Token]) -> list[Token]:
     """Complete "cells touching left edge", but not "touching cells"."""
-    text = "".join(f"{token.plain} " for token in tokens)
+    text = plain_text(tokens)
     for found in reversed([*_WITHOUT_ARTICLE.finditer(text)]):
         start, end = (text.count(" ", 0, at) for at in found.span())
         if not found["relation"] or any(map(_is_noun, tokens[:start])):
@@ -233,7 +238,7 @@ def _split(word: str) -> list[str]:
 
 def _with_landmark(tokens: list[Token]) -> list[Token]:
     """Turn "the nearest cell to the needle" into "the cell nearest to the needle"."""
-    text = "".join(f"{token.plain} " for token in tokens)
+    text = plain_text(tokens)
     between = r"(?:(?!(?:to|from|the|of|in|on|that|and|left|right|away) )\S+ ){1,4}?"
     for found in re.finditer(rf"\b((?:most|more) (?:near|far) ){between}(?=(?:to|from) )", text):
         start, cut, end = (text.count(" ", 0, at) for at in (*found.span(1), found.end()))

@@ -12,7 +12,7 @@ from losh.short_text.negation import EXCEPT
 from losh.short_text.words import any_of
 from losh.video_tool.sentences.grammar import Reading, reading_of
 from losh.video_tool.sentences.meaning import UNRESTRICTED, Sentence
-from losh.video_tool.sentences.tokens import ADJECTIVES
+from losh.video_tool.sentences.tokens import ADJECTIVES, SIDE, plain_text
 
 # The patterns read plain tokens, each followed by a space. "?" stands for an unread one.
 _OPENS = re.compile(rf"(?:,|and|but|that|which|who|whose|with|without|while|{EXCEPT}) ")
@@ -25,7 +25,6 @@ _EMPHASIS = re.compile(
     r"completely|perfectly|totally|entirely|fully|steadily|gradually|constantly|noticeably|visibly"
     r"|slightly|much|always|currently|now|already|here"
 )
-_SIDE = "(?:left|right|top|bottom|middle)"
 _PLACE = (
     r"(?:(?:in|on|at|to) the (?!same|start|end|beginning|-?1th frame)|most |near |above |below )"
 )
@@ -48,12 +47,12 @@ _AMBIGUOUS = {
     "for a side of the frame": (
         r"(?:that|which|has|have) left ",
         r"(?<!the )(?<!most )(?<!moving )left (?=\w+ the (?:end|-1th) )",
-        rf"(?:its|their) {_SIDE} ",
+        rf"(?:its|their) {SIDE} ",
     ),
     'for "not moving"': (rf"(?<!stay )(?<!stand )still (?={_PLACE})",),
     "for the whole path": (
-        rf"{_MOVES} (?:the )?most (?:far )?(?:to the )?(?:{_SIDE}|up|down) ",
-        rf"{_MOVES} (?:to the )?(?:{_SIDE}|up|down) (?:the )?most (?:far )?$",
+        rf"{_MOVES} (?:the )?most (?:far )?(?:to the )?(?:{SIDE}|up|down) ",
+        rf"{_MOVES} (?:to the )?(?:{SIDE}|up|down) (?:the )?most (?:far )?$",
     ),
     "for an area": (r"(?:diameter|radius) than |most \w+ (?:change|increase|decrease) ",),
     "for a size": (
@@ -77,7 +76,7 @@ _AMBIGUOUS = {
     "for the subject itself": (r"(?<!contact )(?:with|in|on) the (?:most )?\w+ ones? ",),
     "for an object": (
         r"than (?:wide|tall|long|top|thick) $",
-        rf"(?:but not|between|between .* and) the (?:{_SIDE} )?(?:edge |{_SIDE} (?=$|and ))",
+        rf"(?:but not|between|between .* and) the (?:{SIDE} )?(?:edge |{SIDE} (?=$|and ))",
     ),
     "for equality": (r"not (?:\w+ )?as \w+ as |as \w+ as .* or more ",),
     "to compare distances to the first landmark": (r"more (?:near|far) (?:to|from) .* than ",),
@@ -146,7 +145,7 @@ def _partly_read(reading: Reading, unknown: frozenset[int]) -> list[range]:
 
 def _ambiguities(reading: Reading) -> list[str]:
     """Return a note for each wording that has a second meaning."""
-    text, notes = "".join(f"{token.plain} " for token in reading.tokens), []
+    text, notes = plain_text(reading.tokens), []
     for computed, patterns in _AMBIGUOUS.items():
         if found := re.search(rf"(?<!\S)(?:{'|'.join(patterns)})", text):
             tokens = reading.tokens[slice(*(text.count(" ", 0, at) for at in found.span()))]

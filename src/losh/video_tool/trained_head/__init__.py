@@ -14,5 +14,5 @@ parted into objects, and the rest of the sentence is computed: place, order, siz
 | model.py | from a sentence to its candidates |
 | scaling.py, detection.py | the scale at which a video is read, and the head's pass through it |
 | instances.py, tracks.py | masks to objects, objects to tracks |
-| choosing.py | tracks to an answer |
+| choosing.py | tracks to a chooser's answer |
 """

@@ -1,4 +1,4 @@
-"""Choose among the head's objects. Their kind is certain, so geometry decides (ours)."""
+"""Choose among the head's objects by a chooser, where geometry is not enough (ours)."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -9,8 +9,6 @@ from losh.core.media.masks import area
 from losh.video_tool.candidates.candidate import Candidate, Chooser, Ranking
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.regions import region_of
-from losh.video_tool.candidates.selection import select
-from losh.video_tool.sentences.grammar import parse
 from losh.video_tool.trained_head.words import Description
 
 CRUMB = 0.1
@@ -23,18 +21,14 @@ def choose(
     objects: Sequence[Candidate],
     chooser: Chooser,
     key_frames: Callable[[], KeyFrames],
-    by_looks: bool = False,
 ) -> Ranking:
-    """Rank objects of one kind, each with its masks in all frames. `select` also gives notes.
+    """Let a chooser rank objects of one kind, each with its masks in all frames.
 
     Args:
-        key_frames: called only if pictures are needed.
-        by_looks: let the chooser see the objects, and read the sentence as it is.
+        key_frames: called only if there are objects.
     """
-    if not (by_looks and objects):
-        phrases = parse(sentence).phrases
-        found = select(phrases, objects, lambda: ((t, f.image) for t, f in key_frames().items()))
-        return Ranking.of(sentence, objects, found.scores, {*found.chosen})
+    if not objects:
+        return Ranking(sentence, [], fits=False)
     frames = key_frames()
     rivals, crumbs = _rivals(objects, said.kind, frames)
     ranking = chooser.choose((sentence, said.phrase), rivals, frames)

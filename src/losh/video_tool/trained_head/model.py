@@ -69,16 +69,17 @@ class TrainedFirst(LoshSam2):
     @cached_property
     def subjects(self) -> dict[str, Subject]:
         """All that training has seen, by name."""
-        return {
-            name: Subject(**one | {"sentences": [*map(tuple, one["sentences"])]})
-            for name, one in self.record["subjects"].items()
-        }
+        return {name: Subject.read(one) for name, one in self.record["subjects"].items()}
+
+    @cached_property
+    def learnt(self) -> list[str]:
+        """The subjects for which the head answers."""
+        return [name for name, one in self.subjects.items() if one.uses_head]
 
     @property
     def description(self) -> str:
         """See CandidateModel."""
-        learnt = ", ".join(name for name, one in self.subjects.items() if one.uses_head)
-        other = super().description
+        learnt, other = ", ".join(self.learnt), super().description
         return (
             f"trained for: {learnt}; else {other}" if learnt else f"{other}; training did not help"
         )
@@ -98,21 +99,22 @@ class TrainedFirst(LoshSam2):
         """
         if self.strict:
             self.check_wording(sentences)
-        if self.network is None or not any(one.uses_head for one in self.subjects.values()):
+        if self.network is None or not self.learnt:
             return {}
-        vocabulary, is_familiar, requests = Vocabulary(self.subjects), self.is_familiar(video), {}
+        vocabulary, requests = Vocabulary(self.subjects), {}
+        familiar = is_familiar(self.network, self.record, video)
         for sentence in dict.fromkeys(sentences):
             text = with_aliases(sentence, self._aliases)
             names = vocabulary.subjects_of(text)
-            if not names and is_familiar and self.stored is None:
+            if not names and familiar and self.stored is None:
                 why = f"no training sentence has its subject{self._alias_for(text)}"
                 self._note(f'{self.name} masks "{sentence}": {why}')
-            if not names or not all(self.subjects[name].uses_head for name in names):
+            if not names or not {*names} <= {*self.learnt}:
                 continue
-            if not is_familiar and self.strict:
+            if not familiar and self.strict:
                 what = "the clip looks unlike the training clips, so the trained head cannot answer"
                 raise UserError(what, "Train on such clips, or leave out --strict")
-            if not is_familiar:
+            if not familiar:
                 self._note(f'{self.name} masks "{sentence}": the training clips look different')
                 continue
             requests[sentence] = request = vocabulary.request(text, names)
@@ -131,7 +133,7 @@ class TrainedFirst(LoshSam2):
     def is_cut(self, sentence: str) -> bool:
         """See CandidateModel. The head's subjects are read by the grammar, which takes more."""
         names = Vocabulary(self.subjects).subjects_of(with_aliases(sentence, self._aliases))
-        if names and all(self.subjects[name].uses_head for name in names):
+        if names and {*names} <= {*self.learnt}:
             return len(sentence.split()) > READ
         return super().is_cut(sentence)
 
@@ -146,11 +148,10 @@ class TrainedFirst(LoshSam2):
             UserError: a word would be ignored or guessed, or left to the untrained model.
         """
         vocabulary = Vocabulary(self.subjects)
-        learnt = [name for name, one in self.subjects.items() if one.uses_head]
-        trained = f"trained subjects: {', '.join(learnt) or 'none'}"
+        trained = f"trained subjects: {', '.join(self.learnt) or 'none'}"
         for sentence in sentences:
             text = with_aliases(sentence, self._aliases)
-            if not (names := vocabulary.subjects_of(text)) or not {*names} <= {*learnt}:
+            if not (names := vocabulary.subjects_of(text)) or not {*names} <= {*self.learnt}:
                 raise _refusal(sentence, f'"{kind_of(text) or text}" is not among the {trained}')
             request = vocabulary.request(text, names)
             unread = request.read.unread
@@ -186,11 +187,6 @@ class TrainedFirst(LoshSam2):
         if isinstance(chooser := self.own_chooser, TrainedChooser):
             yield chooser.loaded()[1].__getitem__, SAME_FOR_WORDS
 
-    def is_familiar(self, video: Video) -> bool:
-        """Whether any of three frames resembles a training frame; True while that is not known."""
-        assert self.network is not None
-        return is_familiar(self.network, self.record, video)
-
     def by_head(self, video: Video, requests: dict[str, Request]) -> dict[str, Ranking]:
         """Return each sentence's ranking of the head's objects."""
         if not requests:
@@ -212,7 +208,7 @@ class TrainedFirst(LoshSam2):
                 self._note_pieces(sentence, request, whole)
             elif self.chooser or any(request.parts[x].by_looks for x in request.read.phrases):
                 chooser = self.chooser or self.own_chooser
-                ranking = choose(sentence, request.said, own, chooser, key_frames, by_looks=True)
+                ranking = choose(sentence, request.said, own, chooser, key_frames)
             else:
                 found = {phrase: objects_of(one) for phrase, one in request.parts.items()}
                 ranking = self._selected(video, sentence, request, found, landmark)

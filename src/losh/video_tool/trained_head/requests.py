@@ -65,11 +65,6 @@ class Request:
         unseen = [f'training has not seen "{" ".join(words)}"'] if words else []
         return [*unseen, *self.read.ignored]
 
-    @property
-    def sentences(self) -> tuple[Pair, ...]:
-        """What the head is asked."""
-        return self.drawing.shown
-
 
 class Vocabulary:
     """The phrases of a model file's subjects. Those of format 5 are whole training sentences."""

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import read_json
+from losh.migrations.fallback import translate_subject
 
 Pair = tuple[str, str]
 """A long and a short expression."""
@@ -54,7 +55,7 @@ class Subject:
     """In the paired clips, or else in training frames."""
     held_out: bool
     trusted: bool = False
-    """Whether the head answers for it; see `uses_head`."""
+    """The model file's key for `uses_head`."""
     whole: Sequence[str] | None = None
     """The long ones of `sentences` that were taught as one object, in however many pieces; None:
     all."""
@@ -67,9 +68,12 @@ class Subject:
     unpaired_clips: int | None = None
     """Further clips that only one model masked."""
 
+    @classmethod
+    def read(cls, entry: dict[str, Any]) -> "Subject":
+        """Return the subject of an entry in a model file."""
+        return cls(**translate_subject(entry) | {"sentences": [*map(tuple, entry["sentences"])]})
+
     @property
     def uses_head(self) -> bool:
-        """Whether the head answers for it. An earlier file keeps the choice of its release."""
-        if self.paired_clips is None and self.trained is not None:
-            return self.trained > self.untrained + MARGIN
+        """Whether the head answers for it."""
         return self.trusted

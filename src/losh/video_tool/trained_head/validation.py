@@ -24,6 +24,7 @@ from losh.data.validation import held_out_videos
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.inference.tracker import WholeVideoTracker
+from losh.migrations.fallback import scores_by_clip
 from losh.video_tool.trained_head.domain_shift import FAMILIAR, Footage, likeness, scene_of
 from losh.video_tool.trained_head.model import CHUNK, TrainedFirst
 from losh.video_tool.trained_head.selection import ASSUMED, Evidence, select
@@ -155,10 +156,12 @@ class Validation:
                 found = [by_text[x] for x in texts if x in by_text and self.kinds[x] == subject]
                 if found:
                     untrained[name, video] = fmean(found)
-            if not baseline.clips and (found := baseline.scores.get(subject, [])):  # not by clip
+            if not baseline.clips:
                 held_out = [video for dataset, video in own if dataset == name]
-                videos = [v for v in held_out if v in (baseline.compared or held_out)] or [""]
-                untrained |= {(name, video): fmean(found) for video in videos}
+                means = scores_by_clip(
+                    baseline.scores.get(subject, []), baseline.compared, held_out
+                )
+                untrained |= {(name, video): mean for video, mean in means.items()}
         if not any(one.overlap.areas for some in own.values() for one in some):
             # An empty mask is right in all these clips, which says nothing of finding the thing.
             return Evidence({}, {clip: x for clip, x in untrained.items() if clip not in own})

@@ -14,7 +14,7 @@ from losh.short_text.colours import COLOURS
 from losh.video_tool.sentences.grammar import REGIONS, parse
 from losh.video_tool.sentences.meaning import Phrase
 from losh.video_tool.sentences.tokens import LOOKS
-from losh.video_tool.words.noun_phrases import SINGULARS, singular, things_of
+from losh.video_tool.words.noun_phrases import SINGULARS, head_of, singular, things_of
 
 Embed = Callable[[str], np.ndarray]
 """Returns a text's unit vector."""
@@ -112,7 +112,7 @@ def _bare(name: str) -> str:
 
 def _plurals(name: str) -> list[str]:
     """Return the forms whose `singular` is a name's last word."""
-    last = name.rpartition(" ")[2]
+    last = head_of(name)
     forms = [*SINGULARS, *(last + end for end in ("s", "es", "e")), f"{last[:-1]}ies"]
     found = (one for one in (*forms, f"{last[:-1]}ves") if one != singular(one) == last)
     return [name.removesuffix(last) + one for one in found]

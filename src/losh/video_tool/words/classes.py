@@ -5,7 +5,7 @@ from collections.abc import Collection
 from functools import lru_cache
 
 from losh.short_text.words import MOVERS, ROLES, word_set
-from losh.video_tool.words.noun_phrases import things_of
+from losh.video_tool.words.noun_phrases import head_of, things_of
 
 PEOPLE = re.compile(
     r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
@@ -56,7 +56,7 @@ open-vocabulary detector decides."""
 
 def _may_be_thing(subject: str) -> bool:
     """Whether a subject is a compound of `AGENTS` that is not known to be a person."""
-    if subject.rpartition(" ")[2].removesuffix("s") not in AGENTS:
+    if head_of(subject).removesuffix("s") not in AGENTS:
         return False
     *before, _ = next(iter(things_of(subject)), subject).split()
     return bool(before) and before[-1] not in PURSUITS and not before[-1].endswith("ball")
@@ -64,7 +64,7 @@ def _may_be_thing(subject: str) -> bool:
 
 def class_of(subject: str, classes: Collection[str]) -> str | None:
     """Return the detector's class that a subject names outright, or None."""
-    if "person" in classes and PEOPLE.fullmatch(subject.rpartition(" ")[2]):
+    if "person" in classes and PEOPLE.fullmatch(head_of(subject)):
         return None if _may_be_thing(subject) else "person"
     within = (name for name in classes if name in subject)
     named = [name for name in within if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
@@ -79,7 +79,7 @@ def names(things: tuple[str, ...], label: str) -> bool:
     """
     for thing in (one.replace("-", "") for one in things):
         outright = class_of(thing, [own := label.replace("-", ""), *OTHER_NAMES])
-        is_other_name = thing.rpartition(" ")[2] in OTHER_NAMES.get(label, ())
+        is_other_name = head_of(thing) in OTHER_NAMES.get(label, ())
         if outright == own or (is_other_name and not outright and not _may_be_thing(thing)):
             return True
     return False

@@ -159,7 +159,7 @@ def count_of(sentence: str) -> int:
     ):
         return 0
     if things:  # not "two tone car"
-        counts = things[0].rpartition(" ")[2] not in rest
+        counts = head_of(things[0]) not in rest
     else:
         after = text[said.end() :]
         counts = bool(re.match(r"$|of (?:them|these|those) ", after) or said["article"])
@@ -191,6 +191,11 @@ def subject_of(expression: str) -> str:
         word for word in words[start : noun_phrase(words, start)[1]] if word.lower not in skipped
     ]
     return " ".join(word.lower for word in phrase or words)
+
+
+def head_of(phrase: str) -> str:
+    """Return the last word of a noun phrase."""
+    return phrase.rpartition(" ")[2]
 
 
 def singular(noun: str) -> str:
@@ -274,7 +279,7 @@ def _next_phrase(words: list[Word], end: int) -> int | None:
     thing, stop = noun_phrase(words, after + 1)
     nouns = [singular(word.lower) for word in words[end:after] if word.tag in {"NN", "NNS"}]
     parallel = stop < len(words) and words[stop].lower == tail[0].lower
-    head = Word(thing, thing.rpartition(" ")[2], "NN")
+    head = Word(thing, head_of(thing), "NN")
     if head.lower in CLOTHES or head.lower in BODY_PARTS:
         return None
     dressed = CLOTHES.issuperset(nouns) and is_being(head)

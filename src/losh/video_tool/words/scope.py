@@ -8,7 +8,14 @@ from losh.short_text.negation import denials, written_out
 from losh.short_text.openings import opening
 from losh.short_text.words import Word, word_set
 from losh.video_tool.words.classes import names
-from losh.video_tool.words.noun_phrases import CLOTHES, noun_phrase, singular, tagged, things_of
+from losh.video_tool.words.noun_phrases import (
+    CLOTHES,
+    head_of,
+    noun_phrase,
+    singular,
+    tagged,
+    things_of,
+)
 
 LACK = re.compile(
     r"(?<!\S)(?:(?:and|but) )?(?:(?:who|that|which) )?"
@@ -73,7 +80,7 @@ def may_be_carried(text: str, at: int) -> bool:
     words = tagged(text[at + said.end() :]) if said else []
     if len(words) < 2 or words[0].tag != "DT" or words[1].lower in {"parked", *lists.PLACES}:
         return False
-    support = singular(noun_phrase(words, 0)[0].rpartition(" ")[2])
+    support = singular(head_of(noun_phrase(words, 0)[0]))
     return bool(support) and support not in FIXED | CLOTHES
 
 

@@ -27,7 +27,8 @@ from losh.video_tool.candidates.candidate import (
 )
 from losh.video_tool.candidates.key_frames import KeyFrames, read_key_frames
 from losh.video_tool.candidates.trained import TrainedChooser
-from losh.video_tool.chooser.inputs import MOST_WORDS, words_read
+from losh.video_tool.chooser.inputs import words_read
+from losh.video_tool.chooser.words import MOST_WORDS
 from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.tracking.shot_boundaries import find_shots, measure_changes
 from losh.video_tool.zero_shot.targets import follow_candidates, follow_targets
