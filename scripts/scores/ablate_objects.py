@@ -31,7 +31,7 @@ from losh.experiments.ablation.rows import SWITCHES
 from losh.networks.pretrained.weights import find_weights
 from losh.train.training import train
 from losh.video_tool.chooser.files import load_chooser
-from losh.video_tool.chooser.scenes import RIGHT, SceneStore
+from losh.video_tool.chooser.scenes import MIN_IOU, SceneStore
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.evaluate.boxes import BoxScorer
 
@@ -93,7 +93,7 @@ def run(params: Params, tracks: Path | None) -> pd.DataFrame:
             seen = [one for one in val if one.scene.regions is not None]
             for column, sentences, detected in ((name, val, False), ("photos", seen, True)):
                 scored = scorer.score(sentences, detected).rows if sentences else []
-                rows += [(column, row.video, (row.box_iou or 0) >= RIGHT) for row in scored]
+                rows += [(column, row.video, (row.box_iou or 0) >= MIN_IOU) for row in scored]
         if tracks:
             table = score_tracks.score(model, vectors, _tracks(tracks, "val"))
             rows += [("motion", row.video, row.right) for row in table.itertuples() if row.motion]

@@ -31,7 +31,7 @@ from losh.errors import UserError, friendly
 from losh.evaluate.bootstrap import drawn_sums, percentile_interval
 from losh.evaluate.result_files import rounded
 from losh.video_tool.candidates.trained import chooser_file
-from losh.video_tool.chooser.scenes import RIGHT
+from losh.video_tool.chooser.scenes import MIN_IOU
 from losh.video_tool.predict.settings import WORD
 
 Sentences = list[tuple[str, Box]]
@@ -82,7 +82,7 @@ def score_photo(model: losh.Model, path: Path, sentences: Sentences) -> list[dic
 def summary(photos: list[list[dict[str, Any]]]) -> dict[str, Any]:
     """Return the share of right sentences, with its 95 % interval by the bootstrap over photos."""
     ious = [[one["box_iou"] for one in photo] for photo in photos]
-    counts = np.array([(sum((x or 0) >= RIGHT for x in photo), len(photo)) for photo in ious])
+    counts = np.array([(sum((x or 0) >= MIN_IOU for x in photo), len(photo)) for photo in ious])
     right, sentences = counts.sum(0).tolist()
     low, high = percentile_interval(np.divide(*drawn_sums(counts).T))
     return {

@@ -27,7 +27,7 @@ from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.files import load_chooser
 from losh.video_tool.chooser.inputs import Object, Question, motion_of
 from losh.video_tool.chooser.network import ChooserNetwork
-from losh.video_tool.chooser.scenes import area
+from losh.video_tool.chooser.scenes import box_area
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.words.wording import heading_of, is_still
 
@@ -82,7 +82,7 @@ def score(model: ChooserNetwork, vectors: WordVectors, tracks: list[Track]) -> p
             "video": name,
             "right": one.best == right,
             "empty": not one.chosen,
-            "largest": np.argmax([area(o.box) for o in question.objects]) == right,
+            "largest": np.argmax([box_area(o.box) for o in question.objects]) == right,
             "motion": bool(heading_of(question.long)) or is_still(question.long),
         }
         for (name, question, right), one in zip(tracks, answers, strict=True)

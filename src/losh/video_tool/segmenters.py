@@ -37,7 +37,7 @@ def load_zero_shot(path: Path, device: torch.device, options: Options) -> Segmen
 
 def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmenter:
     """Load a head with its fallback."""
-    from losh.video_tool.trained_head.model import CHUNK, TrainedFirst
+    from losh.video_tool.trained_head.model import CHUNK, HeadWithFallback
     from losh.video_tool.trained_head.subjects import UNTRAINED
 
     network = load_head(path, device, options)
@@ -49,7 +49,9 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
         stored = None
     tracker = WholeVideoTracker(predictor, options.protocol, CHUNK, features, options.scale)
     record = network.config[FALLBACK]
-    model = TrainedFirst(options.zero_shot(), device, network=tracker, record=record, stored=stored)
+    model = HeadWithFallback(
+        options.zero_shot(), device, network=tracker, record=record, stored=stored
+    )
     model = replace(model, is_scored=options.stored is not None)
     return refined(Segmenter(model, model.description), device, options)
 

@@ -250,7 +250,7 @@ def test_two_processes_learn_what_one_does(light, cached, trained, tmp_path):
 def test_the_recipe_for_own_data_trains_and_scores(every, light, tmp_path, monkeypatch):
     """With masks in every frame whole videos are scored, which the cache holds too.
 
-    This is the head alone; test_trained_first.py has it with its fallback.
+    This is the head alone; test_head_with_fallback.py has it with its fallback.
     """
     monkeypatch.setenv("LOSH_MY_CLIPS", str(make_own_folder(tmp_path / "own", every)))
     use_recipe("my_videos", ROOT / "recipes", tmp_path / "params.yaml")

@@ -8,7 +8,7 @@ import numpy as np
 from losh.core.media.masks import box_of, decode, encode
 from losh.video_tool.candidates.association import link
 from losh.video_tool.candidates.key_frames import read_key_frames
-from losh.video_tool.candidates.neighbours import kept_apart
+from losh.video_tool.candidates.neighbours import resolve_overlaps
 from losh.video_tool.candidates.regions import region_of
 from losh.video_tool.predict.clips import ArrayClip
 
@@ -83,7 +83,7 @@ def objects_of(*tracks):
         [region_of(t, frames[t], mask, 0.95, "person") for t, mask in enumerate(track)]
         for track in tracks
     ]
-    return kept_apart(regions, frames)
+    return resolve_overlaps(regions, frames)
 
 
 def test_a_mask_of_two_gives_up_the_other_and_starts_no_track():
@@ -105,7 +105,7 @@ def test_a_driver_behind_the_glass_is_no_neighbour_but_a_rider_is():
         car[50:150, 50:250] = True
         masks = {"car": encode(car & ~decode(person)), "person": person}
         objects = [[region_of(0, frames[0], mask, 0.95, name)] for name, mask in masks.items()]
-        return len(kept_apart(objects, frames)[0][0].neighbours)
+        return len(resolve_overlaps(objects, frames)[0][0].neighbours)
 
     assert (neighbours(60), neighbours(20)) == (0, 1)
 

@@ -164,7 +164,7 @@ def test_a_plural_keeps_more_tracklets_than_there_are_objects_at_once(networks, 
 
 
 @pytest.mark.parametrize(("sentence", "count"), [("the person", 3), ("all the people", 2)])
-def test_only_a_plural_drops_the_thing_that_was_linked_to_a_person(networks, sentence, count):
+def test_only_a_plural_drops_the_object_that_was_linked_to_a_person(networks, sentence, count):
     frames = read_key_frames(ArrayClip(np.stack([PICTURE] * 3)), 3)
     proposer = Proposer(frames, ZeroShotParams(), torch.device("cpu"))
     proposer.link = lambda regions, searched: [

@@ -310,7 +310,7 @@ def test_motion_is_taken_against_the_background():
     assert (on_a_belt.chosen, on_a_belt.notes) == ([0], [])
 
 
-def test_things_that_all_fall_before_plain_noise_are_not_the_camera():
+def test_objects_that_all_fall_before_plain_noise_are_not_the_camera():
     objects = [Candidate(1, [square(x, 50 + 5 * t, 10, 200) for t in range(6)]) for x in (50, 150)]
     rng = np.random.default_rng(0)
 

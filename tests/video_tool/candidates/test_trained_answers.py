@@ -40,7 +40,7 @@ def choose(monkeypatch):
         loaded = network, None, {"pipeline": {"crop_side": 0}}
         said = Answer(np.array(says, float), present, several=sum(says) > 1)
         monkeypatch.setattr(trained.TrainedChooser, "loaded", lambda _: loaded)
-        monkeypatch.setattr(trained.TrainedChooser, "_looks", lambda _, shown, *rest: shown)
+        monkeypatch.setattr(trained.TrainedChooser, "_appearance", lambda _, shown, *rest: shown)
         monkeypatch.setattr(trained, "load_matcher", lambda *_: SimpleNamespace(caption=None))
         monkeypatch.setattr(trained, "cues_of", cues_of)
         monkeypatch.setattr(trained, "answer", lambda *_: [said])

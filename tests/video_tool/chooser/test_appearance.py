@@ -9,7 +9,7 @@ from losh.video_tool.chooser.appearance import (
     CUES,
     MATCHES,
     PROBES,
-    Looks,
+    Appearance,
     captions_of,
     colour_shares,
     cues_of,
@@ -48,7 +48,7 @@ def test_cues_follow_the_colours_and_the_sex_of_people():
     ]
     embeddings = 0.05 * np.array([sum(probes[PROBES.index(x)] for x in texts) for texts in like])
     shares = np.eye(len(COLOURS))[[COLOURS.index(name) for name in ("red", "blue", "red")]]
-    looks = Looks(["person", "person", "car"], embeddings, 0 * embeddings, shares)
+    looks = Appearance(["person", "person", "car"], embeddings, 0 * embeddings, shares)
     _, colour, pixels, sex, *_ = cues_of(
         looks, "a lady in red by a man", lambda _: probes[0], probes
     ).T
@@ -66,10 +66,10 @@ def test_siglip_reads_neither_the_article_nor_the_negation():
     assert captions_of("The person who is not in black") == ("a person who is in black", "a person")
 
 
-def test_a_thing_fits_worse_than_the_class_that_an_object_is_of():
+def test_a_noun_fits_worse_than_the_class_that_an_object_is_of():
     probes = np.eye(len(PROBES))
     seen = 0.06 * probes[[PROBES.index("a dog")]]
-    looks = Looks(["dog"], seen, seen, np.zeros((1, len(COLOURS))))
+    looks = Appearance(["dog"], seen, seen, np.zeros((1, len(COLOURS))))
     dog, cat = (
         cues_of(looks, text, lambda caption: probes[PROBES.index(caption)], probes)[0, 4]
         for text in ("the dog", "the cat")
@@ -79,7 +79,7 @@ def test_a_thing_fits_worse_than_the_class_that_an_object_is_of():
 
 def test_each_view_has_its_own_match():
     axes = np.eye(len(PROBES))
-    looks = Looks(["person"] * 2, 0.1 * axes[[0, 1]], 0.1 * axes[[1, 0]], np.zeros((2, 11)))
+    looks = Appearance(["person"] * 2, 0.1 * axes[[0, 1]], 0.1 * axes[[1, 0]], np.zeros((2, 11)))
     cues = cues_of(looks, "someone playing golf", lambda _: axes[0], axes)
     assert cues[:, [CUES.index(name) for name in MATCHES]].argmax(0).tolist() == [0, 1]
 
@@ -102,6 +102,6 @@ def test_calibration_error():
 def test_what_the_subject_lacks_counts_against_whoever_has_it():
     axes = np.eye(len(PROBES))
     captions, seen = {"a man": axes[0], "a man with a hat": axes[1]}, 0.1 * axes[[1, 2]]
-    looks = Looks(["person"] * 2, seen, seen, np.zeros((2, 11)))
+    looks = Appearance(["person"] * 2, seen, seen, np.zeros((2, 11)))
     hatted, bare = cues_of(looks, "the man without a hat", captions.__getitem__, axes)[:, 0]
     assert bare > hatted

@@ -11,7 +11,7 @@ from fixtures.phrasings import row
 from losh.video_tool.chooser import examples
 from losh.video_tool.chooser.appearance import COLOURS, CUES
 from losh.video_tool.chooser.generator import Generator
-from losh.video_tool.chooser.horizontal_flip import mirror
+from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question
 from losh.video_tool.chooser.vocabulary import ORDINALS, plural
 
@@ -71,20 +71,20 @@ def test_the_surroundings_tell_who_acts():
 def test_scenes_side_by_side_keep_their_answer_and_do_not_overlap():
     own, others = row("dog", "dog"), row("dog", "cat")
     example = examples.Example(Question("a black dog", "a dog", [*own]), own[:1])
-    examples.set_beside(example, others, Random(0))
+    examples.mosaic(example, others, Random(0))
     assert example.objects == own + others and example.right == own[:1]
     halves = [{edge > 0.5 for one in part for edge in one.box[::2]} for part in (own, others)]
     assert sorted(map(list, halves)) == [[False], [True]]
 
 
-def test_mirroring_swaps_sides_in_words_boxes_and_motion():
+def test_flipping_swaps_sides_in_words_boxes_and_motion():
     objects = row("dog", "dog")
     example = examples.Example(
         Question("the left dog going right", "left dog", objects), objects[:1]
     )
-    examples.set_in_motion(example, Random(0))
+    examples.add_motion(example, Random(0))
     assert objects[0].motion.direction > 0
-    mirror(example.question)
+    flip_question(example.question)
     assert example.question.long == "the right dog going left"
     assert objects[0].box[0] > 0.5 and objects[0].motion.direction < 0
 

@@ -15,8 +15,8 @@ from losh.video_tool.chooser.files import load_chooser, save_chooser
 from losh.video_tool.chooser.inputs import VERSION
 
 READERS = {
-    "short_text": "colours negation openings owners questions shorten sides subject tags words",
-    "video_tool/words": "classes scope things wording",
+    "short_text": "attachment colours negation openings questions shorten sides subject tags words",
+    "video_tool/words": "classes noun_phrases scope wording",
     "video_tool/chooser": "appearance geometry inputs kinds words",
 }
 DIGESTS = {
@@ -26,7 +26,7 @@ DIGESTS = {
     5: "8b5aa0efe8ef",
     6: "246432a84c4f",
     7: "1900f55a4e00",
-    8: "3566b2ba9571",
+    8: "ae15ccf653fe",
 }
 
 

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from losh.core.media.masks import decode
-from losh.video_tool.trained_head.instances import parted
+from losh.video_tool.trained_head.instances import split_instances
 from losh.video_tool.trained_head.tracks import FLOW_SIDE, Tracks
 
 
@@ -28,12 +28,12 @@ def tracked(frames, flow=0, finish=False):
     return [[mask and span(mask) for mask in one.masks] for one in tracks.candidates]
 
 
-def test_a_newcomer_gets_a_track_of_its_own_and_a_missed_thing_its_old_one():
+def test_a_newcomer_gets_a_track_of_its_own_and_a_missed_object_its_old_one():
     old, new = (100, 110), (10, 20)
     assert tracked([[old], [new], [old, new]]) == [[old, None, old], [None, new, new]]
 
 
-def test_flow_keeps_things_apart_that_take_each_others_place():
+def test_flow_keeps_objects_apart_that_take_each_others_place():
     frames = [[(x, x + 10), (x + 20, x + 30)] for x in (10, 30, 50)]
     assert tracked(frames, flow=20) == [[*one] for one in zip(*frames, strict=True)]
 
@@ -56,14 +56,14 @@ def test_a_lost_track_does_not_go_on_with_a_far_larger_object():
     assert len(tracked([[(10, 14)], [], [], [(16, 21)]])) == 1
 
 
-def test_a_crowd_is_parted_and_tracked_without_a_whole_frame_for_each_object():
+def test_a_crowd_is_split_and_tracked_without_a_whole_frame_for_each_object():
     mask = np.tile(np.pad(np.ones((12, 12), bool), (0, 8)), (16, 16))
     mask[5::20], mask[:, 5] = True, True  # all touch
     cores = np.tile(np.pad(np.ones((8, 8)), (2, 10)), (16, 16))
     tracks = Tracks(2)
     tracemalloc.start()
     for t in range(2):
-        tracks.add(t, parted(mask, cores, None, 0), cores, np.zeros((8, 8, 2)))
+        tracks.add(t, split_instances(mask, cores, None, 0), cores, np.zeros((8, 8, 2)))
     peak = tracemalloc.get_traced_memory()[1]
     tracemalloc.stop()
     assert [all(one.masks) for one in tracks.candidates] == [True] * 256

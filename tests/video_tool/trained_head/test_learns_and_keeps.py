@@ -54,7 +54,7 @@ def study(tmp_path_factory):
     return root, model, painted(images[17:20], 3)
 
 
-def test_a_new_thing_is_learnt_and_left_empty_where_it_is_absent(study):
+def test_a_new_object_is_learnt_and_left_empty_where_it_is_absent(study):
     root, model, (frames, objects) = study
     assert subjects_of(root)["gasket"]["choice"]["uses_head"]
     both, left = model.segment(frames, ["the gaskets", "the striped gasket on the left"])
@@ -64,7 +64,7 @@ def test_a_new_thing_is_learnt_and_left_empty_where_it_is_absent(study):
     assert not both[2].any()
 
 
-def test_an_old_thing_is_not_forgotten(study):
+def test_an_old_object_is_not_forgotten(study):
     _, model, (frames, _) = study
     untrained = losh.load("losh_sam2", settings=losh.Settings(zero_shot=QUICK))
     kept = model.segment(frames[2:], "the man")

@@ -8,7 +8,7 @@ import pytest
 
 from losh.video_tool.trained_head.selection import Evidence, select
 from losh.video_tool.trained_head.subjects import MARGIN, Baseline, Subject
-from losh.video_tool.trained_head.validation import Validation, _footage_threshold, _Score, _without
+from losh.video_tool.trained_head.validation import Validation, _domain_threshold, _Score, _without
 
 NEW = Subject([], 1, None, 0.0, False)
 
@@ -83,13 +83,13 @@ def test_less_is_lost_than_by_the_one_held_out_clip_alone():
     ("pair", "threshold"),
     [((0.78, 0.78), 0.45), ((0.3, 0.1), 0.45), ((0.05, 0.05), 0.7), ((0.6, 0.9), 0.7)],
 )
-def test_only_a_clip_in_which_the_head_did_well_admits_less_familiar_footage(pair, threshold):
+def test_only_a_clip_in_which_the_head_did_well_admits_a_larger_domain_shift(pair, threshold):
     evidence = {"boat": clips(pair)}
-    found = _footage_threshold(selected(**evidence), evidence, {0: 0.5})
+    found = _domain_threshold(selected(**evidence), evidence, {0: 0.5})
     assert found == pytest.approx(threshold)
 
 
-def test_an_unfamiliar_clip_counts_only_if_no_other_compares_the_models():
+def test_an_out_of_domain_clip_counts_only_if_no_other_compares_the_models():
     assert by_head(boat=_without(clips((0.7, 0.6), (0.1, 0.8)), {1})) == ["boat"]
     assert by_head(boat=_without(clips((0.1, 0.8), (0.2, None)), {0})) == []
 

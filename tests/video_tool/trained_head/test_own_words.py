@@ -53,7 +53,7 @@ def test_a_sentence_names_a_trained_subject_or_none(sentence, names):
 
 
 @pytest.mark.parametrize(
-    ("sentence", "shown", "barred", "is_whole"),
+    ("sentence", "shown", "excluded", "is_whole"),
     [
         ("the red wire", ["the red wire"], [], True),
         ("both red wires", ["the red wire"], [], False),
@@ -65,11 +65,11 @@ def test_a_sentence_names_a_trained_subject_or_none(sentence, names):
     ],
 )
 def test_the_head_draws_the_own_words_and_the_chooser_gets_the_rest(
-    sentence, shown, barred, is_whole
+    sentence, shown, excluded, is_whole
 ):
     request = KNOWN.request(sentence, KNOWN.subjects_of(sentence))
-    assert [long for long, _ in request.drawing.shown] == shown
-    assert [long for long, _ in request.drawing.barred] == barred
+    assert [long for long, _ in request.query.shown] == shown
+    assert [long for long, _ in request.query.excluded] == excluded
     assert (request.is_whole, request.unknown) == (is_whole, ())
 
 
@@ -79,7 +79,7 @@ def test_a_record_of_format_5_is_asked_its_own_sentences():
 
     def asked(sentence):
         request = old.request(sentence, old.subjects_of(sentence))
-        return [long for long, _ in request.drawing.shown], request.is_whole
+        return [long for long, _ in request.query.shown], request.is_whole
 
     assert asked("the right fold") == ([texts[1]], True)
     assert asked("the fold that is not on the left") == ([*texts], False)
@@ -98,24 +98,22 @@ def test_digits_belong_to_a_name():
     phrases = [describe(text, kinds[text]).phrase for text in texts]
     assert phrases == ["the grade 1 tumor", "the grade 3 tumor", "the player 7", "the player 10"]
     known = Vocabulary({"player": subject("player", "the player", *phrases[2:])})
-    assert known.request("player 10", ["player"]).drawing.shown == (
-        ("the player 10", "the player"),
-    )
+    assert known.request("player 10", ["player"]).query.shown == (("the player 10", "the player"),)
     assert known.request("player 9", known.subjects_of("player 9")).unknown == ("9",)
 
 
-def test_two_colours_are_both_things_unless_one_thing_was_taught_with_them():
+def test_two_colours_are_both_objects_unless_one_object_was_taught_with_them():
     both = describe("the red and blue wires")
     assert not describe("the red wire").words <= both.words  # else blue ones are taught as red
     assert describe("the red wire and the blue wire").meaning == both.meaning
     for taught in "the green and yellow wire", "the green yellow wire":  # the second as 0.5.0 wrote
         known = Vocabulary({"wire": subject("wire", "the wire", "the green wire", taught)})
         request = known.request("both green and yellow wires", ["wire"])
-        assert ([long for long, _ in request.drawing.shown], request.unknown) == ([taught], ())
+        assert ([long for long, _ in request.query.shown], request.unknown) == ([taught], ())
 
 
 def test_a_word_of_shape_is_measured_unless_it_was_taught():
     known = Vocabulary({"cell": subject("cell", "the cell", "the round cell")})
     taught, measured = (known.request(f"the {word} cells", ["cell"]) for word in ("round", "dark"))
-    assert taught.drawing.shown[0][0] == "the round cell" and not taught.said.where
+    assert taught.query.shown[0][0] == "the round cell" and not taught.said.where
     assert measured.said.where and not measured.unknown

@@ -109,7 +109,7 @@ def test_what_is_not_clear_gets_a_note(sentence, said):
 
 
 @pytest.mark.parametrize(("red", "notes"), [((1,), 0), ((1, 3), 1), ((3, 6), 0)])
-def test_large_pieces_that_are_taken_for_one_object_get_a_note(red, notes):
+def test_large_components_that_are_taken_for_one_object_get_a_note(red, notes):
     phrases = {"the disc": dict(enumerate(NINE, 1)), "the red disc": {n: NINE[n - 1] for n in red}}
     said = ask("the red disc", phrases, whole=["the red disc"])[1]
     assert ["2 separate pieces" in note for note in said] == [True] * notes

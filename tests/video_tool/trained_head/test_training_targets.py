@@ -64,7 +64,7 @@ def test_an_object_without_a_sentence_is_taught_where_the_labels_hold_one_kind()
 @pytest.mark.parametrize(
     ("of_one", "whole"), [("the red wire", ["the red wire"]), ("all the red wires", [])]
 )
-def test_a_singular_keeps_its_pieces_together_and_a_plural_of_one_does_not(of_one, whole):
+def test_a_singular_keeps_its_components_together_and_a_plural_of_one_does_not(of_one, whole):
     targets = targets_of(("1", {of_one: "1"}), ("13", {"both red wires": "1+3"}))
     assert targets.subjects()["wire"].whole == whole
 
@@ -73,7 +73,7 @@ def test_an_object_without_a_sentence_is_never_background():
     assert taught(("123", {"the leftmost cell": "1"}))["the cell"] == [YES, MAYBE, MAYBE, NO]
 
 
-def test_nothing_is_sure_background_where_only_the_meant_thing_is_outlined():
+def test_nothing_is_sure_background_where_only_the_meant_object_is_outlined():
     assert taught(("1", {"the largest cell": "1"}))["the cell"] == [YES, MAYBE, MAYBE, MAYBE]
     assert taught(("1", {"the cells": "1"}))["the cell"] == [YES, NO, NO, NO]
 
@@ -86,7 +86,7 @@ def test_nothing_is_sure_background_where_only_the_meant_thing_is_outlined():
         (["the left fold", "the right fold", "the upper fold"], False),
     ],
 )
-def test_a_place_is_taught_only_where_nothing_tells_of_many_like_things(texts, is_taught):
+def test_a_place_is_taught_only_where_nothing_tells_of_many_similar_objects(texts, is_taught):
     targets = taught(("1", {texts[0]: "1"}), ("1", dict.fromkeys(texts[1:], "1")))
     assert (texts[0] in targets) == is_taught
 
@@ -102,14 +102,14 @@ def test_a_kind_of_other_clips_is_taught_as_absent_only_on_named_objects():
     assert targets["the tube"] == [NO, UNKNOWN, UNKNOWN, UNKNOWN]
 
 
-def test_cores_lie_apart_and_a_thin_thing_keeps_its_own():
+def test_cores_lie_apart_and_a_thin_object_keeps_its_own():
     masks = masks_of("12") | {"wire": np.zeros((30, 120), bool)}
     masks["wire"][27:29] = True
     cores, _ = CoreTarget(frozenset(masks))(masks)
     assert cv2.connectedComponents(cores.view(np.uint8))[0] - 1 == 3 and cores[masks["wire"]].all()
 
 
-def test_the_loss_spares_a_doubtful_cell_that_the_head_takes_for_the_thing():
+def test_the_loss_spares_a_doubtful_cell_that_the_head_takes_for_the_object():
     objective, void = (
         DenseObjective(Losses.model_construct(entropy=1, dice=1)),
         torch.zeros(1, 4, 16),

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from losh.short_text import words
 from losh.short_text.negation import affirmed
 from losh.video_tool.predict.inverse import inverse_of
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, things_of
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, target_nouns
 from losh.video_tool.words.scope import split_lack
 
 THINGS = """
@@ -82,13 +82,13 @@ everything except the woman |
 
 
 @pytest.mark.parametrize("line", THINGS.strip().splitlines())
-def test_the_things_to_mask(line):
+def test_the_nouns_to_mask(line):
     sentence, things = line.split(" |")
-    assert ", ".join(things_of(sentence)) == things.strip()
+    assert ", ".join(target_nouns(sentence)) == things.strip()
 
 
-def test_things_of_a_body_are_listed_as_they_are_named():
-    assert {things_of(s)[0] for s in ("red shorts", "his feet", "her bags")} <= WORN_OR_CARRIED
+def test_nouns_of_a_body_are_listed_as_they_are_named():
+    assert {target_nouns(s)[0] for s in ("red shorts", "his feet", "her bags")} <= WORN_OR_CARRIED
     assert "dog" not in WORN_OR_CARRIED
 
 
@@ -125,7 +125,7 @@ ENDING = st.sampled_from(["", "", "", ",", "-", "'s", "n’t", "ing", "s"])
 @settings(derandomize=True, database=None, deadline=None, max_examples=300)
 @given(st.lists(st.tuples(WORD, ENDING).map("".join), max_size=9).map(" ".join))
 def test_any_text_is_read(sentence):
-    things = things_of(sentence)
+    things = target_nouns(sentence)
     assert all(things) and len(set(things)) == len(things)
     assert bool(affirmed(sentence)) == bool(sentence)
     assert inverse_of(sentence) is None or "all" in sentence or "background" in sentence
@@ -133,7 +133,7 @@ def test_any_text_is_read(sentence):
 
 def test_no_tagger_is_loaded():
     code = (
-        "import sys; from losh.video_tool.words import wording; wording.things_of('a dog');"
+        "import sys; from losh.video_tool.words import wording; wording.target_nouns('a dog');"
         "assert 'spacy' not in sys.modules"
     )
     subprocess.run([sys.executable, "-c", code], check=True)
@@ -156,6 +156,6 @@ player no 7 | player no 7 |
 
 
 @pytest.mark.parametrize("row", LACKS.strip().splitlines())
-def test_one_thing_that_the_subject_lacks_is_split_off(row):
+def test_one_noun_that_the_subject_lacks_is_split_off(row):
     sentence, *parts = map(str.strip, row.split("|"))
     assert split_lack(sentence) == tuple(parts)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from losh.video_tool.words.classes import class_of, names
-from losh.video_tool.words.noun_phrases import ALL, count_of, subject_of, things_of
+from losh.video_tool.words.classes import class_of, names_class
+from losh.video_tool.words.noun_phrases import ALL, count_of, subject_of, target_nouns
 from losh.video_tool.words.scope import split_lack
 from losh.video_tool.words.wording import denies_place, heading_of, is_still, places_of, rest_of
 
@@ -135,11 +135,11 @@ def test_a_place_a_rest_and_a_lack_belong_to_their_own_noun(text, places, rest, 
     assert (places_of(text), rest_of(text), split_lack(text)[1]) == (places, rest, lacked)
 
 
-def test_a_thing_names_its_classes_by_any_usual_noun():
+def test_any_usual_noun_names_its_classes():
     labels = ["bicycle", "motorcycle", "cup", "wine glass", "dog", "hot dog", "person", "surfboard"]
     named = {"bmx bike": labels[:2], "glass": labels[2:4], "wine glass": ["wine glass"]}
     named |= {"hot dog": ["hot dog"], "surfer": ["person"], "surf-board": ["surfboard"], "pig": []}
-    assert {thing: [x for x in labels if names((thing,), x)] for thing in named} == named
+    assert {thing: [x for x in labels if names_class((thing,), x)] for thing in named} == named
 
 
 @pytest.mark.parametrize(
@@ -152,5 +152,5 @@ def test_a_thing_names_its_classes_by_any_usual_noun():
     ],
 )
 def test_a_compound_of_an_agent_noun_need_not_be_a_person(text, is_person):
-    assert names(tuple(things_of(text)), "person") == is_person
+    assert names_class(tuple(target_nouns(text)), "person") == is_person
     assert is_person or class_of(subject_of(text), ["person"]) is None

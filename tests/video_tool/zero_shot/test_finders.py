@@ -192,5 +192,5 @@ def test_a_long_expression_fits_the_object_where_its_box_is(clip):
     there, elsewhere = np.zeros((2, *SIZE), bool)
     there[4:30, 4:30], elsewhere[40:, :3] = True, True
     candidates = [Candidate(0.9, [encode(mask)] * LENGTH) for mask in (there, elsewhere)]
-    finders.judge(FixedDetector(clip), {10: clip.array[10]}, candidates, LONG)
+    finders.set_fits(FixedDetector(clip), {10: clip.array[10]}, candidates, LONG)
     assert [one.fits[LONG] for one in candidates] == pytest.approx([0.8, 0.0])

@@ -106,7 +106,7 @@ def shared_picture(name):
 
 
 @pytest.mark.parametrize("photo", ["images/50945.jpg", "images/52183.jpg"])
-def test_a_small_thing_wins_against_a_large_one_beside_it(photo):
+def test_a_small_object_wins_against_a_large_one_beside_it(photo):
     picture = shared_picture(f"small_things/{photo}")
     rows = map(json.loads, (SHARED / "small_things/things.jsonl").read_text().splitlines())
     boxes = {r["text"]: r["box"] for r in rows if r["image"] == photo}
@@ -143,7 +143,7 @@ TOO_THIN = pytest.mark.xfail(
         pytest.param("kite-surf", "rope", "man", {}, marks=[TOO_THIN, pytest.mark.weekly]),
     ],
 )
-def test_a_held_thing_wins_against_its_holder(video, thing, holder, changes):
+def test_a_held_object_wins_against_its_holder(video, thing, holder, changes):
     if not (clip := SHARED / f"several_objects/{video}.mp4").is_file():
         pytest.skip(f"{clip} is missing")
     model = losh.load("losh_sam2", device="cpu", settings=losh.Settings(zero_shot=changes))

@@ -27,10 +27,10 @@ def _of_shapes(
 ) -> tuple[np.ndarray, np.ndarray] | None:
     """Return None if the stored clip is not the one of these parameters, as after `repro -s`."""
     with unrecorded():
-        from losh.data.moving_shapes.generate import scene_of
+        from losh.data.moving_shapes.generate import frame_embedding
         from losh.data.moving_shapes.render import flow_between
 
-    scene = scene_of(dataset, video)
+    scene = frame_embedding(dataset, video)
     if max(source, target) >= scene.num_frames:
         return None
     flow, objects = flow_between(scene, source, target)

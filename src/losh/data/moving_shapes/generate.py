@@ -58,7 +58,7 @@ def mix_of(params: MovingShapesParams, split: str, index: int) -> Mix:
     return replace(mix, distinct_motions=bool(draw < params.training_actions))
 
 
-def scene_of(params: MovingShapesParams, video: str) -> Scene:
+def frame_embedding(params: MovingShapesParams, video: str) -> Scene:
     """Return the scene that a clip shows, by the clip's name, such as ms_train_0007."""
     _, split, number = video.split("_")
     seed, mix = clip_seed(params.seed, split, int(number)), mix_of(params, split, int(number))

@@ -1,7 +1,7 @@
 """Association: the regions of key frames that show one object become one tracklet (ours).
 
 `link` matches one detector's regions from key frame to key frame. Optical flow carries each object
-there, and SAM 2 does where that leaves doubt. `joined` merges the two detectors' tracklets.
+there, and SAM 2 does where that leaves doubt. `merge_tracklets` joins those of the two detectors.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,7 +14,7 @@ from scipy.optimize import linear_sum_assignment
 from losh.core.media.masks import Rle, decode, mask_iou, share_within
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.outlines import WHOLE
-from losh.video_tool.candidates.regions import NOISE, Region, cover_of
+from losh.video_tool.candidates.regions import NOISE, Region, downsampled_mask
 from losh.video_tool.pretrained import detectors
 from losh.video_tool.tracking.image_operations import warp
 from losh.video_tool.tracking.thresholds import (
@@ -28,14 +28,14 @@ from losh.video_tool.tracking.thresholds import (
     PART,
     RECOGNISED,
 )
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_of
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_noun
 
 Tracklet = list[Region]
 """One object's regions, the fittest first."""
 Follow = Callable[[Region, int], Rle | None]
 """Returns the mask of a region's object in a later key frame."""
 
-PROBES, LARGE = 4, 0.004
+MOST_PROPAGATED, LARGE = 4, 0.004
 """Most objects that SAM 2 follows to one key frame, and their least share of the frame. In a whole
 frame it mistakes smaller figures for each other."""
 
@@ -43,21 +43,21 @@ frame it mistakes smaller figures for each other."""
 @dataclass(eq=False)
 class _Object:
     regions: list[Region]
-    cover: np.ndarray
+    soft_mask: np.ndarray
     """float32 [h, w]: its last mask, as flow has carried it to the current key frame."""
     missed: int = 0
 
     @property
     def extent(self) -> float:
-        """The sum of `cover` where it was last seen."""
-        return self.regions[-1].area * self.cover.size
+        """The sum of `soft_mask` where it was last seen."""
+        return self.regions[-1].area * self.soft_mask.size
 
     @property
     def is_large(self) -> bool:
         return self.regions[-1].area > LARGE
 
-    def likeness(self, region: Region) -> float:
-        return max(region.likeness(one) for one in self.regions[-MAX_AGE:])
+    def similarity(self, region: Region) -> float:
+        return max(region.similarity(one) for one in self.regions[-MAX_AGE:])
 
 
 def link(
@@ -76,30 +76,32 @@ def link(
         is_cut |= back is None
         live = [one for one in objects if one.missed < MAX_AGE]
         for one in live:
-            one.cover = (
-                0 * one.cover
+            one.soft_mask = (
+                0 * one.soft_mask
                 if back is None
-                else warp(one.cover, back[..., :2]) * (back[..., 2] < 0.5)
+                else warp(one.soft_mask, back[..., :2]) * (back[..., 2] < 0.5)
             )
             # What has left its place before a still picture is not on its way to another one.
-            has_left = frames[t].has_rested and one.cover.sum() < LEFT * one.extent
+            has_left = frames[t].has_rested and one.soft_mask.sum() < LEFT * one.extent
             one.missed += MAX_AGE * bool(has_left)
         if t not in searched:
             continue
-        new = {region: cover_of(decode(region.mask)) for region in regions if region.frame == t}
+        new = {
+            region: downsampled_mask(decode(region.mask)) for region in regions if region.frame == t
+        }
         live = [one for one in live if one.missed < MAX_AGE]
         pairs = _pairs(t, new, live, None if is_cut else follow)
         gone = [one for one in objects if one not in pairs.values()]
         rest = [region for region in new if region not in pairs]
-        pairs |= _matched({(r, o): _returned(r, o, is_cut) for r in rest for o in gone})
+        pairs |= _matched({(r, o): _reidentification(r, o, is_cut) for r in rest for o in gone})
         is_cut = False
         for one in objects:
             one.missed += 1
-        for region, cover in new.items():
+        for region, soft_mask in new.items():
             if region not in pairs:
-                objects.append(pairs.setdefault(region, _Object([], cover)))
+                objects.append(pairs.setdefault(region, _Object([], soft_mask)))
             pairs[region].regions.append(region)
-            pairs[region].cover, pairs[region].missed = cover, 0
+            pairs[region].soft_mask, pairs[region].missed = soft_mask, 0
     groups = [sorted(one.regions, key=lambda region: -region.fitness) for one in objects]
     return [group for group in groups if not _is_fragment(group, groups)]
 
@@ -107,7 +109,7 @@ def link(
 def _pairs(
     t: int, new: dict[Region, np.ndarray], live: list[_Object], follow: Follow | None
 ) -> dict[Region, _Object]:
-    carried = {(r, one): _overlap(new[r], one.cover) for r in new for one in live}
+    carried = {(r, one): _soft_iou(new[r], one.soft_mask) for r in new for one in live}
     pairs = _matched({key: iou * (iou > CERTAIN) for key, iou in carried.items()})
     rest = [region for region in new if region not in pairs]
     open_ = [one for one in live if one not in pairs.values()]
@@ -115,21 +117,21 @@ def _pairs(
         (region, one): carried[region, one]
         for region in rest
         for one in open_
-        if carried[region, one] > LINKED or one.likeness(region) > ALIKE
+        if carried[region, one] > LINKED or one.similarity(region) > ALIKE
     }
     doubtful = sorted(
         (one for one in open_ if one in {other for _, other in plausible} and one.is_large),
-        key=lambda one: one.missed - max(region.clarity for region in one.regions),
+        key=lambda one: one.missed - max(region.visibility for region in one.regions),
     )
     followed = {
         one: follow(max(one.regions[-2:], key=lambda region: region.fitness), t)
-        for one in doubtful[:PROBES]
+        for one in doubtful[:MOST_PROPAGATED]
         if follow
     }
     gains = {}
     for (region, one), iou in plausible.items():
         evidence = max(iou, mask_iou(followed.get(one), region.mask))
-        gains[region, one] = (evidence + iou) * one.likeness(region) * (evidence > LINKED)
+        gains[region, one] = (evidence + iou) * one.similarity(region) * (evidence > LINKED)
     return pairs | _matched(gains)
 
 
@@ -145,15 +147,15 @@ def _matched(gains: dict[tuple[Region, _Object], float]) -> dict[Region, _Object
     return {regions[i]: objects[j] for i, j in found if table[i, j] > 0}
 
 
-def _returned(region: Region, one: _Object, is_cut: bool) -> float:
-    """Return the likeness of a lost object that may be back: after a cut, or near its place."""
+def _reidentification(region: Region, one: _Object, is_cut: bool) -> float:
+    """Return the similarity of a lost object that may be back: after a cut, or near its place."""
     last = one.regions[-1]
     is_still = max(last.speed, region.speed) < NOISE
     is_in_place = is_still and mask_iou(last.mask, region.mask) > IN_PLACE
     reach = HIDDEN * min(last.area, region.area) ** 0.5
     was_hidden = one.missed < MAX_AGE and dist(last.centre, region.centre) < reach
-    likeness, may_be_back = one.likeness(region), is_cut or is_in_place or was_hidden
-    return likeness * (likeness > RECOGNISED and may_be_back)
+    similarity, may_be_back = one.similarity(region), is_cut or is_in_place or was_hidden
+    return similarity * (similarity > RECOGNISED and may_be_back)
 
 
 def _is_fragment(group: Tracklet, groups: list[Tracklet]) -> bool:
@@ -171,11 +173,11 @@ def _is_fragment(group: Tracklet, groups: list[Tracklet]) -> bool:
     )
 
 
-def _overlap(cover: np.ndarray, other: np.ndarray) -> float:
-    return float(np.minimum(cover, other).sum() / (np.maximum(cover, other).sum() + 1e-6))
+def _soft_iou(soft_mask: np.ndarray, other: np.ndarray) -> float:
+    return float(np.minimum(soft_mask, other).sum() / (np.maximum(soft_mask, other).sum() + 1e-6))
 
 
-def joined(
+def merge_tracklets(
     classed: list[Tracklet], phrased: list[Tracklet]
 ) -> tuple[list[Tracklet], list[Tracklet]]:
     """Join the two detectors' tracklets that coincide in most of the frames which have both.
@@ -203,18 +205,18 @@ def joined(
 
 
 def _coincide(phrased: Tracklet, classed: Tracklet) -> bool:
-    same = [is_same(a, b) for a in phrased for b in classed if a.frame == b.frame]
+    same = [is_same_object(a, b) for a in phrased for b in classed if a.frame == b.frame]
     return any(same) and 2 * sum(same) >= len(same)
 
 
-def is_same(region: Region, classed: Region) -> bool:
+def is_same_object(region: Region, classed: Region) -> bool:
     """Whether a region shows the object of a classed one, and not just its clothes."""
-    is_part = classed.label == "person" and head_of(region.label) in WORN_OR_CARRIED
+    is_part = classed.label == "person" and head_noun(region.label) in WORN_OR_CARRIED
     limit = WHOLE if is_part else detectors.SAME
     return region.frame == classed.frame and mask_iou(region.mask, classed.mask) > limit
 
 
-def distinct(regions: list[Region]) -> list[Region]:
+def suppress_duplicates(regions: list[Region]) -> list[Region]:
     """Keep the surest of regions that are nearly the same, with the others' labels as aliases."""
     kept: list[Region] = []
     for region in sorted(regions, key=lambda region: -region.confidence):

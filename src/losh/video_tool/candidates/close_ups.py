@@ -15,8 +15,8 @@ TILES = (0, 0), (0, 1), (1, 0), (1, 1)
 """Row and column of each close-up on the sheet."""
 MARGIN = 0.1
 """Around a box, as a share of its longer side."""
-LENIENCE = 0.5
-"""Added to the mean of SAM 2's readings, which is too small where one of them is a part."""
+LOGIT_BIAS = 0.5
+"""Added to the mean of SAM 2's hypotheses, which is too small where one of them is a part."""
 
 
 def outline_close_ups(sam: Sam2, boxes: Sequence[tuple[np.ndarray, Box]]) -> Iterator[Rle | None]:
@@ -35,7 +35,7 @@ def outline_close_ups(sam: Sam2, boxes: Sequence[tuple[np.ndarray, Box]]) -> Ite
         for on_sheet, row, column, window, size in placed:
             single, several = (sam.logits(encoded, on_sheet, many)[0] for many in (False, True))
             mean = (single[0] + several.sum(0)) / (1 + len(several))
-            yield paste(mean.chunk(2)[row].chunk(2, 1)[column] + LENIENCE, window, size)
+            yield paste(mean.chunk(2)[row].chunk(2, 1)[column] + LOGIT_BIAS, window, size)
 
 
 def _surroundings(box: Box, image: np.ndarray) -> Window:

@@ -32,13 +32,13 @@ TIE = 1.5
 CONTACT = 3.0
 """Pixels between two masks that touch."""
 ROUND = 0.85
-"""Least roundness of a round thing."""
+"""Least roundness of a round object."""
 ALIKE = 0.1
 """Share by which sizes or speeds may differ and be the same."""
 _WAYS = {"left": (-1, 0), "right": (1, 0), "up": (0, -1), "down": (0, 1)}
 
 
-class Unknown(Exception):
+class Untestable(Exception):
     """A condition cannot be tested here; the message says why."""
 
 
@@ -49,7 +49,7 @@ class Group(NamedTuple):
     indices: list[int]
 
 
-class Judge(ABC):
+class ConditionTester(ABC):
     """Tests conditions at a `Phrase.when`."""
 
     def __init__(self, when: str, trusts_all: bool) -> None:
@@ -95,7 +95,7 @@ class Judge(ABC):
         return holds, strength
 
     def places(self, ranks: tuple[int, ...], count: int) -> list[int]:
-        """Return the indices of `Phrase.ranks` among `count` things; none for a rank beyond."""
+        """Return the indices of `Phrase.ranks` among `count` items; none for a rank beyond."""
         if 0 in ranks and count % 2 == 0 and count:
             self.notes.append(f"{count} have no middle one")
         places = (n - 1 if n > 0 else count + n if n else (count - 1) // 2 for n in ranks)
@@ -123,7 +123,7 @@ class Judge(ABC):
     def moves(self, own: Measures) -> np.ndarray:
         """Return which objects move. Raises Unknown in a picture."""
         if own.areas.shape[1] < 2:
-            raise Unknown("one picture shows no change")
+            raise Untestable("one picture shows no change")
         moves = own.change.reach > own.change.least_shift
         if own.has_camera_moved:
             self.notes.append(
@@ -150,7 +150,7 @@ class Judge(ABC):
             tie = max(0.03 * abs(values).max(), TIE * (measure == "travel"))
         elif measure == "brightness":
             if own.brightness is None:
-                raise Unknown("brightness needs the frames")
+                raise Untestable("brightness needs the frames")
             values, tie = own.brightness, 2
         elif measure == "corner":
             values = self._to_corners(own).min(0)
@@ -241,7 +241,7 @@ class Judge(ABC):
         moves, change = self.moves(own), own.change
         if name in ("appearing", "disappearing"):
             if own.moment is not None:
-                raise Unknown("a single moment does not show it")
+                raise Untestable("a single moment does not show it")
             seen = np.array([[frames[0], frames[-1]] for frames in own.frames])
             late = abs(seen - own.ends)[:, int(name == "disappearing")]
             return late > 0, late, late == 1
@@ -266,7 +266,7 @@ class Judge(ABC):
         return goes & (off < 22.5), length, is_lost | (goes & (abs(off - 22.5) < 10))
 
     def _degree(self, order: Order, own: Measures) -> tuple[np.ndarray, ...]:
-        """Part the objects into two groups with the least variance (Otsu, 1979)."""
+        """Split the objects into two groups with the least variance (Otsu, 1979)."""
         values, tie = self.values(order, own)
         able = np.isfinite(values)
         if order.measure == "speed":
@@ -334,7 +334,7 @@ class Judge(ABC):
         if isinstance(first, Spot):
             sides = [(int(at), axis) for axis, at in enumerate((first.x, first.y)) if at in (0, 1)]
             if name != "touching" or (not sides and first != Spot()):
-                raise Unknown("it needs an object")
+                raise Untestable("it needs an object")
             cut = own.is_cut[:, own.period].max(1)
             holds = np.min([cut[:, *side] for side in sides], 0) if sides else cut.max((1, 2))
             return holds, holds * 1.0, none
@@ -363,7 +363,7 @@ class Judge(ABC):
         """Test for a band along the line between two landmarks, half as wide as it is long."""
         ends = [g.measures.at(g.measures.centres, self.when)[j] for g in groups for j in g.indices]
         if len(ends) != 2 or not (length := np.hypot(*(ends[1] - ends[0]))):
-            raise Unknown("there are not two landmarks")
+            raise Untestable("there are not two landmarks")
         x, y = (ends[1] - ends[0]) / length**2
         along, across = ((own.at(own.centres, self.when) - ends[0]) @ [[x, -y], [y, x]]).T
         able = ~np.any([self.are_same(own, group).any(1) for group in groups], 0)

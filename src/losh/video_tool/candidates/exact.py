@@ -1,6 +1,6 @@
 """Compute counts, ranks and exceptions among the sure candidates of a named class (ours).
 
-The trained chooser keeps all else: looks, actions, motion, landmarks, rows, and a lone superlative.
+The trained chooser keeps the rest: appearance, actions, motion, landmarks, rows, lone superlatives.
 By "the smallest zebra" people mean the foal, and not a speck at the horizon.
 """
 
@@ -35,7 +35,7 @@ def exact_selection(
     sure = [i for i in named if candidates[i].score >= SURE_DETECTION or i in confirmed]
     members = sure if len(sure) >= phrase.least_objects else named
     objects = [candidates[i] for i in members]
-    # Tracklets that no key frame shows together may be pieces of one object.
+    # Tracklets that no key frame shows together may be fragments of one object.
     if not sure or not any(map(all, zip(*(one.masks for one in objects), strict=True))):
         return None
     # Of three dogs, "the two dogs" is loose language, and so is "the four dogs".

@@ -22,16 +22,16 @@ from losh.video_tool.candidates.candidate import Candidate
 Pictures = Callable[[], Iterable[tuple[int, np.ndarray]]]
 """Yields all frames or some, in order: the number, and uint8 [H, W, 3] RGB or float32 [H, W].
 The latter are grey levels that are not clipped to 0 to 255."""
-SHIFT, SWELLING = 0.15, 0.05
+MIN_SHIFT, MIN_GROWTH = 0.15, 0.05
 """Shares of its own side by which an object must move, or its side must change, for that to count.
 It must also be two pixels, or half a pixel, and JITTERS times the noise of its track."""
 JITTERS = 4
-DOUBTFUL, BRIEF = 0.8, 0.25
+LOW_CONFIDENCE, SHORT_TRACK = 0.8, 0.25
 """Shares of the usual confidence, and of the usual number of frames, below which an object is
 doubtful."""
-SPECK, CRUMB, SLIVER = 0.02, 0.1, 0.15
-"""Shares of the usual area. A speck is doubtful, a crumb if its confidence is low, and a sliver if
-the frame's border always cuts it."""
+TINY, SMALL, TRUNCATED = 0.02, 0.1, 0.15
+"""Shares of the usual area. An object is doubtful if it is TINY, SMALL with a low confidence, or
+below TRUNCATED and always cut by the frame's border."""
 _ODDS, _ODDS_AT_BORDER = 4.0, 2.0
 """Factors by which an object's odds may be below the usual ones, allowing for its size."""
 _BORDER = 0.03
@@ -203,9 +203,9 @@ class Measures:
             own = self.frames[i]
             vanishes = own[-1] < self.ends[1] and not self.is_cut[i, own[-1]].any()
             is_false[i] |= (
-                lasting[i] <= BRIEF
+                lasting[i] <= SHORT_TRACK
                 or (vanishes and self._is_tracked)
-                or self.host_of(i) is not None
+                or self.merged_into(i) is not None
             )
         return ~is_false
 
@@ -219,8 +219,8 @@ class Measures:
         usual = max(np.quantile(confidence, 0.75), 1e-9)
         size = self.side**2 / np.quantile(self.side**2, 0.75)
         cut = self.is_cut.max((2, 3)).sum(1) / [*map(len, self.frames)]
-        is_weak = (size < SPECK) | ((size < CRUMB) & (confidence < 0.95 * usual))
-        is_weak |= ((size < SLIVER) & (cut == 1)) | (confidence < DOUBTFUL * usual)
+        is_weak = (size < TINY) | ((size < SMALL) & (confidence < 0.95 * usual))
+        is_weak |= ((size < TRUNCATED) & (cut == 1)) | (confidence < LOW_CONFIDENCE * usual)
         if not self._is_tracked:  # a detector's scores are no means over pixels
             return is_weak
         # The object of the median pixel is real, even if most objects are small or false.
@@ -236,7 +236,7 @@ class Measures:
         allowed = np.where(is_outer, _ODDS_AT_BORDER / side**0.25, _ODDS / side)
         return is_weak | (odds[0] - odds[1:] > np.log(allowed))
 
-    def host_of(self, i: int) -> int | None:
+    def merged_into(self, i: int) -> int | None:
         """Return the object whose mask covers this one's in a frame just before or after it."""
         own, count = {*self.frames[i]}, self.areas.shape[1]
         for t, near in ((t, t + step) for t in self.frames[i] for step in (-1, 1)):
@@ -262,27 +262,29 @@ class Measures:
         """See Change."""
         camera = self._clip._camera()
         paths = np.einsum("tij,ntj->nti", camera[:, :, :2], self.centres) + camera[:, :, 2]
-        self.has_camera_moved = bool(np.nanmax(abs(paths - self.centres)) > SHIFT * self.side.min())
+        self.has_camera_moved = bool(
+            np.nanmax(abs(paths - self.centres)) > MIN_SHIFT * self.side.min()
+        )
         is_whole, found = ~self.is_cut.max((2, 3)), []
         for i, own in enumerate(self.frames):
             side = self.side[i]
             path = _without_jumps(paths[i, own], own, side, np.inf)
-            path, noise = _steadied(path, own, max(2, SHIFT * side), side)
-            least = max(2, SHIFT * side, noise)
+            path, noise = _smoothed(path, own, max(2, MIN_SHIFT * side), side)
+            least = max(2, MIN_SHIFT * side, noise)
             path, least, span = self._during(path, own, least, max(2, noise))
             travel = _travel(path, least)
             # What enters the frame does not grow.
             whole = [t for t in own if is_whole[i, t]]
             whole = whole if len(whole) > 1 else own
-            sides, swelling = np.log(self.areas[i, whole, None]) / 2, max(SWELLING, 0.5 / side)
+            sides, min_growth = np.log(self.areas[i, whole, None]) / 2, max(MIN_GROWTH, 0.5 / side)
             sides = _without_jumps(sides, whole, _JUMP, 2 * _JUMP)
-            sides, noise = _steadied(sides, whole, swelling, np.inf)
-            sides, swelling, _ = self._during(
-                sides, whole, max(swelling, noise), max(0.5 / side, noise)
+            sides, noise = _smoothed(sides, whole, min_growth, np.inf)
+            sides, min_growth, _ = self._during(
+                sides, whole, max(min_growth, noise), max(0.5 / side, noise)
             )
             reach, growth = np.hypot(*np.ptp(path, axis=0)), sides[-1, 0] - sides[0, 0]
             found.append(
-                (path[-1] - path[0], reach, travel, travel / span, least, growth, swelling)
+                (path[-1] - path[0], reach, travel, travel / span, least, growth, min_growth)
             )
         return Change(*map(np.array, zip(*found, strict=True)))
 
@@ -361,7 +363,7 @@ def _background_step(grey: np.ndarray, before: np.ndarray, free: np.ndarray) -> 
     return np.vstack([step, [0, 0, 1]]) if is_spread and has_moved else np.eye(3)
 
 
-def _steadied(
+def _smoothed(
     values: np.ndarray, frames: list[int], least: float, most: float
 ) -> tuple[np.ndarray, float]:
     """Return a track's [T, C] values with less noise, and the change that exceeds the noise."""

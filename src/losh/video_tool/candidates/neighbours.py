@@ -33,7 +33,7 @@ ENCLOSED = 0.9
 """Share of a mask within another's outer outline from which it is enclosed."""
 
 
-def kept_apart(objects: Sequence[Sequence[Region]], frames: KeyFrames) -> list[list[Region]]:
+def resolve_overlaps(objects: Sequence[Sequence[Region]], frames: KeyFrames) -> list[list[Region]]:
     """Return each object's regions with `neighbours`, `rivals` and `purity`, the fittest first.
 
     Where SAM 2 has joined two objects of a class, the larger mask gives up the smaller.
@@ -69,7 +69,7 @@ def _rivals(seen: list[Region], objects: list[list[Region]]) -> tuple[tuple[int,
 
 
 def _may_spread(one: Region, other: Region) -> bool:
-    """Whether a mask tends to take the other: a person's and a thing's do, or two of a class."""
+    """Whether a mask tends to take the other: a person's does any, others their class's."""
     labels = one.label, other.label
     return WORN.isdisjoint(labels) and ("person" in labels or one.label == other.label)
 

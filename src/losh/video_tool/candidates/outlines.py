@@ -26,8 +26,8 @@ ON_DEVICE = 16
 """Key frames whose features stay on a GPU, 21 MB each at 1024 px. Others wait on the host."""
 
 
-class Outliner:
-    """Outlines things in one video's key frames. No frame or box goes through SAM 2 twice."""
+class KeyFrameSegmenter:
+    """Segments objects in one video's key frames. No frame or box goes through SAM 2 twice."""
 
     def __init__(
         self, sam: Sam2, frames: KeyFrames, params: ZeroShotParams, device: torch.device
@@ -43,8 +43,8 @@ class Outliner:
         regions = []
         grid = product(np.linspace(0, 1, GRID + 2)[1:-1].tolist(), repeat=2)
         points = [(x * width, y * height) for x, y in grid]
-        for readings in self.sam.segment_all(self._encode(t), points, several=True):
-            for mask, quality in readings:
+        for hypotheses in self.sam.segment_all(self._encode(t), points, several=True):
+            for mask, quality in hypotheses:
                 left, _, right, _ = box_of(mask)
                 if quality > 0.7 and right - left < 0.9 * width:
                     regions.append(region_of(t, self.frames[t], mask, UNNAMED * quality))
@@ -86,9 +86,9 @@ class Outliner:
 
     @staticmethod
     def _outline(box: Box, masks: list[tuple[Rle, float]]) -> Rle | None:
-        """Return the mask of a box: of SAM 2's readings, a sure one that fills it.
+        """Return the mask of a box: of SAM 2's hypotheses, a sure one that fills it.
 
-        Readings that mostly agree with that one are added: each tends to miss another limb.
+        Hypotheses that mostly agree with that one are added: each tends to miss another limb.
         """
         if not masks:
             return None

@@ -19,10 +19,10 @@ from losh.core.media.masks import (
 )
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.progress import Progress
-from losh.video_tool.candidates.association import distinct, link
+from losh.video_tool.candidates.association import link, suppress_duplicates
 from losh.video_tool.candidates.key_frames import KeyFrames
-from losh.video_tool.candidates.neighbours import kept_apart
-from losh.video_tool.candidates.outlines import UNNAMED, WHOLE, Outliner
+from losh.video_tool.candidates.neighbours import resolve_overlaps
+from losh.video_tool.candidates.outlines import UNNAMED, WHOLE, KeyFrameSegmenter
 from losh.video_tool.candidates.regions import Region, region_of
 from losh.video_tool.pretrained.detectors import (
     SAME,
@@ -32,15 +32,15 @@ from losh.video_tool.pretrained.detectors import (
 )
 from losh.video_tool.pretrained.sam2 import load_sam2
 from losh.video_tool.words.classes import class_of
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_of
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_noun
 
 SURE_CLASS, SURE_PHRASE = 0.8, 0.1
 """Scores from which each detector is believed. OWL-ViT's are low even where it is right."""
 CLOSER = 800
-"""Shorter side in px of a closer look. DETR misses many small things at a lower one."""
+"""Shorter side in px of a closer look. DETR misses many small objects at a lower one."""
 
 
-class Proposer(Outliner):
+class Proposer(KeyFrameSegmenter):
     """Proposes regions in one video. Its sentences share the detections and the outlines."""
 
     def __init__(self, frames: KeyFrames, params: ZeroShotParams, device: torch.device) -> None:
@@ -58,7 +58,7 @@ class Proposer(Outliner):
         for subject in subjects:
             named = _labelled(self.detected, class_of(subject, classes))
             if _highest(named) >= SURE_CLASS:
-                objects[subject] = self.link(distinct(self._regions(named)), list(named))
+                objects[subject] = self.link(suppress_duplicates(self._regions(named)), list(named))
         unknown = sorted(set(subjects) - set(objects))
         phrased = self._detect_phrases(unknown)
         class_free = cache(self.without_class)
@@ -68,12 +68,12 @@ class Proposer(Outliner):
             regions = self._regions({t: _merge(named[t], self.detected[t], sure) for t in searched})
             if _highest(named) < SURE_PHRASE:
                 regions += class_free(searched[len(searched) // 2])
-            objects[subject] = self.link(distinct(regions), searched)
+            objects[subject] = self.link(suppress_duplicates(regions), searched)
         return objects
 
     def link(self, regions: Sequence[Region], searched: Sequence[int]) -> list[list[Region]]:
-        """Group regions into objects; see `link` and `kept_apart`."""
-        return kept_apart(link(regions, searched, self.frames, self._followed), self.frames)
+        """Group regions into objects; see `link` and `resolve_overlaps`."""
+        return resolve_overlaps(link(regions, searched, self.frames, self._followed), self.frames)
 
     def detect(self) -> list[str]:
         """Fill `detected` by the class detector, once; return the names of its classes."""
@@ -92,7 +92,7 @@ class Proposer(Outliner):
             self.detected,
             *(_labelled(self.detected, name) for name in sorted(filter(None, named))),
         ]
-        return distinct([region for group in groups for region in self._regions(group)])
+        return suppress_duplicates([region for group in groups for region in self._regions(group)])
 
     def look_closer(self, named: Collection[str]) -> None:
         """Replace the detections of some classes by surer ones from enlarged frames."""
@@ -139,7 +139,7 @@ class Proposer(Outliner):
                 ]
                 for t, found in named.items()
             }
-            is_part = head_of(phrase) in WORN_OR_CARRIED
+            is_part = head_noun(phrase) in WORN_OR_CARRIED
             regions[phrase] = self._parts(shares) if is_part else self._regions(shares)
         return regions, list(detected)
 
@@ -162,7 +162,7 @@ class Proposer(Outliner):
         ]
 
     def _parts(self, detected: dict[int, list[Detection]]) -> list[Region]:
-        """Outline things that are worn or carried: of SAM 2's readings, one that is no person."""
+        """Outline what is worn or carried: of SAM 2's hypotheses, one that is no person."""
         regions = []
         for t, found in detected.items():
             people = [
@@ -171,15 +171,15 @@ class Proposer(Outliner):
             self._outline_all(people)
             wholes = [mask for key in people if (mask := self.outlines[key])]
             for one in self._prominent(found):
-                readings = [
+                hypotheses = [
                     (quality + box_iou(one.box, box_of(mask)), i, mask)
                     for i, (mask, quality) in enumerate(
                         self.sam.segment(self._encode(t), one.box, True)
                     )
                     if all(mask_iou(mask, whole) <= WHOLE for whole in wholes)
                 ]
-                if readings:
-                    mask = max(readings)[2]
+                if hypotheses:
+                    mask = max(hypotheses)[2]
                     regions.append(region_of(t, self.frames[t], mask, one.score, one.label))
         return regions
 
@@ -214,7 +214,7 @@ class Proposer(Outliner):
         return [one for one in ranked if _prominence(one) >= least]
 
     def _without_people(self, t: int, box: Box, mask: Rle) -> Rle:
-        """Take riders out of a thing's mask. What lies mostly on a person, such as a bag, stays."""
+        """Take riders out of a mask. What lies mostly on a person, such as a bag, stays."""
         people = {one.box: one.score for one in self.detected[t] if one.label == "person"}
         if box in people:
             return mask

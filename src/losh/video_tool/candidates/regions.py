@@ -18,7 +18,7 @@ from losh.video_tool.tracking.image_operations import colours_under
 BATCH = 8
 """Regions that SigLIP embeds at once."""
 NOISE = 0.5
-"""Speed that optical flow finds in things at rest."""
+"""Speed that optical flow finds in objects at rest."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -60,7 +60,7 @@ class Region:
         return box_of(self.mask)
 
     @property
-    def clarity(self) -> float:
+    def visibility(self) -> float:
         """High where the object is sure, large and whole; a logarithm."""
         return 2 * log(self.confidence) + 0.5 * log(self.area) - 0.5 * self.is_cut
 
@@ -70,12 +70,12 @@ class Region:
         merit = self.confidence**2 * self.purity * self.quality**8 * self.area**0.2
         return log(merit + 1e-12) - 0.25 * self.is_cut
 
-    def likeness(self, other: "Region") -> float:
+    def similarity(self, other: "Region") -> float:
         """Return the Bhattacharyya coefficient of the two regions' colours, 0 to 1."""
         return float(self.colours @ other.colours)
 
 
-def cover_of(pixels: np.ndarray) -> np.ndarray:
+def downsampled_mask(pixels: np.ndarray) -> np.ndarray:
     """Shrink a mask, bool [H, W], to the share of each cell of the flow: float32 [h, w]."""
     return cv2.resize(pixels.astype(np.float32, order="C"), FLOW_SIZE, interpolation=cv2.INTER_AREA)
 
@@ -85,7 +85,7 @@ def region_of(t: int, frame: KeyFrame, mask: Rle, confidence: float, label: str 
     pixels = decode(mask)
     height, width = pixels.shape
     left, top, right, bottom = box_of(mask)
-    weights = cover_of(pixels) + 1e-9
+    weights = downsampled_mask(pixels) + 1e-9
     return Region(
         t,
         mask,

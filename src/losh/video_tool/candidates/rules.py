@@ -40,11 +40,11 @@ CUES: dict[ChoiceRule, dict[str, float]] = {
 """Rule -> the weight of each cue of losh_sam2."""
 CHOSEN = "chosen"
 """The cue by which a stored candidate keeps another chooser's answer: 1 or 0."""
-HOPELESS = 5.0
+MAX_SALIENCE_GAP = 5.0
 """An object this far behind the most salient one is not shown to SigLIP."""
-LOOKS = 2
+CROPS = 2
 """Regions of an object that SigLIP sees."""
-SAID = 5.0
+STATED_WEIGHT = 5.0
 """Weight of a position or a direction that the sentence states."""
 CLEARLY = 0.2
 """Share of the frame by which two positions clearly differ."""
@@ -60,14 +60,14 @@ class Rules:
     def choose(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
     ) -> Ranking:
-        """See Chooser. Hopeless candidates are left out; scores are shares of the evidence."""
+        """See Chooser. Only the `shortlist` is ranked; scores are shares of the evidence."""
         long = sentence[0]
         if not candidates:
             return Ranking(long, [], fits=False)
-        rivals = self.with_cues(sentence, self.shortlist(candidates, long), frames)
-        scores = softmax([evidence(one.cues, "long_short") for one in rivals])
-        is_present = any(one.cues["presence"] >= 0 for one in rivals)
-        return Ranking.of(long, rivals, scores, [int(scores.argmax())] if is_present else [])
+        shortlisted = self.with_cues(sentence, self.shortlist(candidates, long), frames)
+        scores = softmax([evidence(one.cues, "long_short") for one in shortlisted])
+        is_present = any(one.cues["presence"] >= 0 for one in shortlisted)
+        return Ranking.of(long, shortlisted, scores, [int(scores.argmax())] if is_present else [])
 
     def shortlist(self, candidates: Sequence[Candidate], long: str) -> list[Candidate]:
         """Return those of one or more candidates that are worth SigLIP's time."""
@@ -76,7 +76,7 @@ class Rules:
         placed = salient + stated(objects, long)
         behind = np.minimum(salient.max() - salient, placed.max() - placed)
         order = np.argsort(behind, kind="stable")[: self.params.max_objects]
-        return [candidates[i] for i in order if behind[i] < HOPELESS]
+        return [candidates[i] for i in order if behind[i] < MAX_SALIENCE_GAP]
 
     def with_cues(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
@@ -89,22 +89,22 @@ class Rules:
         # SigLIP has nothing to decide about a lone object that may not be called absent.
         is_settled = len(objects) == 1 and self.params.absent_below == NEVER_ABSENT
         matcher = load_matcher(self.params.matcher, self.device)
-        shown = [] if is_settled else [one for regions in objects for one in regions[:LOOKS]]
+        shown = [] if is_settled else [one for regions in objects for one in regions[:CROPS]]
         embedded = dict(zip(shown, embed(shown, frames, matcher), strict=True))
 
-        def looks(text: str) -> np.ndarray:
+        def matches(text: str) -> np.ndarray:
             if is_settled:
                 return np.zeros(1)
-            logits = ([matcher.logit(embedded[one], text) for one in of[:LOOKS]] for of in objects)
+            logits = ([matcher.logit(embedded[one], text) for one in of[:CROPS]] for of in objects)
             return np.array([*map(np.mean, logits)])
 
         # A clear region fits every colour better than a poor one, so colours compete per object.
         colour = np.zeros(len(objects))
         if len(objects) > 1 and (texts := recoloured(short)):
-            colour = log_softmax([looks(text) for text in texts], 0)[0]
+            colour = log_softmax([matches(text) for text in texts], 0)[0]
         kind = np.array([log(max(one.confidence for one in regions)) for regions in objects])
-        match = np.maximum(looks(as_caption(long)), looks(as_caption(short)))
-        table = _cues(sentence, objects, looks(long), looks(short), colour)
+        match = np.maximum(matches(as_caption(long)), matches(as_caption(short)))
+        table = _cues(sentence, objects, matches(long), matches(short), colour)
         table["presence"] = match + 2 * kind - self.params.absent_below
         return [
             replace(one, cues={name: float(table[name][i]) for name in table})
@@ -144,18 +144,20 @@ def choose(candidates: list[Candidate], long: str, rule: ChoiceRule) -> list[Can
     return [max(candidates, key=lambda one: _fit(one, long) if weigh else one.score)]
 
 
-def best_in_picture(sentence: tuple[str, str], regions: Sequence[Region], looks: np.ndarray) -> int:
+def best_in_picture(
+    sentence: tuple[str, str], regions: Sequence[Region], matches: np.ndarray
+) -> int:
     """Return the index of the detection that `long_short` chooses; never none.
 
     As in a video, a sure detection of the subject's class rules out the other classes.
 
     Args:
-        looks: [3, N], the cues `long`, `short` and `colour` of the regions.
+        matches: [3, N], the cues `long`, `short` and `colour` of the regions.
     """
     name = class_of(subject_of(sentence[1]), {one.label for one in regions})
     is_sure = any(one.label == name and one.confidence >= SURE_CLASS for one in regions)
     kept = [i for i, one in enumerate(regions) if one.label == name or not is_sure]
-    cues = _cues(sentence, [[regions[i]] for i in kept], *looks[:, kept])
+    cues = _cues(sentence, [[regions[i]] for i in kept], *matches[:, kept])
     return kept[int(np.argmax(evidence(cues, "long_short")))]
 
 
@@ -168,11 +170,13 @@ def evidence(cues: dict[str, Any], rule: ChoiceRule) -> float:
     return sum(weight * cues[name] for name, weight in CUES[rule].items())
 
 
-def _cues(sentence: tuple[str, str], objects: Objects, *looks: np.ndarray) -> dict[str, np.ndarray]:
+def _cues(
+    sentence: tuple[str, str], objects: Objects, *matches: np.ndarray
+) -> dict[str, np.ndarray]:
     """Return the cues of `CUES`, given those that SigLIP sees: `long`, `short` and `colour`."""
     return {
         "salience": salience(objects),
-        **dict(zip(("long", "short", "colour"), looks, strict=True)),
+        **dict(zip(("long", "short", "colour"), matches, strict=True)),
         "long_stated": stated(objects, sentence[0]),
         "short_stated": stated(objects, sentence[1]),
     }
@@ -180,8 +184,10 @@ def _cues(sentence: tuple[str, str], objects: Objects, *looks: np.ndarray) -> di
 
 def salience(objects: Objects) -> np.ndarray:
     """Return how likely each object is meant, whatever is said: sure, large, lasting and moving."""
-    lasting = [np.logaddexp.reduce([region.clarity for region in regions]) for regions in objects]
-    return np.array(lasting) + _liveliness(objects)
+    lasting = [
+        np.logaddexp.reduce([region.visibility for region in regions]) for regions in objects
+    ]
+    return np.array(lasting) + _log_speed(objects)
 
 
 def stated(objects: Objects, expression: str) -> np.ndarray:
@@ -192,18 +198,18 @@ def stated(objects: Objects, expression: str) -> np.ndarray:
     measures = {"left": 0.4 - x, "right": x - 0.6, "top": 0.4 - y, "bottom": y - 0.6}
     measures |= {"middle": 0.1 - abs(x - 0.5), "near": extent, "far": 0.25 - extent}
     salient, evidence = salience(objects), np.zeros(len(objects))
-    rivalry = np.exp((salient - salient.max()) / 3)
+    weights = np.exp((salient - salient.max()) / 3)
     for place in places_of(expression):
         # Penalties only: a bonus would go to any bystander at the edge.
         measure = measures[place] / CLEARLY * (-1 if denies_place(expression) else 1)
-        outdone = (rivalry * np.tanh(measure[None] - measure[:, None])).max(1)
-        evidence -= SAID * (outdone + np.tanh(np.maximum(-measure, 0)))
+        outdone = (weights * np.tanh(measure[None] - measure[:, None])).max(1)
+        evidence -= STATED_WEIGHT * (outdone + np.tanh(np.maximum(-measure, 0)))
     direction = _mean(objects, "rightward") / (_mean(objects, "speed") + NOISE)
-    evidence += SAID * heading_of(expression) * direction
-    return evidence - 2 * _liveliness(objects) * is_still(expression)
+    evidence += STATED_WEIGHT * heading_of(expression) * direction
+    return evidence - 2 * _log_speed(objects) * is_still(expression)
 
 
-def _liveliness(objects: Objects) -> np.ndarray:
+def _log_speed(objects: Objects) -> np.ndarray:
     return np.log1p(_mean(objects, "speed") / NOISE)
 
 

@@ -16,7 +16,12 @@ from statistics import fmean
 import numpy as np
 
 from losh.core.media.masks import share_within, union
-from losh.video_tool.candidates.association import Tracklet, distinct, is_same, joined
+from losh.video_tool.candidates.association import (
+    Tracklet,
+    is_same_object,
+    merge_tracklets,
+    suppress_duplicates,
+)
 from losh.video_tool.candidates.candidate import Candidate, votes_of
 from losh.video_tool.candidates.neighbours import SURE
 from losh.video_tool.candidates.proposals import Proposer
@@ -24,8 +29,8 @@ from losh.video_tool.candidates.regions import Region
 from losh.video_tool.candidates.rules import salience
 from losh.video_tool.chooser.kinds import means_several
 from losh.video_tool.tracking.thresholds import PART, WEAKER
-from losh.video_tool.words.classes import names
-from losh.video_tool.words.noun_phrases import things_of
+from losh.video_tool.words.classes import names_class
+from losh.video_tool.words.noun_phrases import target_nouns
 
 OTHERS, UNNAMED = 8, 6
 """Most objects that are kept of the classes that a sentence does not name, and without a class."""
@@ -34,7 +39,7 @@ DOUBTFUL, MISSING = 0.9, 0.6
 detector is asked too. Above MISSING, its false boxes do more harm than its true ones help."""
 LASTING = 5
 """Key frames from which an object counts as always there; in a long video all come and go."""
-SUREST = 2
+TOP_REGIONS = 2
 """Regions whose mean confidence is an object's: one lucky frame is not enough."""
 
 
@@ -42,38 +47,38 @@ def propose_scene(
     proposer: Proposer, sentences: Sequence[str], count: int
 ) -> list[list[Candidate]]:
     """Return the candidates of each sentence, in a video of `count` frames."""
-    things = [things_of(sentence) for sentence in sentences]
-    search = _Search(proposer, {*chain(*things)}, count)
+    nouns = [target_nouns(sentence) for sentence in sentences]
+    search = _Search(proposer, {*chain(*nouns)}, count)
     return [
-        search.candidates(*pair) for pair in zip(things, map(means_several, sentences), strict=True)
+        search.candidates(*pair) for pair in zip(nouns, map(means_several, sentences), strict=True)
     ]
 
 
 class _Search:
-    """One search of a video for the things of all its sentences, the cheapest detector first."""
+    """One search of a video for the nouns of all its sentences, the cheapest detector first."""
 
-    def __init__(self, proposer: Proposer, things: Collection[str], count: int) -> None:
+    def __init__(self, proposer: Proposer, nouns: Collection[str], count: int) -> None:
         self.proposer, self.count, classes = proposer, count, proposer.detect()
         self.most = proposer.params.max_objects * max(1, len(proposer.frames) // LASTING)
-        self.labels = {thing: {x for x in classes if names((thing,), x)} for thing in things}
+        self.labels = {noun: {x for x in classes if names_class((noun,), x)} for noun in nouns}
         proposer.look_closer(self._labels_of(self._scoring_below(DOUBTFUL)))
-        self.regions = proposer.classed(self._labels_of(things))
+        self.regions = proposer.classed(self._labels_of(nouns))
         self.by_class = proposer.link(self.regions, list(proposer.frames))
         self.phrased, self.searched = proposer.phrased(self._scoring_below(MISSING))
         self.by_phrases: dict[tuple[str, ...], list[Tracklet]] = {}
 
-    def candidates(self, things: list[str], is_plural: bool = False) -> list[Candidate]:
-        """Return the candidates of a sentence that asks for these things.
+    def candidates(self, nouns: list[str], is_plural: bool = False) -> list[Candidate]:
+        """Return the candidates of a sentence that asks for these nouns.
 
         A plural keeps every sure one: in a crowd an object falls into several tracklets, and
         those of the large ones would use up `most`.
         """
-        labels, phrases = self._labels_of(things), tuple(x for x in things if x in self.phrased)
+        labels, phrases = self._labels_of(nouns), tuple(x for x in nouns if x in self.phrased)
         hits = [region for phrase in phrases for region in self.phrased[phrase]]
         if phrases not in self.by_phrases:
-            self.by_phrases[phrases] = self.proposer.link(distinct(hits), self.searched)
+            self.by_phrases[phrases] = self.proposer.link(suppress_duplicates(hits), self.searched)
         hits += chain(*self.by_phrases[phrases])  # association may have trimmed them
-        by_class, by_phrase = joined(
+        by_class, by_phrase = merge_tracklets(
             [_as_named(seen, labels, is_plural) for seen in self.by_class], self.by_phrases[phrases]
         )
 
@@ -94,7 +99,7 @@ class _Search:
         kept += _most_salient(others, OTHERS)
         proposed = [candidate(seen, len(self.proposer.frames), classed=1) for seen in kept]
         # The class detector cannot judge the tracks of a kind that it has missed.
-        known = self._labels_of({*things} - {*phrases})
+        known = self._labels_of({*nouns} - {*phrases})
         for one in proposed:
             if is_plural and (not phrases or one.label in known):
                 one.detections = self.proposer.detected
@@ -102,31 +107,38 @@ class _Search:
         is_sure = any(one.confidence >= 1 for one in hits)  # a score reached SURE_PHRASE
         if phrases and not is_sure and not any(map(self.proposer.score_of, labels)):
             proposed += [candidate(seen, 1, found=0) for seen in self._class_free]
-        return _wholes(proposed, labels) if len(things) == 1 else proposed
+        return _without_parts(proposed, labels) if len(nouns) == 1 else proposed
 
     def _phrase_score(self, seen: Tracklet, hits: list[Region]) -> float:
-        """Return the mean of the phrase detector's `SUREST` scores for an object."""
-        scales, count = self.proposer.scales, min(SUREST, len(self.searched))
+        """Return the mean of the phrase detector's `TOP_REGIONS` scores for an object."""
+        scales, count = self.proposer.scales, min(TOP_REGIONS, len(self.searched))
         scores = [
-            max((x.confidence * scales[x.label] for x in hits if is_same(x, region)), default=0.0)
+            max(
+                (x.confidence * scales[x.label] for x in hits if is_same_object(x, region)),
+                default=0.0,
+            )
             for region in seen
         ]
         return sum(sorted(scores)[-count:]) / count
 
-    def _labels_of(self, things: Collection[str]) -> set[str]:
-        return {label for thing in things for label in self.labels[thing]}
+    def _labels_of(self, nouns: Collection[str]) -> set[str]:
+        return {label for noun in nouns for label in self.labels[noun]}
 
     def _scoring_below(self, least: float) -> list[str]:
         return sorted(
-            thing
-            for thing, labels in self.labels.items()
+            noun
+            for noun, labels in self.labels.items()
             if all(self.proposer.score_of(label) < least for label in labels)
         )
 
     @cached_property
     def _class_free(self) -> list[Tracklet]:
-        found = distinct(self.proposer.without_class(self.searched[len(self.searched) // 2]))
-        new = [[one] for one in found if not any(is_same(one, other) for other in self.regions)]
+        found = suppress_duplicates(
+            self.proposer.without_class(self.searched[len(self.searched) // 2])
+        )
+        new = [
+            [one] for one in found if not any(is_same_object(one, other) for other in self.regions)
+        ]
         return _most_salient(new, UNNAMED)
 
 
@@ -139,7 +151,7 @@ def _as_named(seen: Tracklet, labels: Collection[str], is_plural: bool) -> Track
     """Give an object the class that a sentence names, if that has half the votes of the first.
 
     Association can link a person to the bicycle that they pass. A plural may track each region, so
-    it drops those of things from a person, and those of people from a thing.
+    it drops other classes' regions from a person, and people's from other objects.
     """
     scores = [{region.label: region.confidence, **dict(region.aliases)} for region in seen]
     votes = Counter[str]()
@@ -158,7 +170,7 @@ def _as_named(seen: Tracklet, labels: Collection[str], is_plural: bool) -> Track
     ] or seen
 
 
-def _wholes(candidates: list[Candidate], labels: Collection[str]) -> list[Candidate]:
+def _without_parts(candidates: list[Candidate], labels: Collection[str]) -> list[Candidate]:
     """Leave out the parts and the mergers of what a sentence names; see `PART` and `WEAKER`."""
 
     def support(one: Candidate) -> float:
@@ -183,7 +195,7 @@ def _wholes(candidates: list[Candidate], labels: Collection[str]) -> list[Candid
 def _found(seen: Sequence[Region], found: list[Region], searched: Sequence[int]) -> float:
     """Return the phrase detector's mean confidence in an object."""
     confidences = [
-        max((one.confidence for one in found if is_same(one, region)), default=0.0)
+        max((one.confidence for one in found if is_same_object(one, region)), default=0.0)
         for region in seen
         if region.frame in searched
     ]

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from losh.video_tool.candidates.candidate import Candidate
-from losh.video_tool.candidates.conditions import Group, Judge, Unknown
+from losh.video_tool.candidates.conditions import ConditionTester, Group, Untestable
 from losh.video_tool.candidates.measures import Measures, Pictures
 from losh.video_tool.sentences.meaning import IGNORED, Order, Phrase, Spot
 
@@ -67,7 +67,7 @@ def select(
         def look_up(other: Phrase, subject: Phrase = phrase) -> Measures | None:
             found = find(other) if find else objects if _is_bare(other, subject) else None
             if found is None:
-                raise Unknown(f'"{other.text}" cannot be looked for')
+                raise Untestable(f'"{other.text}" cannot be looked for')
             return measures(found, subject.when)
 
         selector = _Selector(phrase, look_up, phrase.when)
@@ -93,7 +93,7 @@ def select(
     return Selection([*dict.fromkeys(chosen)], scores.tolist(), [*dict.fromkeys(notes)], guesses)
 
 
-class _Selector(Judge):
+class _Selector(ConditionTester):
     """One reading of a phrase: at one moment, and with or without the doubtful objects."""
 
     def __init__(
@@ -109,7 +109,7 @@ class _Selector(Judge):
         self.guesses: list[str] = []
 
     def landmark(self, phrase: Phrase) -> Group | None:
-        """See Judge."""
+        """See ConditionTester."""
         found = self.look_up(phrase)
         if found and (chosen := self.chosen(phrase, found)):
             return Group(found, chosen)
@@ -125,7 +125,7 @@ class _Selector(Judge):
         for condition in phrase.conditions:
             try:
                 holds, values = self.test(condition, own, fits)
-            except Unknown as why:
+            except Untestable as why:
                 self.guesses.append(f'{why}, so "{condition}" {IGNORED}')
             else:
                 fits, strength = fits & holds, strength if values is None else values
@@ -157,7 +157,7 @@ class _Selector(Judge):
             try:
                 if group := self.landmark(one):
                     excepted |= self.are_same(own, group).any(1)
-            except Unknown as why:
+            except Untestable as why:
                 self.guesses.append(f"{why}, so the exception {IGNORED}")
         return excepted
 
@@ -177,7 +177,7 @@ class _Selector(Judge):
         if order:
             try:
                 values, tie, fits = self._ordered(phrase, order, own, fits)
-            except Unknown as why:
+            except Untestable as why:
                 self.guesses.append(f'{why}, so "{order}" {IGNORED}')
                 order = None
         if phrase is self.subject:

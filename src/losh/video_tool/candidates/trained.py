@@ -23,18 +23,18 @@ from losh.video_tool.candidates.exact import exact_selection
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.neighbours import SURE
 from losh.video_tool.candidates.regions import NOISE, embed
-from losh.video_tool.candidates.scene import SUREST
+from losh.video_tool.candidates.scene import TOP_REGIONS
 from losh.video_tool.candidates.selection import Selection
 from losh.video_tool.chooser.answers import PRESENT, Answer, answer
-from losh.video_tool.chooser.appearance import Looks, colour_shares, cues_of
+from losh.video_tool.chooser.appearance import Appearance, colour_shares, cues_of
 from losh.video_tool.chooser.files import load_chooser, read_chooser, require_encoders
 from losh.video_tool.chooser.inputs import UNLABELLED, Object, Question, motion_of, read
 from losh.video_tool.chooser.kinds import (
     CONFIDENT,
-    HOLDS,
-    RESEMBLES,
-    confirmed,
-    contenders,
+    NESTED,
+    WEAK_MATCH,
+    confirmed_classes,
+    eligible_objects,
     is_named,
     means_several,
 )
@@ -43,10 +43,10 @@ from losh.video_tool.chooser.presence import Evidence, presence_odds
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.pretrained.siglip import VIEWS, load_matcher
 from losh.video_tool.tracking.thresholds import SURE_DETECTION
-from losh.video_tool.words.noun_phrases import ALL, BODY_PARTS, CLOTHES, count_of, head_of
+from losh.video_tool.words.noun_phrases import ALL, BODY_PARTS, CLOTHES, count_of, head_noun
 
 EMBEDDED = Path(__file__).with_name("embedded_chooser.safetensors")
-LOOKS = 3
+CROPS = 3
 """Regions of an object of the named kind that SigLIP sees."""
 FITTED_THRESHOLD = ZeroShotParams.model_fields["absent_below"].default
 """The value of `zero_shot.absent_below` at which the fitted thresholds apply unchanged."""
@@ -120,7 +120,7 @@ class TrainedChooser:
     def _answer(
         self, sentence: tuple[str, str], candidates: Sequence[Candidate], frames: KeyFrames
     ) -> tuple[Answer, dict[int, str], list[Evidence], float]:
-        """Return the network's answer, the `confirmed` classes, all evidence and `presence_odds`.
+        """Return the network's answer, `confirmed_classes`, all evidence and `presence_odds`.
 
         The odds are infinite if the sentence names no kind.
         """
@@ -128,28 +128,30 @@ class TrainedChooser:
         objects = [object_of(one, frames) for one in candidates]
         searched = any("found" in one.cues for one in candidates)
         question = Question(*sentence, objects, seen=True, searched=searched)
-        shown, things = np.flatnonzero(contenders(question)).tolist(), read(sentence[0]).things
-        counts = [LOOKS if not things or is_named(objects[i], things) else 1 for i in shown]
+        shown, nouns = np.flatnonzero(eligible_objects(question)).tolist(), read(sentence[0]).nouns
+        counts = [CROPS if not nouns or is_named(objects[i], nouns) else 1 for i in shown]
         most = 2 * self.params.max_objects  # in a crowd, the others get one look
         counts[most:] = [1] * len(counts[most:])
         side = config["pipeline"]["crop_side"]
-        looks = self._looks([candidates[i] for i in shown], counts, frames, side)
+        appearance = self._appearance([candidates[i] for i in shown], counts, frames, side)
         caption = load_matcher(self.params.matcher, self.device).caption
         probes = model.base.probes.numpy()
-        cues = np.hstack([cues_of(looks, text, caption, probes) for text in sentence])
+        cues = np.hstack([cues_of(appearance, text, caption, probes) for text in sentence])
         for i, one in enumerate(objects):
             one.cues = tuple(cues[shown.index(i)] if i in shown else cues.min(0))
-        classes = confirmed(question, shown, lambda i, j: _is_nested(candidates[i], candidates[j]))
+        classes = confirmed_classes(
+            question, shown, lambda i, j: _is_nested(candidates[i], candidates[j])
+        )
         for i, label in classes.items():
             objects[i].label, objects[i].confidence = label, max(objects[i].confidence, CONFIDENT)
         evidence = [
-            Evidence.of(one, things, *(found.cues.get(x, 0) for x in ("phrase_score", "searched")))
+            Evidence.of(one, nouns, *(found.cues.get(x, 0) for x in ("phrase_score", "searched")))
             for one, found in zip(objects, candidates, strict=True)
         ]
         for one, own in zip(objects, evidence, strict=True):
             one.odds = own.odds
         result = answer(model, vectors, [question])[0]
-        odds = presence_odds(objects, means_several(sentence[0])) if things else inf
+        odds = presence_odds(objects, means_several(sentence[0])) if nouns else inf
         return _without_false_people(result, objects, candidates), classes, evidence, odds
 
     @property
@@ -162,9 +164,9 @@ class TrainedChooser:
         changed = self.path.stat().st_mtime_ns if self.path.exists() else 0
         return _load(self.path, changed, self.params.matcher)
 
-    def _looks(
+    def _appearance(
         self, candidates: Sequence[Candidate], counts: list[int], frames: KeyFrames, side: int
-    ) -> Looks:
+    ) -> Appearance:
         groups = [one.regions[:count] for one, count in zip(candidates, counts, strict=True)]
         every = [region for group in groups for region in group]
         matcher = load_matcher(self.params.matcher, self.device)
@@ -176,7 +178,7 @@ class TrainedChooser:
         alone, around = (means(embed(every, frames, matcher, side, view)) for view in VIEWS)
         shares = means([colour_shares(frames[r.frame].image, decode(r.mask)) for r in every])
         pixels = means([area(region.mask) for region in every])
-        return Looks([one.label for one in candidates], alone, around, shares, pixels)
+        return Appearance([one.label for one in candidates], alone, around, shares, pixels)
 
 
 @lru_cache(maxsize=1)
@@ -203,7 +205,7 @@ def _without_false_people(
     """
     is_person = np.array([one.label == "person" for one in objects])
     is_sure = np.array([one.score >= SURE_DETECTION for one in candidates])
-    resembles = np.array([one.kind_match >= RESEMBLES for one in objects])
+    resembles = np.array([one.kind_match >= WEAK_MATCH for one in objects])
     if not (result.several and (is_person & is_sure)[result.chosen].any()):
         return result
     is_false = is_person & ~is_sure & ~resembles
@@ -230,14 +232,14 @@ def _means_all(sentence: str, candidates: Sequence[Candidate], chosen: Sequence[
     sure = {i for i, one in enumerate(candidates) if one.label in labels and one.score >= SURE}
     is_open = bool(reading.flag("plural")) and count_of(sentence) in (0, ALL)
     said = [word for word in reading.words if word not in {*DETERMINERS, "all", "of"}]
-    is_bare = len(said) <= len(" ".join(reading.things).split())
+    is_bare = len(said) <= len(" ".join(reading.nouns).split())
     return is_open and len(chosen) > 1 and (is_bare or sure <= {*chosen})
 
 
 def _is_nested(one: Candidate, other: Candidate) -> bool:
     """Whether either's box lies within the other's in a key frame that shows both."""
     return any(
-        max(box_within(a.box, b.box), box_within(b.box, a.box)) > HOLDS
+        max(box_within(a.box, b.box), box_within(b.box, a.box)) > NESTED
         for a in one.regions
         for b in other.regions
         if a.frame == b.frame
@@ -248,11 +250,11 @@ def object_of(candidate: Candidate, frames: KeyFrames) -> Object:
     regions = sorted(candidate.regions, key=lambda region: region.frame)
     height, width = frames[regions[0].frame].image.shape[:2]
     boxes = np.array([region.box for region in regions]) / (width, height, width, height)
-    confidence = float(np.mean(sorted(region.confidence for region in regions)[-SUREST:]))
+    confidence = float(np.mean(sorted(region.confidence for region in regions)[-TOP_REGIONS:]))
     one = Object(candidate.label or UNLABELLED, tuple(boxes.mean(0)), confidence)
     one.found = candidate.cues.get("found", 0.0)
     if not candidate.cues.get("classed"):
-        one.label, one.confidence = head_of(one.label), 0.0
+        one.label, one.confidence = head_noun(one.label), 0.0
     if len(frames) > 1:
         speed, rightward = np.mean([(r.speed, r.rightward) for r in regions], 0) / NOISE
         one.motion = motion_of(boxes, candidate.cues.get("absence", 0.0), speed, rightward)
@@ -260,7 +262,7 @@ def object_of(candidate: Candidate, frames: KeyFrames) -> Object:
 
 
 def _note_missed_part(sentence: str, chosen: list[Candidate]) -> None:
-    parts = [thing for thing in read(sentence).things if head_of(thing) in CLOTHES | BODY_PARTS]
+    parts = [noun for noun in read(sentence).nouns if head_noun(noun) in CLOTHES | BODY_PARTS]
     if parts and chosen and all(one.label == "person" for one in chosen):
         print(
             f'note: the mask for "{sentence}" is a whole person, not only the {parts[0]}. '

@@ -9,10 +9,10 @@ from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 
 from losh.inference.finite import require_finite
-from losh.video_tool.chooser.horizontal_flip import mirror
+from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question, collate, size_of
-from losh.video_tool.chooser.kinds import contenders
-from losh.video_tool.chooser.network import NEVER, ChooserNetwork, Prediction
+from losh.video_tool.chooser.kinds import eligible_objects
+from losh.video_tool.chooser.network import MASKED_LOGIT, ChooserNetwork, Prediction
 from losh.video_tool.chooser.words import WordVectors
 from losh.video_tool.words.noun_phrases import count_of
 
@@ -69,8 +69,8 @@ def answer(
 ) -> list[Answer]:
     """Answer questions, in float32 and in eval mode.
 
-    Each is also asked in a mirror, where `mirror` allows it, and the two answers are averaged.
-    So neither side is favoured. Only `contenders` are chosen.
+    Each is also asked flipped, where `flip_question` allows it, and both answers are averaged.
+    So neither side is favoured. Only `eligible_objects` are chosen.
 
     Args:
         rule: `long`, or one of `JOINT_RULES`.
@@ -81,16 +81,18 @@ def answer(
     for start in range(0, len(order), BATCH):
         part = order[start : start + BATCH]
         asked = [questions[i] for i in part]
-        mirrored = [replace(q, objects=[replace(one) for one in q.objects]) for q in asked]
-        for question in mirrored:
-            mirror(question)
-        inputs = [x.to(device) for x in collate(asked + mirrored, vectors)]
+        flipped = [replace(q, objects=[replace(one) for one in q.objects]) for q in asked]
+        for question in flipped:
+            flip_question(question)
+        inputs = [x.to(device) for x in collate(asked + flipped, vectors)]
         with torch.autocast(device.type, enabled=False):
             streams = model(*inputs, joint=rule != "long")
         # The network misses a plural without a plural noun: "both of them", "the herd".
         counts = [count_of(question.long) for question in asked]
         counted = torch.tensor(counts * 2, device=device) > 0
-        allowed = pad_sequence([torch.tensor(contenders(q)) for q in asked] * 2, batch_first=True)
+        allowed = pad_sequence(
+            [torch.tensor(eligible_objects(q)) for q in asked] * 2, batch_first=True
+        )
         long, *short = (_limited(x, allowed.to(device), counted) for x in streams)
         table = long.if_present()
         if short:
@@ -106,5 +108,9 @@ def answer(
 
 
 def _limited(stream: Prediction, allowed: Tensor, counted: Tensor) -> Prediction:
-    choice, members = (x.masked_fill(~allowed, NEVER) for x in (stream.choice, stream.members))
-    return Prediction(choice, members, stream.several.masked_fill(counted, -NEVER), stream.present)
+    choice, members = (
+        x.masked_fill(~allowed, MASKED_LOGIT) for x in (stream.choice, stream.members)
+    )
+    return Prediction(
+        choice, members, stream.several.masked_fill(counted, -MASKED_LOGIT), stream.present
+    )

@@ -1,4 +1,4 @@
-"""Appearance cues: how well an object's looks fit a text, as six numbers.
+"""Appearance cues: how well an object's appearance fits a text, as six numbers.
 
 Few training sentences have a picture. They suffice to weigh these cues, but not to learn from the
 768 channels of an embedding.
@@ -15,13 +15,13 @@ from scipy.special import logsumexp
 
 from losh.short_text.negation import affirmed
 from losh.video_tool.chooser.words import words_of
-from losh.video_tool.words.noun_phrases import things_of
+from losh.video_tool.words.noun_phrases import target_nouns
 from losh.video_tool.words.scope import split_lack
 from losh.video_tool.words.wording import as_caption
 
 CUES = ("match", "colour", "pixels", "sex", "kind", "surroundings")
 """SigLIP's match with the text; the named colour by SigLIP and by the pixels; man or woman; how
-much better the named thing fits than any of `CLASSES` does; and the match with its surroundings."""
+much better the named kind fits than any of `CLASSES` does; and the match with its surroundings."""
 MATCHES = ("match", "surroundings")
 """The cues whose level depends on the text, and not only on the object."""
 _CLASSES = """
@@ -74,13 +74,13 @@ HUES = {
     340: "pink",
 }
 """The degree at which a hue ends -> its name; red follows the last."""
-MOST_THINGS = 3
+MOST_NOUNS = 3
 SAMPLED = 4096
 """Pixels of an object that are counted."""
 
 
 @dataclass(frozen=True)
-class Looks:
+class Appearance:
     """The appearance of N objects."""
 
     labels: Sequence[str]
@@ -95,10 +95,10 @@ class Looks:
 
 
 def captions_of(text: str) -> tuple[str, ...]:
-    """Return what SigLIP gets of a text: the whole, then each thing that it asks for.
+    """Return what SigLIP gets of a text: the whole, then each of its target nouns.
 
     SigLIP cannot read negation, so the network does. But what the subject lacks is left out of the
-    whole, and two more captions follow: the subject with that thing, and alone.
+    whole, and two more captions follow: the subject with what it lacks, and alone.
     """
     return tuple(chain(*_captions(text)[1:]))
 
@@ -106,14 +106,14 @@ def captions_of(text: str) -> tuple[str, ...]:
 @lru_cache(maxsize=2**16)
 def _captions(text: str) -> tuple[str, list[str], list[str]]:
     rest, lacked = split_lack(text)
-    things = things_of(rest)[:MOST_THINGS]
-    subject = things[0] if things else "person"
+    nouns = target_nouns(rest)[:MOST_NOUNS]
+    subject = nouns[0] if nouns else "person"
     contrast = [f"{subject} with {lacked}", subject] if lacked else []
-    return rest, [*map(as_caption, [affirmed(rest), *things])], [*map(as_caption, contrast)]
+    return rest, [*map(as_caption, [affirmed(rest), *nouns])], [*map(as_caption, contrast)]
 
 
 def cues_of(
-    looks: Looks, text: str, embed: Callable[[str], np.ndarray], probes: np.ndarray
+    appearance: Appearance, text: str, embed: Callable[[str], np.ndarray], probes: np.ndarray
 ) -> np.ndarray:
     """Return the `CUES` of each object, [N, 6]. Each spans about -2 to 2; 0 says nothing.
 
@@ -121,30 +121,30 @@ def cues_of(
         embed: a caption's unit vector [C].
         probes: the unit vectors of `PROBES`, [P, C].
     """
-    cues = np.zeros((len(looks.labels), len(CUES)), np.float32)
+    cues = np.zeros((len(appearance.labels), len(CUES)), np.float32)
     text, captions, contrast = _captions(text)
-    words, is_person = words_of(text), np.array([label == "person" for label in looks.labels])
-    logits = SCALE * looks.embeddings @ probes.T
+    words, is_person = words_of(text), np.array([label == "person" for label in appearance.labels])
+    logits = SCALE * appearance.embeddings @ probes.T
     ends = np.cumsum([len(COLOURS), len(COLOURS), 2, 2])
     worn, painted, men, women, classes = np.split(logits, ends, 1)
-    match, *things = (SCALE * looks.embeddings @ embed(one) for one in captions)
+    match, *nouns = (SCALE * appearance.embeddings @ embed(one) for one in captions)
     cues[:, 0] = (match - USUAL) / 4
-    cues[:, 5] = (SCALE * looks.surroundings @ embed(captions[0]) - USUAL) / 4
+    cues[:, 5] = (SCALE * appearance.surroundings @ embed(captions[0]) - USUAL) / 4
     if contrast:
-        views = (looks.embeddings + looks.surroundings) / 2
+        views = (appearance.embeddings + appearance.surroundings) / 2
         has = SCALE * views @ (embed(contrast[0]) - embed(contrast[1]))
         cues[:, [0, 5]] -= (has - has.mean())[:, None] / 4
-    if things:
-        cues[:, 4] = np.clip((np.max(things, 0) - classes.max(1)) / 3, -2.5, 1)
+    if nouns:
+        cues[:, 4] = np.clip((np.max(nouns, 0) - classes.max(1)) / 3, -2.5, 1)
     odds, groups = np.where(is_person[:, None], worn, painted), colour_groups(words)
     for named in groups:
         share = np.maximum(logsumexp(odds[:, named], 1) - logsumexp(odds, 1), -6)
         # By the root, so that several colours keep the spread of one; their mean would lose it.
         cues[:, 1] += (share / 2 + 1) / len(groups) ** 0.5
-        cues[:, 2] += (3 * np.sqrt(looks.colours[:, named].sum(1)) - 1) / len(groups) ** 0.5
+        cues[:, 2] += (3 * np.sqrt(appearance.colours[:, named].sum(1)) - 1) / len(groups) ** 0.5
     if sex := sex_of(words):
         cues[:, 3] = sex * is_person * np.tanh((men.max(1) - women.max(1)) / 4) * 2
-        cues[:, 3] *= np.minimum(looks.pixels / DISCERNIBLE, 1) ** 2
+        cues[:, 3] *= np.minimum(appearance.pixels / DISCERNIBLE, 1) ** 2
     return cues
 
 

@@ -5,10 +5,10 @@ from random import Random
 
 from losh.video_tool.chooser.inputs import UNLABELLED, Box, Motion, Object, Question, read
 from losh.video_tool.chooser.kinds import CONFIDENT
-from losh.video_tool.chooser.scenes import area
+from losh.video_tool.chooser.scenes import box_area
 from losh.video_tool.chooser.vocabulary import PARTS
-from losh.video_tool.words.classes import names
-from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_of
+from losh.video_tool.words.classes import names_class
+from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_noun
 from losh.video_tool.words.wording import heading_of, is_still
 
 STEPS = {"left": (-1, 0), "right": (1, 0), "up": (0, -1), "down": (0, 1)}
@@ -44,7 +44,7 @@ def zoom_out(objects: list[Object], rng: Random) -> None:
 
 def is_small(one: Object) -> bool:
     """Whether an object is of a size at which detectors and SigLIP begin to doubt."""
-    return area(one.box) < 0.02
+    return box_area(one.box) < 0.02
 
 
 def shrink(objects: list[Object], rng: Random) -> None:
@@ -54,7 +54,7 @@ def shrink(objects: list[Object], rng: Random) -> None:
         one.box = inside(one.box, (0.5 - half, 0.5 - half, 0.5 + half, 0.5 + half))
 
 
-def set_beside(example: Example, others: list[Object], rng: Random) -> None:
+def mosaic(example: Example, others: list[Object], rng: Random) -> None:
     """Give a scene one half of the frame, and another scene's objects the other half."""
     halves = rng.sample([(0.0, 0.0, 0.5, 1.0), (0.5, 0.0, 1.0, 1.0)], 2)
     for objects, half in zip((example.objects, others), halves, strict=True):
@@ -78,13 +78,13 @@ def jittered(box: Box, rng: Random, amount: float) -> Box:
     return max(left, 0), max(top, 0), min(right, 1), min(bottom, 1)
 
 
-def piece_of(one: Object, rng: Random) -> Box:
+def random_part(one: Object, rng: Random) -> Box:
     """Return a box of a random part of an object."""
     x, y = rng.uniform(0, 0.5), rng.uniform(0, 0.5)
     return inside(one.box, (x, y, x + rng.uniform(0.2, 0.5), y + rng.uniform(0.2, 0.5)))
 
 
-def as_detected(example: Example, rng: Random, labels: list[str], exact: bool) -> None:
+def add_detector_noise(example: Example, rng: Random, labels: list[str], exact: bool) -> None:
     """Disturb boxes and confidences, and add false detections.
 
     Args:
@@ -114,7 +114,7 @@ def false_box(source: Object, objects: list[Object], rng: Random) -> Box:
     """Return what a detector may mistake for an object: a part, a merger, or something else."""
     draw, other = rng.random(), rng.choice(objects)
     if draw < 0.5:
-        return piece_of(source, rng)
+        return random_part(source, rng)
     if draw < 0.75 and other is not source:
         left, top, right, bottom = zip(source.box, other.box, strict=True)
         return min(left), min(top), max(right), max(bottom)
@@ -128,16 +128,16 @@ def elsewhere(box: Box, rng: Random, scale: float) -> Box:
     return x, y, x + width, y + height
 
 
-def as_searched(example: Example, rng: Random) -> None:
+def add_phrase_detections(example: Example, rng: Random) -> None:
     """Add what the phrase detector would find, if a sentence names no sure object's class.
 
     In "red shirt" it finds shirts, though the person is meant.
     """
     question, objects = example.question, example.objects
-    things = read(question.long).things
-    if not things or any(names(things, o.label) and o.confidence >= CONFIDENT for o in objects):
+    nouns = read(question.long).nouns
+    if not nouns or any(names_class(nouns, o.label) and o.confidence >= CONFIDENT for o in objects):
         return
-    question.searched, noun = True, head_of(things[0])
+    question.searched, noun = True, head_noun(nouns[0])
     kind = example.right[0].label if example.right else None
     is_part = kind == "person" and noun in WORN_OR_CARRIED
     strength = rng.uniform(0.2, 1) ** 0.3 if kind else rng.uniform(0.1, 1) ** 0.6
@@ -156,17 +156,17 @@ def as_searched(example: Example, rng: Random) -> None:
             objects.append(Object(noun, false_box(one, objects, rng), 0, found, cues=one.cues))
 
 
-def without_labels(example: Example, rng: Random, labels: list[str]) -> None:
+def corrupt_labels(example: Example, rng: Random, labels: list[str]) -> None:
     """Mistake the class of the right objects, or of any, as if no detector knew it."""
     kind = (example.right or example.objects)[0].label
     other = rng.choice((UNLABELLED, rng.choice(labels)))
     for one in example.objects:
         if one.label == kind:
             one.label, one.confidence = other, 0 if other == UNLABELLED else one.confidence
-    example.question.searched = bool(read(example.question.long).things)
+    example.question.searched = bool(read(example.question.long).nouns)
 
 
-def set_in_motion(example: Example, rng: Random, ways: dict[Object, str] | None = None) -> None:
+def add_motion(example: Example, rng: Random, ways: dict[Object, str] | None = None) -> None:
     """Turn a picture into a video, in which the right objects tend to move and to last.
 
     Args:
@@ -188,7 +188,7 @@ def set_in_motion(example: Example, rng: Random, ways: dict[Object, str] | None 
         one.motion = _seen(one.motion._replace(across=one.motion.across - pan), one.motion.absence)
     sources = [*example.objects, *example.right * 2]
     for source in rng.choices(sources, k=rng.choice((0, 0, 1, 1, 2, 3))):
-        # A detection that was not associated with the others. It has the looks of its source.
+        # A detection that was not associated with the others. It has the cues of its source.
         is_whole = example.several or rng.random() < 0.4
         box = jittered(source.box, rng, 0.4) if is_whole else false_box(source, sources, rng)
         motion = _seen(source.motion, rng.uniform(0.6, 0.9))
@@ -198,8 +198,8 @@ def set_in_motion(example: Example, rng: Random, ways: dict[Object, str] | None 
             example.right.append(example.objects[-1])
 
 
-def as_filmed(example: Example, rng: Random) -> None:
-    """Blur the places of a scene in motion, steady its cues, and add bystanders.
+def add_video_noise(example: Example, rng: Random) -> None:
+    """Blur the places of a scene in motion, smooth its cues, and add bystanders.
 
     People name an object's place at one moment, and the network gets its mean place. They also
     overlook the small figures that stand around an action. And a mean over frames makes up for an
@@ -210,7 +210,7 @@ def as_filmed(example: Example, rng: Random) -> None:
         one.cues = tuple(x + 0.4 * (top - x) for x, top in zip(one.cues, best, strict=True))
     for one in example.objects:
         left, top, right, bottom = one.box
-        shift = min(max(rng.gauss(0, 0.08 * one.motion.liveliness), -left), 1 - right)
+        shift = min(max(rng.gauss(0, 0.08 * one.motion.log_speed), -left), 1 - right)
         one.box = left + shift, top, right + shift, bottom
     others = [one for one in example.objects if one not in example.right]
     for one in example.right[:1] * rng.choice((0, 0, 1, 2)):
@@ -227,9 +227,9 @@ def _seen(motion: Motion, absence: float) -> Motion:
 
 def _motion(way: str, rng: Random) -> Motion:
     if way == "still":
-        liveliness, direction = rng.uniform(0.02, 0.7), rng.gauss(0, 0.12)
+        log_speed, direction = rng.uniform(0.02, 0.7), rng.gauss(0, 0.12)
         across, down = rng.gauss(0, 0.015), rng.gauss(0, 0.015)
-        return Motion(0, liveliness, direction, across, down, rng.gauss(0, 0.04))
+        return Motion(0, log_speed, direction, across, down, rng.gauss(0, 0.04))
     (x, y), distance = STEPS.get(way, (0, 0)), rng.uniform(0.2, 0.8) ** 2
     growth = {"towards": 1, "away": -1}.get(way, 0) * rng.uniform(0.1, 0.9) + rng.gauss(0, 0.12)
     direction = x * rng.uniform(0.3, 0.9) + rng.gauss(0, 0.1 if x else 0.25)

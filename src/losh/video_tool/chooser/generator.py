@@ -1,7 +1,7 @@
 """Sentences that people rarely wrote for RefCOCO, generated from a scene's boxes (ours).
 
 They name several objects or none, count from a side, deny, speak of motion or an action, or name a
-part or a thing outside the detector's classes. Colours, sexes and motion are invented, and so are
+part or an object outside the detector's classes. Colours, sexes and motion are invented, and so are
 the appearance cues that tell them, with about the noise of real ones.
 """
 
@@ -22,7 +22,7 @@ from losh.video_tool.chooser.examples import (
     shrink,
 )
 from losh.video_tool.chooser.inputs import UNLABELLED, Object, Question, read
-from losh.video_tool.chooser.scenes import area
+from losh.video_tool.chooser.scenes import box_area
 from losh.video_tool.words.scope import split_lack
 
 MEASURES: dict[str, Callable[[Object], float]] = {
@@ -30,10 +30,10 @@ MEASURES: dict[str, Callable[[Object], float]] = {
     "right": lambda one: (one.box[0] + one.box[2]) / 2,
     "top": lambda one: -(one.box[1] + one.box[3]) / 4,
     "bottom": lambda one: (one.box[1] + one.box[3]) / 4,
-    "big": lambda one: area(one.box) ** 0.5,
-    "small": lambda one: -(area(one.box) ** 0.5),
-    "near": lambda one: (area(one.box) ** 0.5 + one.box[3]) / 2,
-    "far": lambda one: -(area(one.box) ** 0.5 + one.box[3]) / 2,
+    "big": lambda one: box_area(one.box) ** 0.5,
+    "small": lambda one: -(box_area(one.box) ** 0.5),
+    "near": lambda one: (box_area(one.box) ** 0.5 + one.box[3]) / 2,
+    "far": lambda one: -(box_area(one.box) ** 0.5 + one.box[3]) / 2,
 }
 """Place -> what is highest for the object there."""
 CLEAR = 0.035
@@ -66,23 +66,25 @@ class Generator:
     """Writes one sentence about a scene, which it may change to suit the sentence.
 
     Attributes:
-        ways: how objects move where the sentence says so, for `set_in_motion`.
-        mistaken: an object that `add_cues` gives a wrong label, so that only its looks tell.
+        ways: how objects move where the sentence says so, for `add_motion`.
+        mistaken: an object that `add_cues` gives a wrong label, so that only its cues tell.
     """
 
     def __init__(self, objects: list[Object], rng: Random, labels: list[str]) -> None:
         self.rng, self.labels = rng, labels
         self.objects = objects[: rng.choice((1, 2, 3, 4, 6, 9))]
         self.label = rng.choice(self.objects[:5] if rng.random() < 0.7 else self.objects).label
-        if rng.random() < 0.3:  # a small thing beside large ones
+        if rng.random() < 0.3:  # a small object beside large ones
             self.label = rng.choice(objects[-3:]).label
             self.objects = [o for o in objects if o in objects[:4] or o.label == self.label]
-            shrink([o for o in self.objects if o.label == self.label and area(o.box) > 0.03], rng)
-            self.objects.sort(key=lambda one: -area(one.box))
+            shrink(
+                [o for o in self.objects if o.label == self.label and box_area(o.box) > 0.03], rng
+            )
+            self.objects.sort(key=lambda one: -box_area(one.box))
         elif rng.random() < 0.45:
             self._line_up()
-        largest = {one.label: area(one.box) for one in reversed(self.objects)}
-        self.objects = [one for one in self.objects if area(one.box) > largest[one.label] / 8]
+        largest = {one.label: box_area(one.box) for one in reversed(self.objects)}
+        self.objects = [one for one in self.objects if box_area(one.box) > largest[one.label] / 8]
         self.kinds = {one: one.label for one in self.objects}
         self.other_noun = rng.choice(words.OTHER_NOUNS) if rng.random() < 0.25 else ""
         self.colours = {one: rng.choice(COLOURS[:4] + COLOURS) for one in self.objects}
@@ -178,7 +180,7 @@ class Generator:
             half = step * size * rng.uniform(0.3, 0.7), height * size
             box = x - half[0], middle - half[1], x + half[0], middle + half[1]
             self.objects.append(Object(self.label, jittered(box, rng, 0)))
-        self.objects.sort(key=lambda one: -area(one.box))
+        self.objects.sort(key=lambda one: -box_area(one.box))
 
     def _of(self, label: str) -> list[Object]:
         return [one for one in self.objects if self.kinds.get(one) == label]
@@ -269,7 +271,9 @@ class Generator:
         if draw < 0.35:
             self._move(phrase, 1)
         elif len(phrase.objects) > 1 and draw < 0.42:  # nothing decides, so size does
-            phrase.objects = rng.choices(phrase.objects, [area(o.box) ** 2 for o in phrase.objects])
+            phrase.objects = rng.choices(
+                phrase.objects, [box_area(o.box) ** 2 for o in phrase.objects]
+            )
         elif len(phrase.objects) > 1:
             deny = len(phrase.objects) == 2 and rng.random() < 0.5
             contrast = _Phrase(phrase.noun, phrase.objects)
@@ -293,7 +297,7 @@ class Generator:
         """Name the largest or the smallest of a kind."""
         phrase, size = self._phrase(self.label, plain=True), self.rng.choice(("big", "small"))
         order = sorted(phrase.objects, key=MEASURES[size], reverse=True)
-        areas = [area(one.box) for one in order[:2]]
+        areas = [box_area(one.box) for one in order[:2]]
         if max(areas) < 1.15 * min(areas):
             raise _Unclear
         phrase.add(self.rng.choice(words.PLACES[size]), order[:1])
@@ -317,7 +321,9 @@ class Generator:
     def _acting(self) -> tuple[str, str, list[Object], bool]:
         """Name a person by an action, which only the appearance cues tell."""
         rng, (phrase, article, short) = self.rng, self._among_people()
-        (self.actor,) = rng.choices(phrase.objects, [area(o.box) ** 0.5 for o in phrase.objects])
+        (self.actor,) = rng.choices(
+            phrase.objects, [box_area(o.box) ** 0.5 for o in phrase.objects]
+        )
         phrase.add(rng.choice(("", "", "is ", "who is ")) + rng.choice(words.ACTIONS), [self.actor])
         return phrase.text(article), short, phrase.objects, False
 
@@ -389,7 +395,7 @@ class Generator:
         return self.rng.choice(others)
 
     def _joined(self) -> tuple[str, str, list[Object], bool]:
-        """Name two or three things together, or a thing and its owner."""
+        """Name two or three objects together, or an object and its owner."""
         rng, texts, right = self.rng, list[str](), list[Object]()
         is_alike = len(self._of(self.label)) > 1 and rng.random() < 0.2
         labels = [self.label, self.label if is_alike else self._other_label()]
@@ -495,7 +501,7 @@ class Generator:
             self.objects.append(Object(label, box, 0, found))
 
     def _remove(self, right: list[Object], long: str) -> None:
-        """Make the sentence fit nothing: change the looks that it names, or remove the classes."""
+        """Make the sentence fit nothing: change the named appearance, or remove the classes."""
         rng, reading = self.rng, read(long)
         kinds = {self.kinds[one] for one in right}
         colours, sex = colours_of(reading.words), sex_of(reading.words)

@@ -24,7 +24,7 @@ def layout(batch: Batch) -> tuple[Tensor, Tensor, Tensor]:
 
     Returns:
         The description [B, N, LAYOUT]; how well each of `wording.PLACES` fits, [B, N, 7]; and the
-        number of rivals further left, right, up and down, [B, N, 4].
+        number of its class further left, right, up and down, [B, N, 4].
     """
     left, top, right, bottom = batch.boxes.unbind(2)
     width, height = (right - left).clamp(min=1e-3), (bottom - top).clamp(min=1e-3)
@@ -42,18 +42,18 @@ def layout(batch: Batch) -> tuple[Tensor, Tensor, Tensor]:
         *batch.boxes.unbind(2),
     ]
     own = [4 * value - 2 for value in own] + [side.log() + 1, (width / height).log()]
-    # [B, N, N]: whether object j counts as a rival of object i.
+    # [B, N, N]: whether object j counts as another of object i's class.
     counts = ((confidence >= SURE) | (found >= FOUND)) & (batch.labels > 0)
     itself = torch.eye(x.shape[1], dtype=torch.bool, device=x.device)
     others = counts[:, None] & (side[:, None] > MINOR * side[..., None]) & ~itself
     absence = batch.motion[..., 0]
     others &= absence[:, None] < absence[..., None] + BRIEF
-    rivals = others & (batch.groups[:, None] == batch.groups[..., None])
+    same_class = others & (batch.groups[:, None] == batch.groups[..., None])
     keys = torch.stack([x, y, side, bottom, batch.motion[..., 1] / 4], 2)
     apart = keys[:, None] - keys[:, :, None]  # [B, N, N, 5]: j's minus i's
     apart = torch.cat([apart, -apart], 3)
-    ranks = ((apart > 0) & rivals[..., None]).sum(2)  # [B, N, 10]: rivals beyond it, either way
-    outermost = (apart * rivals[..., None]).amax(2)
+    ranks = ((apart > 0) & same_class[..., None]).sum(2)  # [B, N, 10]: those beyond it, either way
+    outermost = (apart * same_class[..., None]).amax(2)
     among_all = ((apart[..., [0, 1, 2, 5, 6, 7]] > 0) & others[..., None]).sum(2)
     steps = torch.arange(5, device=x.device)
     balance = (ranks[..., :2] - ranks[..., 5:7]).abs()
@@ -63,9 +63,12 @@ def layout(batch: Batch) -> tuple[Tensor, Tensor, Tensor]:
         (ranks[..., [1, 2, 3, 4, 6, 7, 8, 9], None] == steps[:2]).flatten(2),
         (6 * outermost).tanh() * 2,
         among_all.clamp(max=3) / 2,
-        rivals.sum(2, keepdim=True).clamp(max=4) == steps,
+        same_class.sum(2, keepdim=True).clamp(max=4) == steps,
         balance.clamp(max=3) / 2,
-        ((apart[..., :3] * rivals[..., None]).sum(2) / rivals.sum(2, keepdim=True).clamp(min=1))
+        (
+            (apart[..., :3] * same_class[..., None]).sum(2)
+            / same_class.sum(2, keepdim=True).clamp(min=1)
+        )
         * 4,
         (_shared(batch.boxes) / (side**2)[..., None] * (counts[:, None] & ~itself)).amax(2)[
             ..., None

@@ -1,11 +1,11 @@
-"""A question seen in a mirror has the same answer; training and answering both use that."""
+"""Flip a question horizontally, as augmentation in training and at test time."""
 
 from losh.short_text.sides import mirror_words
 from losh.video_tool.chooser.inputs import Question, read
 
 
-def mirror(question: Question) -> None:
-    """Mirror the objects and the texts in place, unless they may name a place by the clock."""
+def flip_question(question: Question) -> None:
+    """Flip the objects and the texts in place, unless they may name a place by the clock."""
     if "clock" in question.long or any(word.isdigit() for word in read(question.long).words):
         return
     question.long, question.short = mirror_words(question.long), mirror_words(question.short)

@@ -15,10 +15,10 @@ from torch import Tensor
 from losh.networks.losh.structures import Tensors
 from losh.short_text.negation import is_negated
 from losh.short_text.sides import Role, only_sides
-from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_THINGS
+from losh.video_tool.chooser.appearance import CLASSES, CUES, MOST_NOUNS
 from losh.video_tool.chooser.words import MOST_WORDS, WordVectors, words_of
-from losh.video_tool.words.classes import names
-from losh.video_tool.words.noun_phrases import head_of, things_of
+from losh.video_tool.words.classes import names_class
+from losh.video_tool.words.noun_phrases import head_noun, target_nouns
 from losh.video_tool.words.scope import split_lack
 from losh.video_tool.words.wording import (
     PLACES,
@@ -37,7 +37,7 @@ a vehicle. 3: other names of classes, only what is said of the subject, and a la
 4: a "record player" is no person. 5: a singular in -s can describe the next noun: "a glass bowl".
 6: a short text lacks another object's clothes and position, and a question for the object is whole.
 7: a short text keeps "with two glowing eyes" whole, and ends before "ahead of".
-8: the mirrored question swaps joined sides too: "lefthand", "topleft".
+8: the flipped question swaps joined sides too: "lefthand", "topleft".
 """
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom as shares of the frame."""
@@ -47,7 +47,7 @@ FOUND = 0.35
 """Objects that the phrase detector finds with this confidence count as one class."""
 FLAGS = (
     *("heading", "still", "negated", "ordinal", *PLACES),
-    *("plural", "several_things", "no_thing", "known_class", "searched", "video"),
+    *("plural", "several_nouns", "no_noun", "known_class", "searched", "video"),
 )
 """What is known of a sentence and its scene before the network reads it.
 
@@ -65,7 +65,7 @@ class Motion(NamedTuple):
 
     absence: float = 0.0
     """Share of the searched frames that do not show it; five sightings make it 0."""
-    liveliness: float = 0.0
+    log_speed: float = 0.0
     """log(1 + its speed relative to the camera, in multiples of optical flow's noise)."""
     direction: float = 0.0
     """Of that motion: -1 to the left, 1 to the right."""
@@ -135,7 +135,7 @@ class Texts(Tensors):
 
     words: Tensor
     """[B, S] long: rows of `Batch.vectors`; 0 is padding."""
-    things: Tensor
+    nouns: Tensor
     """[B, 3] long: the head nouns of what is to be masked."""
     named: Tensor
     """[B, N]: 1 where an object's label is the class of one of them."""
@@ -180,7 +180,7 @@ class Batch(Tensors):
 
 class _Reading(NamedTuple):
     words: list[str]
-    things: tuple[str, ...]
+    nouns: tuple[str, ...]
     flags: tuple[float, ...]
 
     def flag(self, name: str) -> float:
@@ -197,25 +197,25 @@ def words_read(text: str) -> list[str]:
 
 @lru_cache(maxsize=2**18)
 def read(text: str) -> _Reading:
-    """Return a text's words, the things that it asks for, and the `FLAGS` that the text decides."""
+    """Return a text's words, its target nouns, and the `FLAGS` that the text decides."""
     text, lacked = split_lack(text)  # the cues hold what is lacked; one word tells the network so
     words = (words_read(text) + ["lacking"] * bool(lacked))[:MOST_WORDS]
-    things = tuple(things_of(text)[:MOST_THINGS])
-    # Things are singular, so one that the text lacks stood there in the plural.
-    plural = any(head not in words_of(text) for thing in things for head in words_of(thing)[-1:])
+    nouns = tuple(target_nouns(text)[:MOST_NOUNS])
+    # Nouns are singular, so one that the text lacks stood there in the plural.
+    plural = any(head not in words_of(text) for noun in nouns for head in words_of(noun)[-1:])
     ordinal, text = next((ORDINALS[w] for w in words if w in ORDINALS), 0), without_contrast(text)
     places, sign = places_of(text), -1 if denies_place(text) else 1
     flags = (
         *(heading_of(text), rest_of(text), is_negated(text), ordinal),
         *(sign * (place in places) for place in PLACES),
-        *(plural, len(things) > 1, not things, any(map(_is_known, things))),
+        *(plural, len(nouns) > 1, not nouns, any(map(_is_known, nouns))),
     )
-    return _Reading(words, things, flags)
+    return _Reading(words, nouns, flags)
 
 
 @lru_cache(maxsize=2**16)
-def _is_known(thing: str) -> bool:
-    return any(names((thing,), name) for name in CLASSES)
+def _is_known(noun: str) -> bool:
+    return any(names_class((noun,), name) for name in CLASSES)
 
 
 def size_of(question: Question) -> int:
@@ -238,12 +238,12 @@ def collate(questions: Sequence[Question], vectors: WordVectors) -> tuple[Batch,
         readings = [read(sentence) for sentence in sentences]
         pairs = list(zip(readings, questions, strict=True))
         words = [[row(word) for word in one.words] for one in readings]
-        things = [[row(head_of(thing)) for thing in one.things] for one in readings]
-        named = [[names(r.things, one.label) for one in q.objects] for r, q in pairs]
+        nouns = [[row(head_noun(noun)) for noun in one.nouns] for one in readings]
+        named = [[names_class(r.nouns, one.label) for one in q.objects] for r, q in pairs]
         flags = [(*r.flags, q.searched, any(any(o.motion) for o in q.objects)) for r, q in pairs]
         return Texts(
             torch.from_numpy(padded(words, max(1, *map(len, words)))),
-            torch.from_numpy(padded(things, MOST_THINGS)),
+            torch.from_numpy(padded(nouns, MOST_NOUNS)),
             torch.from_numpy(padded(named, count)).float(),
             torch.tensor(flags, dtype=torch.float32),
         )

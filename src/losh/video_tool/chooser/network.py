@@ -25,12 +25,12 @@ from losh.video_tool.words.wording import PLACES
 
 MENTIONED = 0.7
 """Cosine from which a word names a label."""
-NEVER = -1e4
+MASKED_LOGIT = -1e4
 """The logit of padding."""
 PRIOR = 0.5
 """The weight of each cue before training."""
 FIT = 64
-"""Hidden channels of the head that judges whether an object's looks fit at all."""
+"""Hidden channels of the head that judges whether an object's appearance fits at all."""
 
 
 @dataclass(frozen=True)
@@ -64,11 +64,11 @@ class Base(nn.Module):
     probes: Tensor
     """The embeddings of `PROBES`, so that a prediction need not compute them."""
 
-    def __init__(self, params: PipelineParams, word_width: int, looks_width: int) -> None:
+    def __init__(self, params: PipelineParams, word_width: int, image_width: int) -> None:
         super().__init__()
         width, cues = params.d_model, 2 * len(CUES)
         self.register_buffer("centre", torch.zeros(word_width))
-        self.register_buffer("probes", torch.zeros(len(PROBES), looks_width))
+        self.register_buffer("probes", torch.zeros(len(PROBES), image_width))
         self.vocabulary = nn.Sequential(
             nn.Linear(word_width, 2 * width), nn.GELU(), nn.Linear(2 * width, 3 * width)
         )
@@ -101,7 +101,7 @@ class Base(nn.Module):
         objects = self.layout(layout) + F.embedding(batch.labels, as_label)
         rows, pads = [], []
         for texts in streams:
-            of_objects, of_words = self._likeness(batch, texts, places, ranks)
+            of_objects, of_words = self._matching_features(batch, texts, places, ranks)
             words = F.embedding(texts.words, as_word) + self.word_facts(of_words)
             words = words + F.embedding(F.pad(texts.words, (1, -1)), as_previous)
             words = words + self.order[: words.shape[1]]
@@ -117,17 +117,17 @@ class Base(nn.Module):
         return Tokens(x, x.new_zeros(len(x), 1, 1).expand_as(x), torch.cat(pads), [(1, x.shape[1])])
 
     @staticmethod
-    def _likeness(
+    def _matching_features(
         batch: Batch, texts: Texts, places: Tensor, ranks: Tensor
     ) -> tuple[Tensor, Tensor]:
         """Return what ties words to objects: features of the objects, and of the words.
 
         They include what the rules read outright: places, headings and rest.
         """
-        labels, words, things = (
-            F.embedding(rows, batch.vectors) for rows in (batch.labels, texts.words, texts.things)
+        labels, words, nouns = (
+            F.embedding(rows, batch.vectors) for rows in (batch.labels, texts.words, texts.nouns)
         )
-        said, asked = labels @ words.mT, labels @ things.mT  # [B, N, S], [B, N, 3]
+        said, asked = labels @ words.mT, labels @ nouns.mT  # [B, N, S], [B, N, 3]
         best = asked.amax(2)
         heading, still, negated, ordinal = map(
             texts.flag, ("heading", "still", "negated", "ordinal")
@@ -142,14 +142,14 @@ class Base(nn.Module):
             4 * said.amax(2) - 1,
             2 * heading * motion["direction"],
             2 * heading * (5 * motion["across"]).tanh(),
-            still * motion["liveliness"],
+            still * motion["log_speed"],
             negated.expand_as(best),
             1.5 * (stated.relu() * places).sum(2),
             1.5 * ((-stated).relu() * places).sum(2),
             3 * (stated[..., :4].abs() * (ranks + 1 == ordinal[..., None])).sum(2),
         ]
         beside = geometry.neighbour(batch, said.amax(2) > MENTIONED)
-        of_words = torch.stack([said.amax(1), (words @ things.mT).amax(2)], 2)
+        of_words = torch.stack([said.amax(1), (words @ nouns.mT).amax(2)], 2)
         return torch.cat([torch.stack(of_objects, 2), beside], 2), 4 * of_words - 1
 
     def decode(self, memory: Tensor, batch: Batch, cues: Tensor) -> Prediction:
@@ -160,11 +160,11 @@ class Base(nn.Module):
         for_choice, for_members, for_presence = gates[:, None].chunk(3, 2)
         # The level of SigLIP's match depends on the sentence; only presence reads it.
         is_match = torch.tensor([name in MATCHES for name in CUES] * 2, device=cues.device)
-        best = cues.masked_fill(pad[..., None], NEVER).amax(1, keepdim=True)
+        best = cues.masked_fill(pad[..., None], MASKED_LOGIT).amax(1, keepdim=True)
         relative = torch.where(is_match, (cues - best).clamp(min=-3), cues)
         choice, members = self.objects(objects).float().unbind(2)
-        choice = (choice + (for_choice * relative).sum(2)).masked_fill(pad, NEVER)
-        members = (members + (for_members * relative).sum(2)).masked_fill(pad, NEVER)
+        choice = (choice + (for_choice * relative).sum(2)).masked_fill(pad, MASKED_LOGIT)
+        members = (members + (for_members * relative).sum(2)).masked_fill(pad, MASKED_LOGIT)
         weights = choice.softmax(1).detach()[..., None]
         several, present = self.summary(sentence + (weights * objects).sum(1)).float().unbind(1)
         present = present + (for_presence * weights * cues).sum((1, 2)) + if_seen[:, 0] * batch.seen
@@ -180,9 +180,9 @@ class ChooserNetwork(TwoStreams):
     base: Base
 
     def __init__(
-        self, model: ModelParams, params: PipelineParams, word_width: int, looks_width: int
+        self, model: ModelParams, params: PipelineParams, word_width: int, image_width: int
     ) -> None:
-        super().__init__(Base(params, word_width, looks_width), params, model)
+        super().__init__(Base(params, word_width, image_width), params, model)
 
     def forward(
         self, batch: Batch, long: Texts, short: Texts, joint: bool = True

@@ -13,7 +13,7 @@ from losh.networks.losh.losses import intersection_loss
 from losh.networks.losh.structures import Tensors
 from losh.video_tool.chooser.examples import Example
 from losh.video_tool.chooser.inputs import Batch, Texts
-from losh.video_tool.chooser.network import NEVER, ChooserNetwork, Prediction
+from losh.video_tool.chooser.network import MASKED_LOGIT, ChooserNetwork, Prediction
 
 
 @dataclass(frozen=True)
@@ -89,7 +89,7 @@ def stream_losses(
         several, counted: bool [B].
     """
     present = right.any(1)
-    choice = -pred.choice.log_softmax(1).masked_fill(~right, NEVER).logsumexp(1)
+    choice = -pred.choice.log_softmax(1).masked_fill(~right, MASKED_LOGIT).logsumexp(1)
     members = F.binary_cross_entropy_with_logits(pred.members, right.float(), reduction="none")
     reference = torch.where(several, members.sum(1), choice) * present
     logits, truth = torch.stack([pred.several, pred.present]), torch.stack([several, present])

@@ -5,20 +5,20 @@ from dataclasses import dataclass
 from random import Random
 
 from losh.core.media.masks import box_iou
-from losh.video_tool.chooser import examples as change
+from losh.video_tool.chooser import examples as augment
 from losh.video_tool.chooser.appearance import captions_of
 from losh.video_tool.chooser.examples import Example
 from losh.video_tool.chooser.generator import side_of
 from losh.video_tool.chooser.inputs import Question, read
-from losh.video_tool.chooser.scenes import RIGHT, TRIES, SceneStore, Sentence, foreign
+from losh.video_tool.chooser.scenes import MIN_IOU, TRIES, SceneStore, Sentence, negative_sentence
 from losh.video_tool.chooser.vocabulary import PLACES
 from losh.video_tool.words.wording import places_of
 
-BESIDE = 0.3
+MOSAICS = 0.3
 """Share of the photos that are set beside another, if their sentence names no place. People wrote
 for look-alikes in one photo, so alone these teach too little trust in what SigLIP sees."""
 LOOK_ALIKE = 0.4
-"""Share of the absent sentences that name a class of the scene, with other looks."""
+"""Share of the absent sentences that name a class of the scene, with another appearance."""
 DRAWS = 6
 """Sentences about absent classes of which the most tempting is asked; most would be too easy."""
 
@@ -37,18 +37,18 @@ class Photos:
 
     def example(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
         """Ask a sentence of its photo; `absent`: ask one that nothing there fits instead."""
-        question = self._foreign(sentence, rng) if absent else None
+        question = self._negative(sentence, rng) if absent else None
         example = Example(question, []) if question else self._own(sentence, rng)
         for one in example.objects:  # or the network would learn these few scenes by heart
-            one.box = change.jittered(one.box, rng, 0.06)
+            one.box = augment.jittered(one.box, rng, 0.06)
         if rng.random() < 0.12:
-            change.without_labels(example, rng, self.labels)
+            augment.corrupt_labels(example, rng, self.labels)
         return example
 
     def named(self, sentence: Sentence, rng: Random) -> Example | None:
-        """Ask a sentence's photo for a lone thing of its class, whatever label it was given.
+        """Ask a sentence's photo for a lone object of its class, whatever label it was given.
 
-        None if no such thing was detected.
+        None if no such object was detected.
         """
         scene, store = sentence.scene, self.stores[sentence.dataset]
         counts = Counter(label for label, _ in scene.truth.values())
@@ -62,9 +62,9 @@ class Photos:
             return None
         label, box = rng.choice(lone)
         question = store.on_detections(scene, f"the {label}", f"the {label}", store)
-        right = [one for one in question.objects if box_iou(one.box, box) >= RIGHT]
+        right = [one for one in question.objects if box_iou(one.box, box) >= MIN_IOU]
         for one in question.objects:
-            one.box = change.jittered(one.box, rng, 0.1)
+            one.box = augment.jittered(one.box, rng, 0.1)
         if (place := rng.choice(PLACES[side_of(right[0])]))[0] != "<":
             question.long = question.short = f"the {label} {place}"
         return Example(question, right)
@@ -74,10 +74,10 @@ class Photos:
         texts = self.stores[said.dataset]
         return self.stores[of.dataset].on_detections(of.scene, said.long, said.short, texts)
 
-    def _foreign(self, sentence: Sentence, rng: Random) -> Question | None:
+    def _negative(self, sentence: Sentence, rng: Random) -> Question | None:
         is_alike = rng.random() < LOOK_ALIKE
         draws = 1 if is_alike else DRAWS
-        drawn = [foreign(sentence, self.sentences, rng, is_alike) for _ in range(draws)]
+        drawn = [negative_sentence(sentence, self.sentences, rng, is_alike) for _ in range(draws)]
         questions = [self._ask(other, sentence) for other in drawn if other]
         return max(questions, key=lambda q: max(o.kind_match for o in q.objects), default=None)
 
@@ -85,15 +85,15 @@ class Photos:
         example, truth = Example(self._ask(sentence, sentence), []), sentence.scene.truth
         alike = [truth[key][1] for key in sentence.alike if key in truth]
         for one in example.objects:
-            if box_iou(one.box, sentence.box) >= RIGHT:
+            if box_iou(one.box, sentence.box) >= MIN_IOU:
                 example.right.append(one)
-            elif any(box_iou(one.box, box) >= RIGHT for box in alike):
+            elif any(box_iou(one.box, box) >= MIN_IOU for box in alike):
                 example.alike.append(one)
-        if rng.random() < BESIDE and (rival := self._rival_of(sentence, rng)):
-            change.set_beside(example, self._ask(sentence, rival).objects, rng)
+        if rng.random() < MOSAICS and (distractor := self._distractor_of(sentence, rng)):
+            augment.mosaic(example, self._ask(sentence, distractor).objects, rng)
         return example
 
-    def _rival_of(self, sentence: Sentence, rng: Random) -> Sentence | None:
+    def _distractor_of(self, sentence: Sentence, rng: Random) -> Sentence | None:
         """Find a sentence about the same class in another photo; None if this one has a place."""
         if places_of(sentence.long) or read(sentence.long).flag("ordinal"):
             return None

@@ -1,4 +1,4 @@
-"""The presence classifier: whether a picture shows the kind of thing that a sentence names (ours).
+"""The presence classifier: whether a picture shows the kind of object that a sentence names (ours).
 
 It is a logistic regression on each candidate's `Evidence`. scripts/weights/fit_presence.py fits it.
 """
@@ -12,8 +12,8 @@ from scipy.special import logit, logsumexp
 
 from losh.video_tool.chooser.appearance import CUES, MATCHES
 from losh.video_tool.chooser.inputs import Object
-from losh.video_tool.chooser.kinds import RESEMBLES
-from losh.video_tool.words.classes import names
+from losh.video_tool.chooser.kinds import WEAK_MATCH
+from losh.video_tool.words.classes import names_class
 
 WEIGHTS = (7.28, 1.45, -0.45, 9.2, 2.84)
 """Of `Evidence.features`, for the default detectors and matcher."""
@@ -33,15 +33,15 @@ class Evidence(NamedTuple):
     class_score: float
     """The class detector's confidence; 0 if the sentence does not name its class."""
     text_match: float
-    """SigLIP's, with the better of both texts: a wrong detail does not make a thing absent."""
+    """SigLIP's, with the better of both texts: a wrong detail does not make an object absent."""
 
     @classmethod
     def of(
-        cls, one: Object, things: tuple[str, ...], phrase_score: float, searched: float
+        cls, one: Object, nouns: tuple[str, ...], phrase_score: float, searched: float
     ) -> "Evidence":
         """Collect it for an object that has SigLIP's cues."""
         matches = np.reshape(one.cues, (2, -1))[:, [CUES.index(name) for name in MATCHES]]
-        class_score = one.confidence * names(things, one.label)
+        class_score = one.confidence * names_class(nouns, one.label)
         return cls(phrase_score, searched, class_score, float(matches.mean(1).max()))
 
     @property
@@ -60,9 +60,9 @@ def presence_odds(objects: Sequence[Object], is_plural: bool) -> float:
     """Return the log odds that the kind is present: the best `odds` of one or more objects.
 
     If a plural has `MANY` hits of the phrase detector that resemble the kind to SigLIP, their odds
-    add up. An absent noun has weak hits too, but on things that SigLIP knows as something else.
+    add up. An absent noun has weak hits too, but on objects that SigLIP knows as something else.
     """
     odds = np.array([one.odds for one in objects], float)
-    is_hit = [one.found > 0 and one.kind_match >= RESEMBLES for one in objects]
+    is_hit = [one.found > 0 and one.kind_match >= WEAK_MATCH for one in objects]
     pooled = logsumexp(odds[is_hit]) if is_plural and sum(is_hit) >= MANY else -np.inf
     return float(max(odds.max(), pooled))

@@ -19,12 +19,12 @@ from losh.core.runtime.files import fingerprint, read_json
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.frozen.store import SCENES
-from losh.video_tool.chooser.appearance import PROBES, Looks, colours_of, cues_of, sex_of
+from losh.video_tool.chooser.appearance import PROBES, Appearance, colours_of, cues_of, sex_of
 from losh.video_tool.chooser.inputs import Box, Object, Question, read
-from losh.video_tool.words.classes import names
+from losh.video_tool.words.classes import names_class
 
 VECTORS = "scenes.safetensors"
-RIGHT = 0.5
+MIN_IOU = 0.5
 """IoU with the true box from which a box is right."""
 TRIES = 10
 MOST_TRUE = 24
@@ -46,7 +46,7 @@ class Scene:
 
     def is_detected(self, box: Box) -> bool:
         """Whether a detection is right for a true box."""
-        return any(box_iou(one["box"], box) >= RIGHT for one in self.regions or ())
+        return any(box_iou(one["box"], box) >= MIN_IOU for one in self.regions or ())
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,13 +142,15 @@ class SceneStore:
         """Ask a sentence that `texts` has cached of the detections of a scene that has some."""
         assert scene.regions
         views = self.regions[[one["row"] for one in scene.regions]].astype(np.float32)
-        looks = Looks(
+        appearance = Appearance(
             [one["label"] for one in scene.regions],
             views[:, 0],
             views[:, 1],
             np.array([one["colours"] for one in scene.regions]),
         )
-        cues = np.hstack([cues_of(looks, text, texts.embed, self.probes) for text in (long, short)])
+        cues = np.hstack(
+            [cues_of(appearance, text, texts.embed, self.probes) for text in (long, short)]
+        )
         objects = [
             Object(one["label"], tuple(one["box"]), one["confidence"], cues=tuple(own))
             for one, own in zip(scene.regions, cues.tolist(), strict=True)
@@ -156,7 +158,7 @@ class SceneStore:
         return Question(long, short, objects, seen=True)
 
 
-def foreign(
+def negative_sentence(
     sentence: Sentence, pool: list[Sentence], rng: Random, look_alike: bool
 ) -> Sentence | None:
     """Find another scene's sentence that fits nothing in this one's; None if that fails.
@@ -168,7 +170,7 @@ def foreign(
     kind, own = sentence.label, read(sentence.long).words
     for other in rng.choices(pool, k=TRIES * (5 if look_alike else 1)):
         label, reading = other.label, read(other.short)
-        if not look_alike and label not in labels and names(reading.things, label):
+        if not look_alike and label not in labels and names_class(reading.nouns, label):
             return other
         if look_alike and label == kind and labels.count(kind) <= 3:
             colours = {*colours_of(reading.words)}
@@ -184,6 +186,6 @@ def true_objects(scene: Scene, most: int) -> dict[str, Object]:
     return {key: Object(*one) for key, one in list(scene.truth.items())[:most]}
 
 
-def area(box: Box) -> float:
+def box_area(box: Box) -> float:
     """Return a box's share of the frame."""
     return max(box[2] - box[0], 0) * max(box[3] - box[1], 0)

@@ -19,18 +19,24 @@ from losh.data.sampling import draw
 from losh.errors import UserError
 from losh.networks.losh.files import FROZEN
 from losh.networks.pretrained.weights import find_weights
-from losh.video_tool.chooser import examples as change
+from losh.video_tool.chooser import examples as augment
 from losh.video_tool.chooser.answers import answer
 from losh.video_tool.chooser.appearance import colours_of, sex_of
 from losh.video_tool.chooser.examples import Example
 from losh.video_tool.chooser.files import load_chooser, require_encoders, save_chooser
 from losh.video_tool.chooser.generator import Generator
-from losh.video_tool.chooser.horizontal_flip import mirror
+from losh.video_tool.chooser.horizontal_flip import flip_question
 from losh.video_tool.chooser.inputs import Question, collate, read, size_of
 from losh.video_tool.chooser.network import ChooserNetwork
 from losh.video_tool.chooser.objective import Answers, TrainingStep
 from losh.video_tool.chooser.photos import Photos
-from losh.video_tool.chooser.scenes import RIGHT, SceneStore, Sentence, foreign, true_objects
+from losh.video_tool.chooser.scenes import (
+    MIN_IOU,
+    SceneStore,
+    Sentence,
+    negative_sentence,
+    true_objects,
+)
 from losh.video_tool.chooser.words import WordVectors
 
 PARTS = (0, 0.5, 0.88, 1)
@@ -38,7 +44,7 @@ PARTS = (0, 0.5, 0.88, 1)
 VIDEOS = 0.3
 """Share of the examples that are set in motion."""
 NAMED = 0.04
-"""Share of the generated sentences that ask a photo for a thing by its name."""
+"""Share of the generated sentences that ask a photo for an object by its name."""
 
 
 class Training(TrainingTask):
@@ -123,12 +129,12 @@ class Training(TrainingTask):
         else:
             example = self._on_true_boxes(sentence, rng, absent)
         if rng.random() < 0.6:
-            change.as_searched(example, rng)
+            augment.add_phrase_detections(example, rng)
         if rng.random() < VIDEOS:
-            change.set_in_motion(example, rng)
-            change.as_filmed(example, rng)
+            augment.add_motion(example, rng)
+            augment.add_video_noise(example, rng)
         if rng.random() < self.params.train.flip:
-            mirror(example.question)
+            flip_question(example.question)
         return example
 
     def _generated(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
@@ -138,20 +144,20 @@ class Training(TrainingTask):
         generator = Generator(every[:large] + small, rng, self.labels)
         example = generator.write(absent)
         if rng.random() < 0.3:
-            change.zoom_out(example.objects, rng)
+            augment.zoom_out(example.objects, rng)
         if rng.random() < self.own.noise:
-            change.as_detected(example, rng, self.labels, exact=True)
+            augment.add_detector_noise(example, rng, self.labels, exact=True)
         said = read(example.question.long).words
         needs_cues = generator.actor or "lacking" in said or not example.right
         if rng.random() < 0.8 or colours_of(said) or sex_of(said) or needs_cues:
             generator.add_cues(example)
         if generator.ways or rng.random() < 2 * VIDEOS:
-            change.set_in_motion(example, rng, generator.ways or None)
+            augment.add_motion(example, rng, generator.ways or None)
         return example
 
     def _on_true_boxes(self, sentence: Sentence, rng: Random, absent: bool) -> Example:
         objects = true_objects(sentence.scene, self.own.num_queries)
-        other = foreign(sentence, self.layouts, rng, False) if absent else None
+        other = negative_sentence(sentence, self.layouts, rng, False) if absent else None
         said = other or sentence
         question = Question(said.long, said.short, list(objects.values()))
         example = Example(question, [] if other else [objects[sentence.instance]])
@@ -160,11 +166,11 @@ class Training(TrainingTask):
         elif not other:
             example.alike = [objects[key] for key in sentence.alike if key in objects]
         if rng.random() < 0.1:
-            change.zoom_out(question.objects, rng)
+            augment.zoom_out(question.objects, rng)
         elif rng.random() < 0.15 and sentence.label != "person":
-            change.shrink([one for one in question.objects if one.label == sentence.label], rng)
+            augment.shrink([one for one in question.objects if one.label == sentence.label], rng)
         if rng.random() < self.own.noise:
-            change.as_detected(example, rng, self.labels, exact=False)
+            augment.add_detector_noise(example, rng, self.labels, exact=False)
         return example
 
     def parts(self, loaded: list[Example], device: torch.device) -> list[tuple[Any, ...]]:
@@ -200,7 +206,7 @@ class Training(TrainingTask):
             for sentence, question, one in zip(share, questions, answers, strict=True)
         ]
         ious = sorted(iou for part in processes.gather(ious) for iou in part)
-        return {"mean_iou": fmean(ious), "box_accuracy": fmean(iou >= RIGHT for iou in ious)}
+        return {"mean_iou": fmean(ious), "box_accuracy": fmean(iou >= MIN_IOU for iou in ious)}
 
     def save(self, path: Path) -> None:
         params = self.params

@@ -34,7 +34,7 @@ OTHER_NOUNS = _list(
     broom, toy, doll, statue, sign, door, window, tree, flower, rock, tent, plate, jar, pan, egg,
     tomato, lemon, cookie, parachute, sword, stick, wheel, dancer, skier, rider, worker, soldier"""
 )
-"""Things outside the class detector's classes."""
+"""Nouns outside the class detector's classes."""
 PARTS = {
     (0.1, 0.15, 0.9, 0.55): _list(
         "shirt, t-shirt, jacket, coat, hoodie, vest, top, blouse, jersey"

@@ -341,7 +341,7 @@ def flow(
 @app.command()
 def parse(sentences: list[str]) -> None:
     """Show how a model of your own clips reads sentences."""
-    from losh.video_tool.sentences.unparsed import understood
+    from losh.video_tool.sentences.unparsed import parse_whole_clauses
 
     for sentence in _as_typed(sentences):
-        print(sentence, *str(understood(sentence)).splitlines(), sep="\n  ")
+        print(sentence, *str(parse_whole_clauses(sentence)).splitlines(), sep="\n  ")

@@ -22,7 +22,7 @@ from losh.video_tool.chooser.appearance import CUES
 from losh.video_tool.chooser.files import load_chooser, require_encoders
 from losh.video_tool.chooser.inputs import Question
 from losh.video_tool.chooser.network import ChooserNetwork
-from losh.video_tool.chooser.scenes import RIGHT, SceneStore, Sentence, foreign
+from losh.video_tool.chooser.scenes import MIN_IOU, SceneStore, Sentence, negative_sentence
 from losh.video_tool.chooser.words import WordVectors
 
 TRUE_BOXES = "true_boxes"
@@ -64,13 +64,13 @@ class BoxScorer:
         scored, reachable, of_best = {}, 0, []
         for sentence, question, one in zip(asked, questions, answers, strict=True):
             ious = [box_iou(candidate.box, sentence.box) for candidate in question.objects]
-            reachable += max(ious) >= RIGHT
-            of_best.append((float(one.probabilities[one.best]), ious[one.best] >= RIGHT))
+            reachable += max(ious) >= MIN_IOU
+            of_best.append((float(one.probabilities[one.best]), ious[one.best] >= MIN_IOU))
             scored[sentence] = of_best[-1][0], _iou(question, one, sentence)
         rows = [_row(one, detected, *scored.get(one, (0.0, 0.0))) for one in sentences]
         metrics: dict[str, Any] = {
             "samples": len(rows),
-            "box_accuracy": fmean((row.box_iou or 0) >= RIGHT for row in rows),
+            "box_accuracy": fmean((row.box_iou or 0) >= MIN_IOU for row in rows),
             "right_candidate": reachable / len(rows),
         }
         if detected and asked:
@@ -82,13 +82,13 @@ class BoxScorer:
         return Result(metrics, rows)
 
     def _absent(self, sentences: list[Sentence]) -> dict[str, float]:
-        """Ask each scene another's sentence, of an absent class or of other looks."""
+        """Ask each scene another's sentence, of an absent class or of another appearance."""
         rng, rates = Random(0), {}
         for key, look_alike in (("mask_of_other_class", False), ("mask_of_look_alike", True)):
             questions = [
                 self.store.on_detections(one.scene, other.long, other.short, self.store)
                 for one in sentences
-                if (other := foreign(one, sentences, rng, look_alike))
+                if (other := negative_sentence(one, sentences, rng, look_alike))
             ]
             if answers := answer(self.model, self.vectors, questions, self.rule):
                 rates[key] = fmean(bool(one.chosen) for one in answers)
@@ -139,6 +139,6 @@ def _is_right_by_rules(sentence: Sentence, question: Question) -> bool:
         )
     long, short = np.array([one.cues for one in objects]).T.reshape(2, len(CUES), -1)
     # Back from the network's scale to SigLIP's log odds.
-    looks = np.stack([4.7 * long[0], 4.7 * short[0], 2.3 * short[1]])
-    best = best_in_picture((sentence.long, sentence.short), regions, looks)
-    return box_iou(objects[best].box, sentence.box) >= RIGHT
+    matches = np.stack([4.7 * long[0], 4.7 * short[0], 2.3 * short[1]])
+    best = best_in_picture((sentence.long, sentence.short), regions, matches)
+    return box_iou(objects[best].box, sentence.box) >= MIN_IOU

@@ -15,7 +15,7 @@ from losh.evaluate.protocols import protocol_of
 from losh.evaluate.setup import DIGITS, ExpressionRow, ModelSetup, Result
 from losh.evaluate.untrained import Untrained, score_untrained
 from losh.inference.segmenter import Segmenter
-from losh.video_tool.trained_head.model import TrainedFirst
+from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.untrained import answers_file
@@ -33,7 +33,7 @@ def evaluate_with_fallback(
 ) -> Result:
     """Score a model of `train.fallback` on whole videos, and, if asked, its fallback alone."""
     model, protocol = setup.tracker, protocol_of(setup.store.index, whole_videos=True)
-    assert isinstance(model, TrainedFirst)
+    assert isinstance(model, HeadWithFallback)
     result = protocol.evaluate(setup, expressions, name)
     if not setup.params.untrained:
         return result

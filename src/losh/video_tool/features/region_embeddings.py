@@ -20,7 +20,7 @@ BATCH = 16
 
 
 @dataclass(frozen=True)
-class Looker:
+class Embedder:
     """Writes one safetensors file per picture or caption; a worker process can be handed it."""
 
     params: ZeroShotParams
@@ -35,24 +35,26 @@ class Looker:
             image = store.frame(name, 0)
             masked = [(image, one["mask"]) for one in read_detections(detections)]
             with autocast(device, precision_of(self.params, device)):
-                looks = load_matcher(self.params.matcher, device).regions(masked, self.side, view)
-            _save(target, looks)
+                embeddings = load_matcher(self.params.matcher, device).regions(
+                    masked, self.side, view
+                )
+            _save(target, embeddings)
         return [None] * len(tasks)
 
     def captions(self, tasks: Sequence[tuple[str, Path]]) -> None:
         """Embed at most `BATCH` captions, each a text and its file."""
         device, texts = pick_device(), [text for text, _ in tasks]
         with autocast(device, precision_of(self.params, device)):
-            looks = load_matcher(self.params.matcher, device).captions((texts * BATCH)[:BATCH])
-        for (_, target), vector in zip(tasks, looks, strict=False):
+            embeddings = load_matcher(self.params.matcher, device).captions((texts * BATCH)[:BATCH])
+        for (_, target), vector in zip(tasks, embeddings, strict=False):
             _save(target, vector[None])
 
 
-def read_looks(path: Path) -> np.ndarray:
+def read_embeddings(path: Path) -> np.ndarray:
     """Return a file's unit vectors, float16 [N, C]."""
     return load_file(path)["looks"]
 
 
-def _save(path: Path, looks: np.ndarray) -> None:
+def _save(path: Path, embeddings: np.ndarray) -> None:
     with atomic_write(path) as part:
-        part.write_bytes(save({"looks": looks.astype(np.float16)}))
+        part.write_bytes(save({"looks": embeddings.astype(np.float16)}))

@@ -28,7 +28,7 @@ from losh.video_tool.chooser.scenes import VECTORS
 from losh.video_tool.chooser.words import WordVectors, words_of
 from losh.video_tool.features.detections import detect_pictures, read_detections
 from losh.video_tool.features.plan import scene_settings
-from losh.video_tool.features.region_embeddings import BATCH, Looker, read_looks
+from losh.video_tool.features.region_embeddings import BATCH, Embedder, read_embeddings
 from losh.video_tool.pretrained.siglip import VIEWS
 
 REQUIREMENTS = WorkerRequirements(min_items=16, gpu=True, memory=3.5)
@@ -73,7 +73,7 @@ def compute_scenes(
             f"note: {name} {split} has no picture, so only true boxes are scored. Add its pictures"
         )
     search, matching = scene_settings(params)
-    looker, pictures = Looker(matching, own.crop_side), frames.root.absolute()
+    embedder, pictures = Embedder(matching, own.crop_side), frames.root.absolute()
     found = {key: items["detections"] / f"{_digest(frames.frame(key, 0))}.json" for key in seen}
     missing = [task for task in found.items() if not task[1].is_file()]
     _run(partial(detect_pictures, search, pictures), missing, f"objects {name}")
@@ -84,11 +84,11 @@ def compute_scenes(
     }
     for view, paths in files.items():
         unseen = [(key, found[key], path) for key, path in paths.items() if not is_done(path)]
-        _run(partial(looker.pictures, pictures, view), unseen, f"{view} {name}")
+        _run(partial(embedder.pictures, pictures, view), unseen, f"{view} {name}")
     unscored = table[[not scenes[key]["held_out"] for key in table["video"]]]
     # The training's texts come first: a vector's last bits depend on the others in its batch.
     own_captions, captions = (
-        _captions(rows[rows["video"].isin(seen)], looker, items["captions"], is_done, name)
+        _captions(rows[rows["video"].isin(seen)], embedder, items["captions"], is_done, name)
         for rows in (unscored, table)
     )
     regions = [np.zeros((0, len(VIEWS), len(captions[PROBES[0]])), np.float16)]
@@ -96,7 +96,7 @@ def compute_scenes(
     for key in seen:
         image, rows = frames.frame(key, 0), read_detections(found[key])
         scenes[key]["regions"] = [_measured(one, image, first + i) for i, one in enumerate(rows)]
-        regions.append(np.stack([read_looks(paths[key]) for paths in files.values()], 1))
+        regions.append(np.stack([read_embeddings(paths[key]) for paths in files.values()], 1))
         first += len(rows)
     if empty := [key for key in seen if not scenes[key]["regions"]]:
         print(
@@ -129,16 +129,16 @@ def _digest(image: np.ndarray) -> str:
 
 
 def _captions(
-    table: pd.DataFrame, looker: Looker, items: Path, is_done: Callable[[Path], bool], name: str
+    table: pd.DataFrame, embedder: Embedder, items: Path, is_done: Callable[[Path], bool], name: str
 ) -> dict[str, np.ndarray]:
     said = {*table["text"], *table["short_text"]}
     texts = sorted({*PROBES, *(one for text in said for one in captions_of(text))})
     files = {text: items / f"{fingerprint(text)}.safetensors" for text in texts}
     missing = [task for task in files.items() if not is_done(task[1])]
     batches = [missing[start : start + BATCH] for start in range(0, len(missing), BATCH)]
-    with map_items(looker.captions, batches, REQUIREMENTS) as done:
+    with map_items(embedder.captions, batches, REQUIREMENTS) as done:
         list(Progress(done, f"captions {name}", len(batches), unit="batch"))
-    return {text: read_looks(path)[0] for text, path in files.items()}
+    return {text: read_embeddings(path)[0] for text, path in files.items()}
 
 
 def _measured(region: dict[str, Any], image: np.ndarray, row: int) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from losh.core.runtime.layout import DEFAULT_MODEL
 from losh.errors import UserError
 from losh.networks.losh.header import FINE_TUNED
 from losh.video_tool.predict.settings import READY_MODEL, WORD
-from losh.video_tool.words.noun_phrases import singular, things_of
+from losh.video_tool.words.noun_phrases import singular, target_nouns
 
 SHORT_TEXTS = Path("data/short_text")
 
@@ -31,13 +31,13 @@ def trained_words(config: dict[str, Any]) -> set[str] | None:
     words = {*SHAPES}
     for table in map(read_expressions, tables):
         for text in {*table.loc[table["split"] == "train", "text"]}:
-            words.update(map(singular, WORD.findall(text.lower())), things_of(text))
+            words.update(map(singular, WORD.findall(text.lower())), target_nouns(text))
     return words
 
 
 def require_trained_subject(sentence: str, words: Collection[str]) -> None:
     """Raise a UserError, which names both models, if `words` lack the head noun of a subject."""
-    for thing in things_of(sentence):
+    for thing in target_nouns(sentence):
         if not {*map(singular, WORD.findall(thing)[-1:])} <= {*words}:
             raise UserError(
                 f'no model was named, and the one trained here has never seen "{thing}"',

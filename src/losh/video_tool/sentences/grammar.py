@@ -36,11 +36,11 @@ from losh.video_tool.sentences.tokens import ADJECTIVES, SIDE, Token, plain_text
 from losh.video_tool.words.noun_phrases import (
     NAMING,
     PORTIONS,
-    head_of,
+    head_noun,
     noun_phrase,
     singular,
     tagged,
-    things_of,
+    target_nouns,
 )
 
 DEEPEST = 6
@@ -61,7 +61,7 @@ _QUANTITIES |= {
 _QUANTITIES |= {name: name for name in word_set("size speed brightness length width height growth")}
 _SHARES = {"half": 1 / 2, "halves": 1 / 2, "quadrant": 1 / 2, "quadrants": 1 / 2, "3th": 1 / 3}
 _SHARES |= {"thirds": 1 / 3, "quarter": 1 / 4, "quarters": 1 / 4}
-_IDLE = lists.AUXILIARIES | word_set(
+_STOP_WORDS = lists.AUXILIARIES | word_set(
     "the a an this his her its their my your our some it very really also only just please thanks "
     "clearly visible located situated positioned placed found shown seen present there exactly "
     "in on at of with to by for from as quite relatively single individual sized shape shaped "
@@ -89,12 +89,12 @@ _FRAME = rf"(?:the |this )?(?:whole |entire )?(?:{any_of(lists.PICTURE)}|field o
 _DET = r"(?:the|an?|all|every|each|both|any|those|these|another) "
 _NTH = r"-?\d{1,4}th "
 _LINES = r"(?:the )?(?:\S+ ){0,3}(?:rows?|columns?) "
-_NO_THING = rf"(?!(?:side )?of (?!{_FRAME}))"
+_NO_OF = rf"(?!(?:side )?of (?!{_FRAME}))"
 _BECOMES = r"(?:gets?|getting|got|becom\w+|became|grow\w*|grew) "
 _MOVES = r"(?:mov(?:es?|ed|ing)|go(?:es|ing)?|went|travel\w*|drift(?:s|ed|ing)|heading|in motion) "
 _HAS_CHANGED = r"\b(?:moved|went|travell?ed|drifted|grown|grew|expanded|shr[au]nk|got|became) "
 _WAY = (
-    rf"(?:directly |fast |slow )?(?:(?:(?:from|to) (?:the )?)?(?:{SIDE}|up|down|\w+ward) {_NO_THING}"
+    rf"(?:directly |fast |slow )?(?:(?:(?:from|to) (?:the )?)?(?:{SIDE}|up|down|\w+ward) {_NO_OF}"
     r"|towards |away from )"
 )
 _AFTER_SUBJECT = "|".join(f"(?<={word} )" for word in ("that", "which", "who", "not", "and", "or"))
@@ -143,7 +143,7 @@ def reading_of(
     """Read as `parse` does, `without` the tokens of these indices."""
     tokens = tokens_of(sentence, own, sorted(filter(_has_keyword, names)))
     tokens = [token for i, token in enumerate(tokens) if i not in without]
-    reader = _Reader(tokens, len(things_of(sentence)))
+    reader = _Reader(tokens, len(target_nouns(sentence)))
     phrases = reader.joined("subject")
     kind = next((one.kind for one in phrases if one.kind), "")
     if not kind and (nouns := REGIONS.intersection(singular(x.typed) for x in tokens) - names):
@@ -196,9 +196,9 @@ def _region(spot: Spot, share: float, is_vague: bool = False) -> Region:
 class _Reader:
     """The tokens of one sentence, how far they have been read, and the rules."""
 
-    def __init__(self, tokens: list[Token], things: int) -> None:
-        self.things = things
-        """How many kinds `things_of` finds, which knows what people wear and hold."""
+    def __init__(self, tokens: list[Token], noun_count: int) -> None:
+        self.noun_count = noun_count
+        """How many kinds `target_nouns` finds, which knows what people wear and hold."""
         self.tokens, self.text = tokens, plain_text(tokens)
         self.at, self.depth, self.when = 0, 0, ""
         self.skipped: set[int] = set()
@@ -283,11 +283,11 @@ class _Reader:
         is_place = re.match(rf"the (?:{_SPOT}(?:{_PART} |$)|(?:\S+ ){{1,2}}(?:row|column) )", rest)
         if is_place and draft.is_past_noun and draft.clauses and draft.role != "exception":
             return False
-        noun = head_of(draft.kind)
+        noun = head_noun(draft.kind)
         is_like = re.match(
             rf"(?:the |all )+(?:most |-?\d|(?:\S+ ){{0,3}}(?:ones?|{re.escape(noun)}s?) )", rest
         )
-        if draft.has_tail and self.things < 2 and not is_like:  # "a man with a hat and a coat"
+        if draft.has_tail and self.noun_count < 2 and not is_like:  # "a man with a hat and a coat"
             return False
         if re.match(_DET, rest):
             return joint[0] != ", " or bool(re.search(r"\b(?:and|or) ", rest))
@@ -351,7 +351,7 @@ class _Reader:
                 is_name = bool(run) and not re.match(r"\d+ (?:from|most) ", self.text[start:])
                 is_name = is_name and singular(last := run[-1].typed) == last not in COLOURS
             found = (pattern.match(self.text, start) for pattern, _ in _RULES)
-            is_known = word in _IDLE or word in _FUNCTION or any(x and x[0] for x in found)
+            is_known = word in _STOP_WORDS or word in _FUNCTION or any(x and x[0] for x in found)
             if is_known and not is_name:
                 break
             run.append(token)
@@ -365,7 +365,7 @@ class _Reader:
         if not run:
             word = self.text[start:].partition(" ")[0]
             self.at += len(word) + 1
-            if word not in _IDLE:
+            if word not in _STOP_WORDS:
                 self.skip(start)
             draft.has_noun |= word in ("in", "on", "at", "with", "by")  # what follows is no subject
             return
@@ -447,7 +447,7 @@ class _Reader:
 
     @_rule(
         r"(?:at|in|by|on) the (?:very )?(?:(?P<start>start|beginning|1th frame)|end|-1th frame) "
-        rf"{_NO_THING}|(?P<first>initially|originally|at 1th) |finally "
+        rf"{_NO_OF}|(?P<first>initially|originally|at 1th) |finally "
         r"|(?:(?P<starts>starts?|started|begins?)(?: out| off)?|ends?(?: up)?|finish(?:es)?) "
         rf"(?=(?:in|on|at|as|most|near|above|below) )"
         rf"|still (?={_MOVES}|\w+ing |visible |present |there |in {_FRAME})"
@@ -601,7 +601,7 @@ class _Reader:
         r"(?:to|towards) (?:the )?(?P<to>"
         rf"(?!middle ){_SPOT})"
         r"(?:side |edge |corner )?|(?P<way>(?:(?:left|right|up|down)"
-        rf"(?:ward)? ){{1,2}})){_NO_THING}"
+        rf"(?:ward)? ){{1,2}})){_NO_OF}"
         rf"(?!{_PART} )|from (?:the )?(?P<origin>left|right|top|bottom) "
         r"|(?P<axis>horizontally|sideways|vertically|diagonally) "
     )

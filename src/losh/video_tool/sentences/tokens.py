@@ -88,7 +88,7 @@ _PLAIN = {
     for word in (plain, *synonyms.split())
     for form, grade in _forms(word)
 }
-LOOKS = frozenset(
+APPEARANCE_WORDS = frozenset(
     word
     for word, plain in _PLAIN.items()
     if ADJECTIVES.get(plain.split()[-1], ["size"])[0] not in ("size", "speed")
@@ -156,7 +156,7 @@ def tokens_of(sentence: str, own: Collection[str] = (), names: Collection[str] =
         ranks = " " in plain and re.fullmatch(r"-?\d+(th)?", before)
         compares = ranks or after == "than" or before in ("most", "least", "more", "less", "as")
         if (word in own and not compares) or (
-            word in LOOKS and after in COLOURS - LOOKS - {*names}
+            word in APPEARANCE_WORDS and after in COLOURS - APPEARANCE_WORDS - {*names}
         ):
             is_shade = word in own or plain.endswith(("bright", "dark"))
             plain = word.upper() if is_shade else plain

@@ -85,7 +85,7 @@ _AMBIGUOUS = {
 _SAME_IN_PLURAL = ("fish", "sheep", "deer", "shrimp", "salmon", "trout", "sperm", "yeast", "fruit")
 
 
-def understood(
+def parse_whole_clauses(
     sentence: str,
     own: Collection[str] = (),
     names: Collection[str] = (),

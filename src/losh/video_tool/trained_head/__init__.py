@@ -1,7 +1,7 @@
-"""`train.fallback`: a head that has learnt the user's things, and losh_sam2 for all others (ours).
+"""`train.fallback`: a head that has learnt the user's objects, and losh_sam2 for all others (ours).
 
-The head draws a kind of thing, or those of it that the user's own words describe. The mask is
-parted into objects, and the rest of the sentence is computed: place, order, size and motion.
+The head segments a kind of object, or those of it that the user's own words describe. The mask is
+split into instances, and the rest of the sentence is computed: place, order, size and motion.
 
 | file | job |
 |---|---|

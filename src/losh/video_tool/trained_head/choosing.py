@@ -11,7 +11,7 @@ from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.regions import region_of
 from losh.video_tool.trained_head.words import Description
 
-CRUMB = 0.1
+MIN_AREA = 0.1
 """An object with less than this share of a usual one's area is not shown to a chooser."""
 
 
@@ -30,18 +30,18 @@ def choose(
     if not objects:
         return Ranking(sentence, [], fits=False)
     frames = key_frames()
-    rivals, crumbs = _rivals(objects, said.kind, frames)
-    ranking = chooser.choose((sentence, said.phrase), rivals, frames)
-    return replace(ranking, options=[*ranking.options, *crumbs])
+    large, fragments = _with_regions(objects, said.kind, frames)
+    ranking = chooser.choose((sentence, said.phrase), large, frames)
+    return replace(ranking, options=[*ranking.options, *fragments])
 
 
-def _rivals(
+def _with_regions(
     objects: Sequence[Candidate], kind: str, frames: KeyFrames
 ) -> tuple[list[Candidate], list[Candidate]]:
     """Return the objects that are worth choosing, with their regions, and the others."""
     areas = np.array([sum(area(mask) for mask in one.masks if mask) for one in objects])
-    least = CRUMB * np.average(areas, weights=areas)
-    rivals, crumbs = [], []
+    least = MIN_AREA * np.average(areas, weights=areas)
+    large, fragments = [], []
     for one, size in zip(objects, areas, strict=True):
         regions = tuple(
             region_of(t, frame, mask, 1.0, kind)
@@ -50,7 +50,7 @@ def _rivals(
         )
         if regions:
             cues = {"classed": 1.0, "absence": 1 - len(regions) / len(frames)}
-            rivals.append(replace(one, regions=regions, cues=cues))
+            large.append(replace(one, regions=regions, cues=cues))
         else:
-            crumbs.append(one)
-    return rivals, crumbs
+            fragments.append(one)
+    return large, fragments

@@ -1,4 +1,4 @@
-"""Whether a video resembles those that a head on frozen features was trained on (ours)."""
+"""Domain shift: whether a video resembles those that the head was trained on (ours)."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -13,28 +13,28 @@ from losh.inference.predictor import Predictor
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.pretrained.frozen.vision import normalised
 
-FAMILIAR = 0.7
-"""`likeness` from which a frame is of the training's kind. Clips of one kind of surgery reach 0.87
-with each other, and unrelated clips at most 0.68."""
+MIN_SIMILARITY = 0.7
+"""`max_similarity` from which a frame is in the training's domain. Clips of one kind of surgery
+reach 0.87 with each other, and unrelated clips at most 0.68."""
 SAMPLED = 4
 """Tiles that stand for a frame."""
 
 
 @dataclass(frozen=True)
-class Footage:
+class TrainingDomain:
     """How the training frames look."""
 
     scenes: Sequence[Sequence[float]]
-    """`scene_of` some of them."""
+    """The `frame_embedding` of some of them."""
     least: float
-    """The threshold of `likeness`, below which the untrained model answers."""
+    """The threshold of `max_similarity`, below which the untrained model answers."""
 
-    def has(self, scene: np.ndarray) -> bool:
-        """Whether `scene_of` a frame is like one of them."""
-        return bool(likeness(np.array(self.scenes), scene[None])[0] >= self.least)
+    def contains(self, embedding: np.ndarray) -> bool:
+        """Whether a `frame_embedding` is like one of them."""
+        return bool(max_similarity(np.array(self.scenes), embedding[None])[0] >= self.least)
 
 
-def scene_of(
+def frame_embedding(
     predictor: Predictor, frame: np.ndarray | Tensor, scale: float | Literal["whole"] | None = None
 ) -> np.ndarray:
     """Return the mean of a frame's patch features in the deepest layer, as a unit vector.
@@ -56,6 +56,6 @@ def scene_of(
     return F.normalize(deepest, dim=0).cpu().numpy()
 
 
-def likeness(scenes: np.ndarray, others: np.ndarray) -> np.ndarray:
+def max_similarity(scenes: np.ndarray, others: np.ndarray) -> np.ndarray:
     """Return the cosine of each of `others` [m, C] with the nearest of `scenes` [n, C]: [m]."""
     return (others.reshape(-1, scenes.shape[1]) @ scenes.T).max(1)

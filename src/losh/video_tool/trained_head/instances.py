@@ -1,4 +1,4 @@
-"""From a dense head's logits to objects: steady and sharpen them, then part the mask."""
+"""From a dense head's logits to instances: smooth over time, filter, threshold, and split."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -14,27 +14,27 @@ from losh.core.media.videos import Picture
 from losh.inference.tracker import PredictedObject
 from losh.video_tool.tracking.image_operations import quick_flow, warp
 
-MEMORY = 0.6
+MOMENTUM = 0.6
 """Weight of the logits from the frame before, where optical flow explains the change."""
 UNEXPLAINED = 12.0
 """Grey levels left after warping at which that weight has fallen to a third."""
 FLAT = 1e-3
 """Variance of grey values, which run from 0 to 1, below which a neighbourhood has no edge."""
 SEED_THRESHOLD = 5.3
-"""The logit that a piece must reach somewhere: a probability of 0.995."""
+"""The logit that a connected component must reach somewhere: a probability of 0.995."""
 RELATIVE_THRESHOLD, MIN_THRESHOLD = 0.6, 2.2
 """In a frame of low logits this share of the highest is enough, but none below that logit (0.9)."""
 THIN = 30
 """A thin object's area is this many times the square of its half width."""
-NECK, FIRM = 0.4, 0.95
-"""A core is cut where it has less than NECK of its width, and a probability below FIRM."""
-SPECK = 0.05
-"""A core with less than this share of the largest one in its piece is no object of its own."""
+NECK, NECK_PROBABILITY = 0.4, 0.95
+"""A core is cut where it has less than this share of its width, and less than this probability."""
+MIN_CORE = 0.05
+"""A core with less than this share of the largest one in its component is no object of its own."""
 _LARGE = 0.25
-"""A piece with this share of the largest one's area could be another object."""
+"""A component with this share of the largest one's area could be another object."""
 
 
-def steadied(
+def smoothed_over_time(
     frames: Iterable[tuple[Picture, Sequence[Any]]],
 ) -> Iterator[tuple[np.ndarray, list[PredictedObject]]]:
     """Blend each frame's logits with the earlier ones, carried along optical flow (ours).
@@ -53,7 +53,7 @@ def steadied(
         if before is not None:
             flow, cells = quick_flow(grey, before[0]), objects[0].logits[0].shape[:0:-1]
             left = cv2.blur(cv2.absdiff(warp(before[0], flow), grey).astype(np.float32), (7, 7))
-            weight = cv2.resize(MEMORY * np.exp(-((left / UNEXPLAINED) ** 2)), cells)
+            weight = cv2.resize(MOMENTUM * np.exp(-((left / UNEXPLAINED) ** 2)), cells)
             flow = cv2.resize(flow, cells) * (cells[0] / grey.shape[1])
             current = [
                 _blended(*pair, flow, weight) for pair in zip(objects, before[1], strict=True)
@@ -74,7 +74,7 @@ def _blended(
     return replace(now, logits=[x[None] for x in logits])
 
 
-def sharpened(probability: np.ndarray, image: np.ndarray, radius: int) -> np.ndarray:
+def guided_filter(probability: np.ndarray, image: np.ndarray, radius: int) -> np.ndarray:
     """Move the edges of probabilities [H, W] to those of a frame, uint8 [H, W, 3] RGB.
 
     This is the guided filter (He, Sun and Tang, ECCV 2010) with a `radius` in pixels.
@@ -89,15 +89,15 @@ def sharpened(probability: np.ndarray, image: np.ndarray, radius: int) -> np.nda
     return mean(slope) * grey + mean(average - slope * level)
 
 
-def confirmed(mask: np.ndarray, probability: np.ndarray) -> np.ndarray:
-    """Drop the pieces of a mask that reach no high threshold, and fill such holes; both [H, W].
+def hysteresis(mask: np.ndarray, probability: np.ndarray) -> np.ndarray:
+    """Drop a mask's components that reach no high threshold, and fill such holes; both [H, W].
 
-    This is hysteresis, as in Canny's edge detector. Size plays no part, so small things stay.
+    This is hysteresis, as in Canny's edge detector. Size plays no part, so small objects stay.
     """
     logits = logit(probability.clip(1e-7, 1 - 1e-7))
     threshold = np.clip(RELATIVE_THRESHOLD * logits.max(), MIN_THRESHOLD, SEED_THRESHOLD)
-    pieces = _touching(mask, logits > threshold)
-    return ~_touching(~pieces, logits < -threshold) if pieces.any() else pieces
+    components = _touching(mask, logits > threshold)
+    return ~_touching(~components, logits < -threshold) if components.any() else components
 
 
 def _touching(mask: np.ndarray, seeds: np.ndarray) -> np.ndarray:
@@ -105,21 +105,23 @@ def _touching(mask: np.ndarray, seeds: np.ndarray) -> np.ndarray:
     return mask & (np.bincount(labels[seeds], minlength=count) > 0)[labels]
 
 
-def large_pieces(mask: np.ndarray) -> int:
-    """Count the connected pieces of a mask, bool [H, W], that are not far below the largest."""
+def count_large_components(mask: np.ndarray) -> int:
+    """Count the components of a mask, bool [H, W], that are not far below the largest."""
     areas = cv2.connectedComponentsWithStats(mask.astype(np.uint8))[2][1:, cv2.CC_STAT_AREA]
     return int((areas >= _LARGE * areas.max(initial=0)).sum())
 
 
-def parted(mask: np.ndarray, cores: np.ndarray, kind: np.ndarray | None, gap: int) -> np.ndarray:
+def split_instances(
+    mask: np.ndarray, cores: np.ndarray, kind: np.ndarray | None, gap: int
+) -> np.ndarray:
     """Return the objects of a mask, numbered from 1: int32 [H, W], 0 outside.
 
-    Each connected core is an object, and the other pixels of its piece go to the nearest. A piece
-    without a core is an object too.
+    Each connected core is an object, and the other pixels of its component go to the nearest. A
+    component without a core is an object too.
 
     Args:
         cores: [H, W], the probability of an object less its rim.
-        kind: the mask of all like things. One of them may hide a part of another, whose pieces are
+        kind: the mask of all objects of the kind. One may occlude another, whose fragments are
             then joined across up to twice `gap` pixels.
     """
     reach = mask
@@ -128,16 +130,16 @@ def parted(mask: np.ndarray, cores: np.ndarray, kind: np.ndarray | None, gap: in
         reach = mask | (near & kind)
     _, seeds = cv2.connectedComponents(_without_necks(reach * cores), connectivity=4)
     sizes = np.bincount(seeds[mask], minlength=seeds.max() + 1)
-    _, pieces = cv2.connectedComponents(reach.view(np.uint8))
+    _, components = cv2.connectedComponents(reach.view(np.uint8))
     labels, count = np.zeros(mask.shape, np.int32), 0
-    for number, box in enumerate(find_objects(pieces), 1):
-        inside = (pieces[box] == number) & mask[box]
+    for number, box in enumerate(find_objects(components), 1):
+        inside = (components[box] == number) & mask[box]
         own = np.setdiff1d(seeds[box][inside], [0])
-        own = own[sizes[own] >= SPECK * sizes[own].max(initial=0)]
+        own = own[sizes[own] >= MIN_CORE * sizes[own].max(initial=0)]
         places: Any = 0
         if len(own) > 1:
             numbered = np.where(np.isin(seeds[box], own), np.searchsorted(own, seeds[box]), -1)
-            places = nearest_number(numbered)[inside]
+            places = nearest_label(numbered)[inside]
         labels[box][inside] = count + 1 + places
         count += max(len(own), 1)
     return labels
@@ -151,7 +153,7 @@ def _without_necks(cores: np.ndarray) -> np.ndarray:
     for number, box in enumerate(find_objects(labels), 1):
         own = labels[box] == number
         if not is_thin(depth := depths[box] * own):
-            kept[box][own & (depth < NECK * depth.max()) & (cores[box] < FIRM)] = 0
+            kept[box][own & (depth < NECK * depth.max()) & (cores[box] < NECK_PROBABILITY)] = 0
     return kept
 
 
@@ -160,6 +162,6 @@ def is_thin(depth: np.ndarray) -> bool:
     return bool(np.count_nonzero(depth) > THIN * depth.max() ** 2)
 
 
-def nearest_number(numbered: np.ndarray) -> np.ndarray:
+def nearest_label(numbered: np.ndarray) -> np.ndarray:
     """Give each pixel of [H, W] that is below 0 the value of the nearest that is not."""
     return numbered[tuple(distance_transform_edt(numbered < 0, None, False, True))]

@@ -29,9 +29,9 @@ from losh.video_tool.candidates.trained import TrainedChooser
 from losh.video_tool.sentences.meaning import IGNORED, Phrase
 from losh.video_tool.trained_head.choosing import choose
 from losh.video_tool.trained_head.detection import detect
-from losh.video_tool.trained_head.instances import large_pieces
+from losh.video_tool.trained_head.instances import count_large_components
 from losh.video_tool.trained_head.requests import Request, Vocabulary
-from losh.video_tool.trained_head.scaling import is_familiar
+from losh.video_tool.trained_head.scaling import is_in_domain
 from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.untrained import stored_answers
 from losh.video_tool.trained_head.words import Embed, kind_of, synonym_of, with_aliases
@@ -49,7 +49,7 @@ _ARITHMETIC = re.compile(
 
 
 @dataclass(frozen=True)
-class TrainedFirst(LoshSam2):
+class HeadWithFallback(LoshSam2):
     """See the module.
 
     Attributes:
@@ -102,19 +102,19 @@ class TrainedFirst(LoshSam2):
         if self.network is None or not self.learnt:
             return {}
         vocabulary, requests = Vocabulary(self.subjects), {}
-        familiar = is_familiar(self.network, self.record, video)
+        in_domain = is_in_domain(self.network, self.record, video)
         for sentence in dict.fromkeys(sentences):
             text = with_aliases(sentence, self._aliases)
             names = vocabulary.subjects_of(text)
-            if not names and familiar and self.stored is None:
+            if not names and in_domain and self.stored is None:
                 why = f"no training sentence has its subject{self._alias_for(text)}"
                 self._note(f'{self.name} masks "{sentence}": {why}')
             if not names or not {*names} <= {*self.learnt}:
                 continue
-            if not familiar and self.strict:
+            if not in_domain and self.strict:
                 what = "the clip looks unlike the training clips, so the trained head cannot answer"
                 raise UserError(what, "Train on such clips, or leave out --strict")
-            if not familiar:
+            if not in_domain:
                 self._note(f'{self.name} masks "{sentence}": the training clips look different')
                 continue
             requests[sentence] = request = vocabulary.request(text, names)
@@ -195,18 +195,18 @@ class TrainedFirst(LoshSam2):
         asked = [part for one in requests.values() for part in (one, *one.parts.values())]
         wholes, parts = detect(self.network, self.record, video, asked)
         key_frames, rankings = cache(partial(self.key_frames, video)), {}
-        alone = {drawing: [one] * any(one.masks) for drawing, one in wholes.items()}
+        alone = {query: [one] * any(one.masks) for query, one in wholes.items()}
         landmark = cache(partial(self._landmark, video))
 
         def objects_of(request: Request) -> list[Candidate]:
-            return alone[request.drawing] if request.is_whole else parts[request.drawing].candidates
+            return alone[request.query] if request.is_whole else parts[request.query].candidates
 
         for sentence, request in requests.items():
-            whole, own = wholes[request.drawing], objects_of(request)
+            whole, own = wholes[request.query], objects_of(request)
             if request.is_whole and not any(one.when for one in request.read.phrases):
                 ranking = Ranking.of(sentence, own, [whole.score], range(len(own)))
-                self._note_pieces(sentence, request, whole)
-            elif self.chooser or any(request.parts[x].by_looks for x in request.read.phrases):
+                self._note_components(sentence, request, whole)
+            elif self.chooser or any(request.parts[x].needs_chooser for x in request.read.phrases):
                 chooser = self.chooser or self.own_chooser
                 ranking = choose(sentence, request.said, own, chooser, key_frames)
             else:
@@ -217,11 +217,11 @@ class TrainedFirst(LoshSam2):
             rankings[sentence] = replace(ranking, options=[*ranking.options, *others])
         return rankings
 
-    def _note_pieces(self, sentence: str, request: Request, whole: Candidate) -> None:
-        """Say if one object of a kind that comes in numbers is drawn as several."""
+    def _note_components(self, sentence: str, request: Request, whole: Candidate) -> None:
+        """Say if one object of a kind that comes in numbers is masked as several."""
         subject = self.subjects.get(request.said.kind)
         is_one = subject and subject.several and not (request.said.several or request.said.where)
-        if is_one and whole.mask and (count := large_pieces(decode(whole.mask))) > 1:
+        if is_one and whole.mask and (count := count_large_components(decode(whole.mask))) > 1:
             self._note(
                 f'"{sentence}": {count} separate pieces are taken for one object. To choose among '
                 "them, name a place or a size"
@@ -277,7 +277,7 @@ class TrainedFirst(LoshSam2):
             for long, _ in sentences
         ]
 
-    def untrained(self) -> TrainedFirst:
+    def untrained(self) -> HeadWithFallback:
         """Return the model without its network."""
         return replace(self, network=None)
 

@@ -7,8 +7,8 @@ import numpy as np
 
 from losh.short_text.colours import BASIC_COLOURS
 from losh.video_tool.sentences.meaning import Phrase, Sentence
-from losh.video_tool.sentences.tokens import LOOKS
-from losh.video_tool.sentences.unparsed import understood
+from losh.video_tool.sentences.tokens import APPEARANCE_WORDS
+from losh.video_tool.sentences.unparsed import parse_whole_clauses
 from losh.video_tool.trained_head.subjects import Pair, Subject
 from losh.video_tool.trained_head.words import (
     Description,
@@ -23,16 +23,16 @@ from losh.video_tool.trained_head.words import (
 
 
 @dataclass(frozen=True)
-class Drawing:
+class MaskQuery:
     """A mask: what any of some taught phrases describes, and none of some others."""
 
     shown: tuple[Pair, ...]
-    barred: tuple[Pair, ...] = ()
+    excluded: tuple[Pair, ...] = ()
 
     def probability(self, maps: Mapping[Pair, np.ndarray]) -> np.ndarray:
         """Return it from the probabilities of each phrase, [H, W] each."""
         shown = np.max([maps[pair] for pair in self.shown], 0)
-        return np.min([shown, *(1 - maps[pair] for pair in self.barred)], 0)
+        return np.min([shown, *(1 - maps[pair] for pair in self.excluded)], 0)
 
 
 @dataclass(frozen=True)
@@ -40,27 +40,27 @@ class Request:
     """How a sentence is answered."""
 
     said: Description
-    drawing: Drawing
+    query: MaskQuery
     is_whole: bool
-    """Whether all of the drawing is the one answer. Else it is parted, and geometry decides."""
-    like: Drawing | None = None
-    """All objects of its kind, if they may be more than the drawing: a user can pick them."""
+    """Whether the query's whole mask is the one answer. Else it is split, and geometry decides."""
+    like: MaskQuery | None = None
+    """All objects of its kind, if they may be more than the query's: a user can pick them."""
     unknown: tuple[str, ...] = ()
-    """The sentence's own words that the drawing ignores."""
+    """The sentence's own words that the query ignores."""
     read: Sentence = field(default=Sentence(()), compare=False)
     """How it was read; without phrases if the head was taught all of it."""
     parts: Mapping[Phrase, "Request"] = field(default_factory=dict, compare=False)
     """The request for each phrase, landmark and exception of a trained kind."""
 
     @property
-    def by_looks(self) -> bool:
+    def needs_chooser(self) -> bool:
         """Whether a colour is among them, which the chooser can judge."""
         return not BASIC_COLOURS.isdisjoint(self.unknown)
 
     @property
     def ignored(self) -> list[str]:
         """Says which words have no effect; a subject's colour is judged by the chooser."""
-        is_judged = any(self.parts[phrase].by_looks for phrase in self.read.phrases)
+        is_judged = any(self.parts[phrase].needs_chooser for phrase in self.read.phrases)
         words = [word for word in self.unknown if not (is_judged and word in BASIC_COLOURS)]
         unseen = [f'training has not seen "{" ".join(words)}"'] if words else []
         return [*unseen, *self.read.ignored]
@@ -97,11 +97,13 @@ class Vocabulary:
         if taught := self._taught(sentence, names):
             return taught
         own = (f"{self.kinds[n]} {' '.join(one.words)}" for n in names for one in self.taught[n])
-        looks = LOOKS & {*" ".join(own).split()}
-        first = self._of_reading(understood(sentence, looks, self._known), names)
+        appearance = APPEARANCE_WORDS & {*" ".join(own).split()}
+        first = self._of_reading(parse_whole_clauses(sentence, appearance, self._known), names)
         if not (unseen := {*first.unknown} - BASIC_COLOURS):  # the chooser judges colours
             return first
-        rest = self._of_reading(understood(sentence, looks, self._known, unseen), names)
+        rest = self._of_reading(
+            parse_whole_clauses(sentence, appearance, self._known, unseen), names
+        )
         return replace(rest, unknown=first.unknown)
 
     def _of_reading(self, read: Sentence, names: Sequence[str]) -> Request:
@@ -132,21 +134,21 @@ class Vocabulary:
         if len(names) > 1 or not same:
             return None
         same.sort(key=lambda pair: pair[0] != sentence)
-        return Request(said, Drawing((same[0],)), True, self._like(name))
+        return Request(said, MaskQuery((same[0],)), True, self._like(name))
 
-    def _like(self, name: str) -> Drawing | None:
+    def _like(self, name: str) -> MaskQuery | None:
         subject, bare = self.subjects[name], Description(self.kinds[name], ())
         shown = tuple(subject.sentences[i] for i in phrases_for(bare, self.taught[name])[0])
-        return Drawing(shown) if subject.several else None
+        return MaskQuery(shown) if subject.several else None
 
     def _request(self, phrase: Phrase, name: str) -> Request:
         subject, taught, like = self.subjects[name], self.taught[name], self._like(name)
         said = described([phrase], self.kinds[name])
         indices = phrases_for(said, taught)
-        own = Drawing(*(tuple(subject.sentences[i] for i in some) for some in indices))
+        own = MaskQuery(*(tuple(subject.sentences[i] for i in some) for some in indices))
         unknown = unseen(said, [taught[i] for some in indices for i in some])
         request = Request(said, own, False, like if like != own else None, unknown)
-        if said.where or phrase.count or request.by_looks:
+        if said.where or phrase.count or request.needs_chooser:
             return request
         if not subject.several:
             return replace(request, is_whole=True)
@@ -155,11 +157,11 @@ class Vocabulary:
 
 
 def _joined(requests: Sequence[Request]) -> Request:
-    """Return the request for all that any of some requests draws."""
+    """Return the request for all that any of some requests masks."""
     if len(requests) == 1:
         return requests[0]
-    shown = tuple(dict.fromkeys(pair for one in requests for pair in one.drawing.shown))
-    barred = tuple(dict.fromkeys(pair for one in requests for pair in one.drawing.barred))
+    shown = tuple(dict.fromkeys(pair for one in requests for pair in one.query.shown))
+    excluded = tuple(dict.fromkeys(pair for one in requests for pair in one.query.excluded))
     unknown = tuple(w for w in requests[0].unknown if all(w in one.unknown for one in requests))
-    is_whole = all(one.is_whole for one in requests) and not barred
-    return Request(requests[0].said, Drawing(shown, barred), is_whole, None, unknown)
+    is_whole = all(one.is_whole for one in requests) and not excluded
+    return Request(requests[0].said, MaskQuery(shown, excluded), is_whole, None, unknown)

@@ -1,4 +1,4 @@
-"""At which scale the head reads a video, and whether it then looks familiar (ours).
+"""At which scale the head reads a video, and whether it is then in the training's domain (ours).
 
 A frame that is larger than those of the training shows a wider field, or the same view in more
 pixels. Its size cannot tell which. So both scales are tried, and the one stands at which the frame
@@ -16,7 +16,11 @@ import numpy as np
 from losh.core.media.tiles import Tiling, whole_scale
 from losh.core.media.videos import Size, StoredVideo, Video, frames_from, measures_of
 from losh.inference.tracker import WholeVideoTracker
-from losh.video_tool.trained_head.domain_shift import Footage, likeness, scene_of
+from losh.video_tool.trained_head.domain_shift import (
+    TrainingDomain,
+    frame_embedding,
+    max_similarity,
+)
 
 FAR = 0.5
 """A model that does not know its training's scale has a note for frames that shrink below this."""
@@ -31,7 +35,7 @@ class _Choice:
     asked: WholeVideoTracker
     scaled: WholeVideoTracker
     note: str
-    is_familiar: bool = False
+    is_in_domain: bool = False
     """True if the frame that was tried has shown that already."""
 
 
@@ -44,12 +48,12 @@ def at_scale(network: WholeVideoTracker, record: dict[str, Any], video: Video) -
     return choice.scaled
 
 
-def is_familiar(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> bool:
+def is_in_domain(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> bool:
     """Whether any of three frames resembles a training frame; True while that is not known."""
     if "footage" not in record:
         return True
-    choice, footage = _choice(network, record, video), Footage(**record["footage"])
-    return choice.is_familiar or any(map(footage.has, _scenes(choice.scaled, video)))
+    choice, domain = _choice(network, record, video), TrainingDomain(**record["footage"])
+    return choice.in_domain or any(map(domain.contains, _embeddings(choice.scaled, video)))
 
 
 def _choice(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> _Choice:
@@ -74,11 +78,13 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     options = [replace(network, scale=scale or "whole") for scale in predictor.likely_scales(size)]
     if len(options) == 1 or "footage" not in record:
         return _Choice(network, options[0], "")
-    footage = Footage(**record["footage"])
+    domain = TrainingDomain(**record["footage"])
     had = np.array([s or whole_scale((h, w), predictor.input_size) for h, w, s in predictor.scales])
     options.sort(key=lambda one: abs(np.log(had / (one.tile_scale or whole))).min())
-    alike = likeness(np.array(footage.scenes), np.array([next(_scenes(x, video)) for x in options]))
-    best, other = options[::-1] if 1 - alike[1] < CLEARLY * (1 - alike[0]) else options
+    similarity = max_similarity(
+        np.array(domain.scenes), np.array([next(_embeddings(x, video)) for x in options])
+    )
+    best, other = options[::-1] if 1 - similarity[1] < CLEARLY * (1 - similarity[0]) else options
     count = len(Tiling.of(size, predictor.input_size, best.tile_scale))
     how = f"at scale {best.scale:.3g}, in {count} tile(s)" if best.tile_scale else "whole"
     instead = f"{other.scale:.3g}" if other.tile_scale else "whole"
@@ -88,18 +94,20 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
         f"training had frames of {trained}. These of {_px(size)} are read {how}, as they then "
         f"look most alike. If objects are missed or split, pass --scale {instead}"
     )
-    return _Choice(network, best, note, bool(alike[int(best is options[1])] >= footage.least))
+    return _Choice(network, best, note, bool(similarity[int(best is options[1])] >= domain.least))
 
 
-def _scenes(network: WholeVideoTracker, video: Video) -> Iterator[np.ndarray]:
-    """Yield `scene_of` up to three frames."""
+def _embeddings(network: WholeVideoTracker, video: Video) -> Iterator[np.ndarray]:
+    """Yield the `frame_embedding` of up to three frames."""
     cache = network.cache_of(video)
     for t in dict.fromkeys(video.count * part // 6 for part in (1, 3, 5)):
         if cache and isinstance(video, StoredVideo):
-            yield scene_of(network.predictor, cache.window(video.name, [video.indices[t]])[0][0])
+            yield frame_embedding(
+                network.predictor, cache.window(video.name, [video.indices[t]])[0][0]
+            )
         else:
             image = next(frames_from(video, t)).image
-            yield scene_of(network.predictor, image, network.tile_scale or "whole")
+            yield frame_embedding(network.predictor, image, network.tile_scale or "whole")
 
 
 def _px(size: Size) -> str:

@@ -43,7 +43,7 @@ class Baseline:
 
 @dataclass(frozen=True)
 class Subject:
-    """A kind of thing that training has seen, and the J&F on which the choice of a model rests."""
+    """A kind of object that training has seen, and the J&F on which the choice of a model rests."""
 
     sentences: Sequence[Pair]
     """What the head can be asked."""
@@ -57,7 +57,7 @@ class Subject:
     trusted: bool = False
     """The model file's key for `uses_head`."""
     whole: Sequence[str] | None = None
-    """The long ones of `sentences` that were taught as one object, in however many pieces; None:
+    """The long ones of `sentences` that were taught as one object, in however many parts; None:
     all."""
     several: bool = False
     """Whether its sentences tell objects of one video apart."""

@@ -21,8 +21,8 @@ from losh.video_tool.trained_head.subjects import CORES, Pair, Subject
 from losh.video_tool.trained_head.words import Description, describe, is_ranking
 
 LOW_WEIGHT = 0.05
-"""Weight of a pixel that may show an unlabelled like thing. The dense head's loss leaves out those
-of them that resemble the labelled ones."""
+"""Weight of a pixel that may show an unlabelled object of the kind. The dense head's loss leaves
+out those of them that resemble the labelled ones."""
 RIM = 4
 """Pixels of the network's input. So far around an object, the background has full weight. So deep
 within it, its core begins, unless it is small or thin."""
@@ -30,7 +30,7 @@ CONTACT = 8.0
 """Weight of the rims where two objects meet. They are few pixels, and one wrong one joins the two
 (as in U-Net: Ronneberger, Fischer and Brox, MICCAI 2015)."""
 FEW = 2
-"""Like things that the head can tell apart by their place, as the left and the right vocal fold."""
+"""Objects of a kind that the head tells apart by their place, as the left and right vocal fold."""
 Ids = frozenset[str]
 
 
@@ -144,7 +144,7 @@ class TrainingTargets:
         """Return each window's targets.
 
         One is about a kind that its video's sentences lack, so that the head learns to leave a mask
-        empty. The thing may be there unlabelled, so it counts only on the objects with a sentence.
+        empty. That kind may be there unlabelled, so it counts only on the objects with a sentence.
         """
         rng, samples = random.Random(0), []
         every = {(text, kind) for own in self.by_clip.values() for text, kind in own}
@@ -212,7 +212,7 @@ class TrainingTargets:
                 yield (self._text(row.said, row.text), kind.kind), PhraseTarget(row.objects)
 
     def _are_few(self, said: Description) -> bool:
-        """Whether no clip has many such things. Many places tell of those without masks."""
+        """Whether no clip has many such objects. Many places tell of those without masks."""
         rows = (row.said for clip in self.clips.values() for row in clip.rows)
         places = {one.where for one in rows if (one.kind, one.words) == (said.kind, said.words)}
         counts = (len(clip.fitting(said)) for clip in self.clips.values())

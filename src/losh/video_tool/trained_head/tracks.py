@@ -16,13 +16,13 @@ from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.candidates.measures import Measures, pixels_of
 from losh.video_tool.tracking.image_operations import quick_flow
 from losh.video_tool.tracking.thresholds import HIDDEN, ON_OTHERS
-from losh.video_tool.trained_head.instances import nearest_number
+from losh.video_tool.trained_head.instances import nearest_label
 
 FLOW_SIDE = 192
 """Pixels of both sides at which flow is estimated, in a frame that is read whole."""
-PATIENCE = 15
+MAX_AGE = 15
 """Frames for which a lost object is waited for."""
-SETTLED = 3
+MIN_HITS = 3
 """Frames in which objects must have been seen apart before a merger of them is cut."""
 
 
@@ -70,7 +70,7 @@ class Tracks:
         """Take frame `t`.
 
         Args:
-            labels: of `parted`, [H, W]; they are changed where a merger is cut.
+            labels: of `split_instances`, [H, W]; they are changed where a merger is cut.
             probability: the head's, [H, W].
             flow: of `Flow.add`.
         """
@@ -94,7 +94,7 @@ class Tracks:
         for one in self._live:
             if one.missed:
                 one.apart = max(one.apart - 1, 0)
-        self._live = [one for one in self._live if one.missed < PATIENCE]
+        self._live = [one for one in self._live if one.missed < MAX_AGE]
 
     def finish(self) -> None:
         """Give each fragment back to its object.
@@ -104,25 +104,25 @@ class Tracks:
         """
         if all(all(one.masks) for one in self.candidates):
             return
-        measures, hosts = Measures(self.candidates), {}
+        measures, parents = Measures(self.candidates), {}
         for i, own in enumerate(measures.frames):
-            if (j := measures.host_of(i)) is None:
+            if (j := measures.merged_into(i)) is None:
                 continue
             other = measures.frames[j]
             if 2 * len(own) > len(other) or not {*own} <= {*other} or own == other[-len(own) :]:
                 continue
             if all(_touch(measures.mask(i, t), measures.mask(j, t)) for t in own):
-                hosts[i] = j
-        for i in sorted(hosts, key=lambda i: len(measures.frames[i])):  # a host may have a host
+                parents[i] = j
+        for i in sorted(parents, key=lambda i: len(measures.frames[i])):  # parents may be nested
             for t in measures.frames[i]:
-                both = [measures.mask(i, t), measures.mask(hosts[i], t)]
-                self.candidates[hosts[i]].masks[t] = union(both)
-        self.candidates = [one for i, one in enumerate(self.candidates) if i not in hosts]
+                both = [measures.mask(i, t), measures.mask(parents[i], t)]
+                self.candidates[parents[i]].masks[t] = union(both)
+        self.candidates = [one for i, one in enumerate(self.candidates) if i not in parents]
 
     def _cut_mergers(self, labels: np.ndarray) -> None:
         """Share out an object that covers several, which were apart more often than not."""
         within: dict[int, list[_Track]] = {}
-        for one in (one for one in self._live if one.missed == 1 and one.apart >= SETTLED):
+        for one in (one for one in self._live if one.missed == 1 and one.apart >= MIN_HITS):
             shares = _shares(labels, one)
             if (number := int(shares.argmax())) and shares[number] > ON_OTHERS:
                 within.setdefault(number, []).append(one)
@@ -136,7 +136,7 @@ class Tracks:
             for i in reversed(range(len(tracks))):
                 numbered[*(seeds[i] - corner).T] = i
                 tracks[i].apart -= 2
-            labels[*pixels.T] = free + nearest_number(numbered)[*(pixels - corner).T]
+            labels[*pixels.T] = free + nearest_label(numbered)[*(pixels - corner).T]
             free += len(tracks)
 
     def _matched(self, labels: np.ndarray, objects: list[np.ndarray]) -> dict[int, _Track]:

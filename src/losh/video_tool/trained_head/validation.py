@@ -25,18 +25,23 @@ from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.inference.tracker import WholeVideoTracker
 from losh.migrations.fallback import scores_by_clip
-from losh.video_tool.trained_head.domain_shift import FAMILIAR, Footage, likeness, scene_of
-from losh.video_tool.trained_head.model import CHUNK, TrainedFirst
+from losh.video_tool.trained_head.domain_shift import (
+    MIN_SIMILARITY,
+    TrainingDomain,
+    frame_embedding,
+    max_similarity,
+)
+from losh.video_tool.trained_head.model import CHUNK, HeadWithFallback
 from losh.video_tool.trained_head.selection import ASSUMED, Evidence, select
 from losh.video_tool.trained_head.subjects import MARGIN, Baseline, Subject
 from losh.video_tool.trained_head.targets import TrainingTargets
 from losh.video_tool.trained_head.untrained import compared_masks
 from losh.video_tool.trained_head.words import describe
 
-SCENES = 48
+KEPT_FRAMES = 48
 """Training frames whose mean features the model file keeps."""
 SLACK = 0.05
-"""By how much footage may be less like the training clips than the held-out clips are."""
+"""By how much a video may be less like the training clips than the held-out clips are."""
 Key = tuple[str, str]
 """A dataset and one of its videos."""
 
@@ -82,17 +87,19 @@ class Validation:
         with torch.random.fork_rng(devices=[]):  # loading the chooser draws random numbers
             subjects, scores = self._best_readings(predictor)
         evidence = {name: self._evidence(name, scores) for name in subjects}
-        scenes, alike = self._likeness(predictor)
-        threshold = _footage_threshold(select(subjects, evidence), evidence, alike)
-        unfamiliar = {clip for clip, value in alike.items() if value < threshold}
-        subjects = select(subjects, {n: _without(one, unfamiliar) for n, one in evidence.items()})
-        footage = Footage(scenes.astype(float).round(3).tolist(), round(threshold, 3))
+        scenes, similarity = self._similarities(predictor)
+        threshold = _domain_threshold(select(subjects, evidence), evidence, similarity)
+        out_of_domain = {clip for clip, value in similarity.items() if value < threshold}
+        subjects = select(
+            subjects, {n: _without(one, out_of_domain) for n, one in evidence.items()}
+        )
+        domain = TrainingDomain(scenes.astype(float).round(3).tolist(), round(threshold, 3))
         overlap = Overlap()
         for score in scores:
             overlap.merge(score.overlap)
         record = _record(subjects) | {
             "model": self.params.fallback_model,
-            "footage": asdict(footage),
+            "footage": asdict(domain),
         }
         return record, overlap.scores() if overlap.areas else {"mean_iou": 0.0}
 
@@ -127,7 +134,7 @@ class Validation:
             is_cached = index["split"] != "train" or index["stored"] == index["annotated"]
             features = caches.get(name) if is_cached else None
             protocol = protocol_of(store.index, index["split"])
-            model = TrainedFirst(
+            model = HeadWithFallback(
                 ZeroShotParams(**self.baselines[name].zero_shot),
                 predictor.texts.device,
                 network=WholeVideoTracker(predictor, protocol, CHUNK, features),
@@ -163,40 +170,42 @@ class Validation:
                 )
                 untrained |= {(name, video): mean for video, mean in means.items()}
         if not any(one.overlap.areas for some in own.values() for one in some):
-            # An empty mask is right in all these clips, which says nothing of finding the thing.
+            # An empty mask is right in all these clips, which says nothing of finding the object.
             return Evidence({}, {clip: x for clip, x in untrained.items() if clip not in own})
         return Evidence({c: fmean(one.j_and_f for one in own[c]) for c in own}, untrained)
 
     @torch.no_grad()
-    def _likeness(self, predictor: Predictor) -> tuple[np.ndarray, dict[Hashable, float]]:
-        """Return `scene_of` some training frames, and each held-out clip's `likeness` to them."""
+    def _similarities(self, predictor: Predictor) -> tuple[np.ndarray, dict[Hashable, float]]:
+        """Embed some training frames; also return each held-out clip's `max_similarity` to them."""
         caches = open_features(predictor.model, predictor.input_size, self.root, self.stores)
 
-        def scenes_of(frames: list[tuple[str, str, int]]) -> np.ndarray:
-            spread = dict.fromkeys(frames[i * len(frames) // SCENES] for i in range(SCENES))
+        def embed(frames: list[tuple[str, str, int]]) -> np.ndarray:
+            spread = dict.fromkeys(
+                frames[i * len(frames) // KEPT_FRAMES] for i in range(KEPT_FRAMES)
+            )
             pictures = (
                 caches[name].window(video, [t])[0][0]
                 if name in caches and video in caches[name].index["videos"]  # at any scale
                 else self.stores[name].frame(video, t)
                 for name, video, t in spread
             )
-            return np.array([scene_of(predictor, picture) for picture in pictures])
+            return np.array([frame_embedding(predictor, picture) for picture in pictures])
 
         windows = self.targets.windows
-        scenes = scenes_of(sorted((s.dataset, s.video, s.window[s.annotated[0]]) for s in windows))
-        alike: dict[Hashable, float] = {}
+        scenes = embed(sorted((s.dataset, s.video, s.window[s.annotated[0]]) for s in windows))
+        similarity: dict[Hashable, float] = {}
         for name, video in self.held_out:
             frames = [(name, video, t) for t in self.stores[name].videos[video]["annotated"]]
-            alike[name, video] = float(np.median(likeness(scenes, scenes_of(frames))))
-        return scenes, alike
+            similarity[name, video] = float(np.median(max_similarity(scenes, embed(frames))))
+        return scenes, similarity
 
 
-def _footage_threshold(
+def _domain_threshold(
     subjects: Mapping[str, Subject],
     evidence: Mapping[str, Evidence],
-    alike: Mapping[Hashable, float],
+    similarity: Mapping[Hashable, float],
 ) -> float:
-    """Return `FAMILIAR`, or less if the head did well in held-out clips that are less alike.
+    """Return `MIN_SIMILARITY`, or less if the head did well in held-out clips that are less alike.
 
     It did well where it beat the untrained model or reached `ASSUMED`, but not where both failed.
     """
@@ -206,15 +215,15 @@ def _footage_threshold(
         for clip, score in evidence[name].head.items()
         if one.uses_head and score > min(ASSUMED, one.untrained + MARGIN)
     }
-    return min(FAMILIAR, median([alike[clip] for clip in good] or [1]) - SLACK)
+    return min(MIN_SIMILARITY, median([similarity[clip] for clip in good] or [1]) - SLACK)
 
 
-def _without(evidence: Evidence, unfamiliar: set[Hashable]) -> Evidence:
+def _without(evidence: Evidence, out_of_domain: set[Hashable]) -> Evidence:
     """Drop the clips in which the head will not answer, unless no other compares the models."""
-    if evidence.paired <= unfamiliar:
+    if evidence.paired <= out_of_domain:
         return evidence
     head, untrained = (
-        {clip: score for clip, score in scores.items() if clip not in unfamiliar}
+        {clip: score for clip, score in scores.items() if clip not in out_of_domain}
         for scores in (evidence.head, evidence.untrained)
     )
     return Evidence(head, untrained)

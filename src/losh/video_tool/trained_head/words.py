@@ -13,8 +13,8 @@ import numpy as np
 from losh.short_text.colours import COLOURS
 from losh.video_tool.sentences.grammar import REGIONS, parse
 from losh.video_tool.sentences.meaning import Phrase
-from losh.video_tool.sentences.tokens import LOOKS
-from losh.video_tool.words.noun_phrases import SINGULARS, head_of, singular, things_of
+from losh.video_tool.sentences.tokens import APPEARANCE_WORDS
+from losh.video_tool.words.noun_phrases import SINGULARS, head_noun, singular, target_nouns
 
 Embed = Callable[[str], np.ndarray]
 """Returns a text's unit vector."""
@@ -57,7 +57,7 @@ class Description:
 
 def kind_of(sentence: str, names: Collection[str] = ()) -> str:
     """Return "surgical tool" of "the surgical tools on the left", and "" of "the ripe one"."""
-    kinds = dict.fromkeys(one.kind for one in parse(sentence, LOOKS, names).phrases)
+    kinds = dict.fromkeys(one.kind for one in parse(sentence, APPEARANCE_WORDS, names).phrases)
     return " and ".join(filter(None, kinds))
 
 
@@ -67,7 +67,7 @@ def describe(sentence: str, kind: str | None = None) -> Description:
     Args:
         kind: the kind that it is known to name; None: its `kind_of`.
     """
-    read = parse(sentence, LOOKS, [kind] if kind else ())
+    read = parse(sentence, APPEARANCE_WORDS, [kind] if kind else ())
     others = (*read.unread, *(one.when for one in read.phrases if one.when))
     return described(read.phrases, kind_of(sentence) if kind is None else kind, others)
 
@@ -90,7 +90,7 @@ def described(phrases: Sequence[Phrase], kind: str, unread: tuple[str, ...] = ()
 
 def is_ranking(sentence: str) -> bool:
     """Whether a sentence ranks its object among many: "the largest", "the second from the left"."""
-    return any(one.is_ranked for one in parse(sentence, LOOKS).phrases)
+    return any(one.is_ranked for one in parse(sentence, APPEARANCE_WORDS).phrases)
 
 
 def with_aliases(sentence: str, aliases: Mapping[str, str]) -> str:
@@ -112,7 +112,7 @@ def _bare(name: str) -> str:
 
 def _plurals(name: str) -> list[str]:
     """Return the forms whose `singular` is a name's last word."""
-    last = head_of(name)
+    last = head_noun(name)
     forms = [*SINGULARS, *(last + end for end in ("s", "es", "e")), f"{last[:-1]}ies"]
     found = (one for one in (*forms, f"{last[:-1]}ves") if one != singular(one) == last)
     return [name.removesuffix(last) + one for one in found]
@@ -154,9 +154,9 @@ def kinds_meant(sentence: str, known: Mapping[str, Collection[str]]) -> list[str
     """
     if (whole := kind_of(sentence, known)) in known:
         return [whole]
-    found = [kinds_named(one, known) for one in parse(sentence, LOOKS, known).phrases]
-    if found == [[]] and whole:  # files up to release 0.5.0 have the names of `things_of`
-        return [name for name in [" and ".join(things_of(sentence))] if name in known]
+    found = [kinds_named(one, known) for one in parse(sentence, APPEARANCE_WORDS, known).phrases]
+    if found == [[]] and whole:  # files up to release 0.5.0 have the names of `target_nouns`
+        return [name for name in [" and ".join(target_nouns(sentence))] if name in known]
     return [*dict.fromkeys(kind for kinds in found for kind in kinds)] * all(found)
 
 
@@ -164,19 +164,21 @@ def kinds_named(phrase: Phrase, known: Mapping[str, Collection[str]]) -> list[st
     """Return the trained kinds of one phrase; "the tube" names every kind of tube.
 
     "The suction tube" names no "tube" unless training has said "suction" of one. A participle makes
-    no other thing: "the dividing cell" is a cell.
+    no other kind: "the dividing cell" is a cell.
     """
     # Up to release 0.6.0, training on "the leftmost part" gave a nameless subject.
     if (name := phrase.kind) in REGIONS and name not in known and NAMELESS in known:
         return [NAMELESS]
     if not name:
-        own = _single([*phrase.words, *phrase.denied]) - LOOKS
+        own = _single([*phrase.words, *phrase.denied]) - APPEARANCE_WORDS
         fitting = [kind for kind, words in known.items() if _single(phrase.words) & _single(words)]
         return fitting or [*known] * (len(known) == 1 and not (phrase.words and own))
     if name in known:
         return [name]
     words = {word for word in name.split() if not word.endswith(("ing", "ed")) and word.isalpha()}
-    wider = [k for k in known if _is_a(name, k) and words - LOOKS <= _single([k, *known[k]])]
+    wider = [
+        k for k in known if _is_a(name, k) and words - APPEARANCE_WORDS <= _single([k, *known[k]])
+    ]
     return wider[:1] or [kind for kind in known if _is_a(kind, name)]
 
 
@@ -190,7 +192,7 @@ def synonym_of(
 ) -> str | None:
     """Return the known kind that a new name may mean, such as "vocal fold" for "vocal cord".
 
-    A name with the same last noun and other words before it names another thing, however near its
+    A name with the same last noun and other words before it names another kind, however near its
     embedding is.
 
     Args:
@@ -233,7 +235,7 @@ def phrases_for(said: Description, taught: Sequence[Description]) -> tuple[list[
     def of(entries: Sequence[str], find: Callable[[set[str]], list[int]]) -> list[int]:
         both = [
             i for i, words in has.items() if words == _single(entries)
-        ]  # a thing of two colours
+        ]  # an object of two colours
         return both or [*dict.fromkeys(i for one in _options(entries) for i in find(one))]
 
     return of(said.own, nearest), of(said.denied, holding) if said.denied else []

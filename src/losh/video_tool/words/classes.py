@@ -5,7 +5,7 @@ from collections.abc import Collection
 from functools import lru_cache
 
 from losh.short_text.words import MOVERS, ROLES, word_set
-from losh.video_tool.words.noun_phrases import head_of, things_of
+from losh.video_tool.words.noun_phrases import head_noun, target_nouns
 
 PEOPLE = re.compile(
     r"(wo|gentle)?m[ae]n|people|lad(y|ies)|bab(y|ies)|child(ren)?|some(one|body)|s?he|"
@@ -45,7 +45,7 @@ OTHER_NAMES = {
 }
 """COCO's class -> other nouns for it. Any further noun goes to the open-vocabulary detector."""
 AGENTS = word_set("player runner driver catcher fighter")
-"""Nouns for people that name things too: a record player, a screw driver, a dream catcher."""
+"""Nouns for people that name objects too: a record player, a screw driver, a dream catcher."""
 PURSUITS = MOVERS | word_set(
     "tennis soccer rugby hockey cricket golf polo badminton frisbee lacrosse chess wii team base "
     "marathon judo karate sumo fire taxi cab guitar piano violin trumpet saxophone drum"
@@ -54,32 +54,32 @@ PURSUITS = MOVERS | word_set(
 open-vocabulary detector decides."""
 
 
-def _may_be_thing(subject: str) -> bool:
+def _may_be_inanimate(subject: str) -> bool:
     """Whether a subject is a compound of `AGENTS` that is not known to be a person."""
-    if head_of(subject).removesuffix("s") not in AGENTS:
+    if head_noun(subject).removesuffix("s") not in AGENTS:
         return False
-    *before, _ = next(iter(things_of(subject)), subject).split()
+    *before, _ = next(iter(target_nouns(subject)), subject).split()
     return bool(before) and before[-1] not in PURSUITS and not before[-1].endswith("ball")
 
 
 def class_of(subject: str, classes: Collection[str]) -> str | None:
     """Return the detector's class that a subject names outright, or None."""
-    if "person" in classes and PEOPLE.fullmatch(head_of(subject)):
-        return None if _may_be_thing(subject) else "person"
+    if "person" in classes and PEOPLE.fullmatch(head_noun(subject)):
+        return None if _may_be_inanimate(subject) else "person"
     within = (name for name in classes if name in subject)
     named = [name for name in within if re.search(rf"\b{re.escape(name)}(e?s)?$", subject)]
     return max(named, key=len, default=None)
 
 
 @lru_cache(maxsize=2**16)
-def names(things: tuple[str, ...], label: str) -> bool:
-    """Whether one of the things, as `things_of` gives them, is a name for a detector's label.
+def names_class(nouns: tuple[str, ...], label: str) -> bool:
+    """Whether one of the nouns, as `target_nouns` gives them, is a name for a detector's label.
 
     "Bike" names two classes. "Hot dog" and "wine glass" name only their own.
     """
-    for thing in (one.replace("-", "") for one in things):
-        outright = class_of(thing, [own := label.replace("-", ""), *OTHER_NAMES])
-        is_other_name = head_of(thing) in OTHER_NAMES.get(label, ())
-        if outright == own or (is_other_name and not outright and not _may_be_thing(thing)):
+    for noun in (one.replace("-", "") for one in nouns):
+        outright = class_of(noun, [own := label.replace("-", ""), *OTHER_NAMES])
+        is_other_name = head_noun(noun) in OTHER_NAMES.get(label, ())
+        if outright == own or (is_other_name and not outright and not _may_be_inanimate(noun)):
             return True
     return False

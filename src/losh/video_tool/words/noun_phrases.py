@@ -1,4 +1,4 @@
-"""Name the things that an expression asks to mask, for a detector. Needs no tagger.
+"""Find an expression's target nouns: the names of what is to be masked. Needs no tagger.
 
 Parts of speech are guessed from word lists and endings, then corrected like the tagger's. On
 captions they name the right class more often than spaCy's do.
@@ -27,7 +27,7 @@ BODY_PARTS = lists.PARTS - {"wheel", "door"} | word_set(
 )
 CARRIED = word_set("bag backpack handbag purse suitcase umbrella phone racket bat cane leash")
 WORN_OR_CARRIED = CLOTHES | BODY_PARTS | CARRIED
-"""Last words of what `things_of` gives for things that belong to a body."""
+"""Last words of what `target_nouns` gives for objects that belong to a body."""
 
 SOMEONE = word_set(
     "everyone everybody anyone anybody someone somebody he she him her who whoever people"
@@ -120,7 +120,7 @@ GROUP = re.compile(
 )
 
 
-def things_of(sentence: str) -> list[str]:
+def target_nouns(sentence: str) -> list[str]:
     """Return the singular nouns of what is to be masked, each once; none for "the left one".
 
     "the woman's red jacket" gives ["jacket"], "the boy and his bicycle" ["boy", "bicycle"].
@@ -128,14 +128,14 @@ def things_of(sentence: str) -> list[str]:
     """
     words = tagged(sentence)
     denied = [denial.span for denial in denials(words) if not denial.of_phrase]
-    things = _things([word for i, word in enumerate(words) if not any(i in d for d in denied)])
-    if not things and denied and words[denied[0][0]].lower == "not":
+    nouns = _joined_nouns([word for i, word in enumerate(words) if not any(i in d for d in denied)])
+    if not nouns and denied and words[denied[0][0]].lower == "not":
         # "not the nearest pizza" is a pizza too; "not the dog" is no dog.
         rest = words[denied[0][0] + 1 :]
         is_first = all(word.lower in lists.DETERMINERS for word in words[: denied[0][0]])
         if is_first and sum(word.lower not in lists.DETERMINERS for word in rest) > 1:
-            things = _things(rest)[:1]
-    return list(dict.fromkeys(things))
+            nouns = _joined_nouns(rest)[:1]
+    return list(dict.fromkeys(nouns))
 
 
 def count_of(sentence: str) -> int:
@@ -144,8 +144,8 @@ def count_of(sentence: str) -> int:
     "both dogs" and "the two on the left" give 2, "the whole herd" `ALL`. "Two from the left", "one
     of the two dogs" and "two dogs and a cat" give 0.
     """
-    words, things = tagged(sentence), things_of(sentence)
-    if not words or len(things) > 1:
+    words, nouns = tagged(sentence), target_nouns(sentence)
+    if not words or len(nouns) > 1:
         return 0
     rest = [word.lower for word in words[opening(words) :]]
     text = "".join(f"{word} " for word in rest)
@@ -158,8 +158,8 @@ def count_of(sentence: str) -> int:
         or re.search(rf" and (?:an?|the|{any_of(NUMBERS)}) ", text)
     ):
         return 0
-    if things:  # not "two tone car"
-        counts = head_of(things[0]) not in rest
+    if nouns:  # not "two tone car"
+        counts = head_noun(nouns[0]) not in rest
     else:
         after = text[said.end() :]
         counts = bool(re.match(r"$|of (?:them|these|those) ", after) or said["article"])
@@ -193,7 +193,7 @@ def subject_of(expression: str) -> str:
     return " ".join(word.lower for word in phrase or words)
 
 
-def head_of(phrase: str) -> str:
+def head_noun(phrase: str) -> str:
     """Return the last word of a noun phrase."""
     return phrase.rpartition(" ")[2]
 
@@ -247,23 +247,23 @@ def _is_compared(word: str) -> bool:
     return stem != word and known and word not in {"opener", "father", "number"}
 
 
-def _things(words: list[Word]) -> list[str]:
-    """Return the things of the first noun phrase and of those that "and" joins to it."""
+def _joined_nouns(words: list[Word]) -> list[str]:
+    """Return the names of the first noun phrase and of those that "and" joins to it."""
     if not words:
         return []
     start: int | None = opening(words)
     if start and words[start - 1].lower == "what" and words[start].tag == "DT":
         return []  # "what the man holds" is not the man
-    things = []
+    nouns = []
     while start is not None:
-        thing, end = noun_phrase(words, start)
-        things.append(thing)
+        noun, end = noun_phrase(words, start)
+        nouns.append(noun)
         start = _next_phrase(words, end)
-    return [thing for thing in things if thing]
+    return [noun for noun in nouns if noun]
 
 
 def _next_phrase(words: list[Word], end: int) -> int | None:
-    """Return where another thing to mask begins, after a noun phrase that ends at `end`."""
+    """Return where another target begins, after a noun phrase that ends at `end`."""
     joint = next((i for i in range(end, len(words) - 1) if words[i].lower in {"and", "&"}), None)
     if joint is None:
         return None
@@ -276,10 +276,10 @@ def _next_phrase(words: list[Word], end: int) -> int | None:
     after = next((i for i in range(joint, len(words)) if _joins_phrase(words, i)), None)
     if after is None or any(w.lower in lists.AUXILIARIES or w.lower == "between" for w in tail):
         return None
-    thing, stop = noun_phrase(words, after + 1)
+    noun, stop = noun_phrase(words, after + 1)
     nouns = [singular(word.lower) for word in words[end:after] if word.tag in {"NN", "NNS"}]
     parallel = stop < len(words) and words[stop].lower == tail[0].lower
-    head = Word(thing, head_of(thing), "NN")
+    head = Word(noun, head_noun(noun), "NN")
     if head.lower in CLOTHES or head.lower in BODY_PARTS:
         return None
     dressed = CLOTHES.issuperset(nouns) and is_being(head)
@@ -292,7 +292,7 @@ def _joins_phrase(words: list[Word], i: int) -> bool:
 
 
 def noun_phrase(words: list[Word], start: int) -> tuple[str, int]:
-    """Return the thing that the noun phrase at `start` names, or "", and the phrase's end."""
+    """Return the name in the noun phrase at `start`, or "", and the phrase's end."""
     nouns: list[str] = []
     padded = [*words, END, END, END]  # also the word before the first
     i = start
@@ -329,7 +329,7 @@ def _owns(word: Word, after: Word) -> bool:
 
 
 def _is_noun(words: list[Word], i: int, nouns: list[str]) -> bool:
-    """Whether the word at `i` is part of the thing's name, after the `nouns` so far."""
+    """Whether the word at `i` is part of the name, after the `nouns` so far."""
     before, word, after = words[i - 1 if i else -1], words[i], words[i + 1]
     goes_on = after.tag in {"NN", "NNS"} or after.lower in COLOURS or after.lower == "one"
     if word.lower in {"orange", "light"}:  # colours, unless the phrase ends with them

@@ -7,14 +7,14 @@ from losh.short_text import words as lists
 from losh.short_text.negation import denials, written_out
 from losh.short_text.openings import opening
 from losh.short_text.words import Word, word_set
-from losh.video_tool.words.classes import names
+from losh.video_tool.words.classes import names_class
 from losh.video_tool.words.noun_phrases import (
     CLOTHES,
-    head_of,
+    head_noun,
     noun_phrase,
     singular,
     tagged,
-    things_of,
+    target_nouns,
 )
 
 LACK = re.compile(
@@ -44,7 +44,7 @@ def is_of_subject(text: str, at: int, locates: bool = False) -> bool:
     """
     words, i = tagged(text), len(lists.split_words(text[:at]))
     subject, end = noun_phrase(words, opening(words)) if words else ("", 0)
-    if not subject or not end < i < len(words) or len(things_of(text)) > 1:
+    if not subject or not end < i < len(words) or len(target_nouns(text)) > 1:
         return True
     # A comma, a conjunction, an exception or the sentence's own verb leads back to the subject.
     resumes = [
@@ -59,7 +59,7 @@ def is_of_subject(text: str, at: int, locates: bool = False) -> bool:
     for k in range(max(resumes, default=end), i):
         if words[k].lower == "the" or (words[k].tag == "DT" and not locates):
             other, stop = noun_phrase(words, k)
-            is_rival = other == subject or names((other,), "person")
+            is_rival = other == subject or names_class((other,), "person")
             if is_rival and stop <= i and words[k - 1].lower not in {"of", "and", *lists.BE}:
                 return False
     return not _describes_another(words, i, locates)
@@ -80,7 +80,7 @@ def may_be_carried(text: str, at: int) -> bool:
     words = tagged(text[at + said.end() :]) if said else []
     if len(words) < 2 or words[0].tag != "DT" or words[1].lower in {"parked", *lists.PLACES}:
         return False
-    support = singular(head_of(noun_phrase(words, 0)[0]))
+    support = singular(head_noun(noun_phrase(words, 0)[0]))
     return bool(support) and support not in FIXED | CLOTHES
 
 
@@ -88,7 +88,7 @@ def split_lack(sentence: str) -> tuple[str, str]:
     """Return ("a man on the left", "a red hat") of "a man without a red hat on the left".
 
     "No hat" and "who is not wearing a hat" are read alike. The second text is empty, and the first
-    the sentence, unless it names its subject and then denies one thing. What someone else lacks is
+    the sentence, unless it names its subject and then denies one noun. What someone else lacks is
     in neither text.
     """
     if not LACK.search(written := written_out(sentence)):
@@ -98,9 +98,9 @@ def split_lack(sentence: str) -> tuple[str, str]:
     if len(denials(words)) != 1 or not (said := LACK.search(text)):
         return sentence, ""
     start, first = (text.count(" ", 0, at) for at in said.span())
-    thing, end = noun_phrase(words, first)
+    noun, end = noun_phrase(words, first)
     after = [word.lower for word in words[end:]]
-    if not (start and thing) or after[:1] in (["or"], ["nor"], ["of"]):
+    if not (start and noun) or after[:1] in (["or"], ["nor"], ["of"]):
         return sentence, ""
     kept = [word.lower for word in words[:start]] + after[after == ["on"] :]
     is_own = words[start - 1].text.endswith(",") or is_of_subject(text, said.start())

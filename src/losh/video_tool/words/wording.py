@@ -11,7 +11,7 @@ from losh.short_text.colours import BASIC_COLOURS, COMMON_COLOURS
 from losh.short_text.negation import is_negated, negations, written_out
 from losh.short_text.sides import GOING, MANNER, Role, only_sides, sides_of
 from losh.short_text.words import any_of
-from losh.video_tool.words.noun_phrases import subject_of, things_of
+from losh.video_tool.words.noun_phrases import subject_of, target_nouns
 from losh.video_tool.words.scope import is_of_subject, may_be_carried
 
 PLACES = {
@@ -40,8 +40,8 @@ TO_PLACE = re.compile(rf"{_HELPS}(?:{_STAYS} )?(?:{_LOCATES} |{MANNER} |to |towa
 TO_DIRECTION = re.compile(
     rf"{_HELPS}(?:(?:\w+ )?{_HELPS}|{GOING} (?!.*\b(?:but|and|{GOING})\b)[\w ]*)"
 )
-# A whole thing is denied with all that is said of it, but not in "who is not the referee walks".
-OF_THING = re.compile(
+# A noun phrase is denied with all that is said of it, but not in "who is not the referee walks".
+OF_NOUN_PHRASE = re.compile(
     r"(?:(?<!is )(?<!are )not (?=(?:the|an?|any|those|that) )|not (?=the ones? )"
     r"|(?!not |never |no |neither |nor ))(?!.+\bbut\b)[^,;:.]*"
 )
@@ -56,7 +56,7 @@ def _words(text: str) -> list[str]:
 
 def subject_name(sentence: str) -> str:
     """Return "surgical tool" of "the surgical tools on the left"."""
-    return " and ".join(things_of(sentence)) or subject_of(sentence)
+    return " and ".join(target_nouns(sentence)) or subject_of(sentence)
 
 
 def recoloured(expression: str) -> list[str]:
@@ -164,6 +164,9 @@ def _is_denied(before: str, between: re.Pattern[str]) -> bool:
         one
         for one in negations(before)
         if not one["phrase"]
-        and (between.fullmatch(before, one.end() + 1) or OF_THING.fullmatch(before, one.start()))
+        and (
+            between.fullmatch(before, one.end() + 1)
+            or OF_NOUN_PHRASE.fullmatch(before, one.start())
+        )
     ]
     return len(denying) % 2 == 1

@@ -62,7 +62,7 @@ class FinderModel(CandidateModel):
             found = _load(self.name, params, device).find(video, prompts, images)
             for long, short in sentences if params.prompt == "short" else ():
                 if len(found[short]) > 1:
-                    judge(load_detector(params.detector, device), images, found[short], long)
+                    set_fits(load_detector(params.detector, device), images, found[short], long)
         return found
 
     @property
@@ -71,7 +71,7 @@ class FinderModel(CandidateModel):
         return BestFit()
 
 
-def judge(
+def set_fits(
     detector: Detector,
     images: Mapping[int, np.ndarray],
     candidates: Sequence[Candidate],

@@ -116,7 +116,7 @@ def test_no_choice_rests_on_a_test_clip(study):
         ]
 
 
-def test_the_library_gives_what_was_scored_and_leaves_an_absent_thing_empty(study, model):
+def test_the_library_gives_what_was_scored_and_leaves_an_absent_object_empty(study, model):
     square, disc = model.segment(study[0] / "clips/videos/t", ["the red square", "the green disc"])
     labelled = [j_and_f(square[t], TEST.objects[t] == 1) for t in (0, 2, 4)]
     scored = subjects_of(study[0])["square"]["splits"]["test"]["trained"]
@@ -151,7 +151,7 @@ def test_the_library_is_strict_and_takes_the_camera_as_fixed_if_told(study):
             losh.load("losh_sam2", settings=model.settings)
 
 
-def test_other_things_and_other_footage_are_left_to_the_untrained_model(model, capsys):
+def test_other_objects_and_other_domains_are_left_to_the_untrained_model(model, capsys):
     assert score(model.segment(TEST.frames, "the person"), 2) > 0.9
     assert "no training sentence has its subject" in capsys.readouterr().err
     record = model.tracker.record

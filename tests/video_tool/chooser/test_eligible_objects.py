@@ -5,7 +5,7 @@ from fixtures.phrasings import STREET
 
 from losh.video_tool.chooser.appearance import CUES
 from losh.video_tool.chooser.inputs import Motion, Object, Question
-from losh.video_tool.chooser.kinds import confirmed, contenders
+from losh.video_tool.chooser.kinds import confirmed_classes, eligible_objects
 from losh.video_tool.chooser.presence import Evidence
 
 SMALL, AROUND, BESIDE = (0.1, 0.1, 0.2, 0.2), (0, 0, 0.5, 1), (0.5, 0, 1, 1)
@@ -13,7 +13,7 @@ FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)
 
 
 @pytest.mark.parametrize(
-    ("text", "named", "label", "box", "resemblance", "contends"),
+    ("text", "named", "label", "box", "resemblance", "is_eligible"),
     [
         ("the white fork on the right", FORK, "bowl", BESIDE, -2, False),
         ("the fork", FORK, "spoon", BESIDE, 0, True),
@@ -26,9 +26,9 @@ FORK, PHONE = Object("fork", SMALL), Object("cell phone", SMALL)
         ("the left one", FORK, "bowl", BESIDE, -2, True),
     ],
 )
-def test_another_class_contends_only_in_doubt(text, named, label, box, resemblance, contends):
+def test_another_class_is_eligible_only_in_doubt(text, named, label, box, resemblance, is_eligible):
     other = Object(label, box, cues=tuple(resemblance * (cue == "kind") for cue in CUES * 2))
-    assert contenders(Question(text, text, [named, other], seen=True)) == [True, contends]
+    assert eligible_objects(Question(text, text, [named, other], seen=True)) == [True, is_eligible]
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_another_class_contends_only_in_doubt(text, named, label, box, resemblan
     ],
 )
 def test_without_pixels_only_the_labels_tell_the_named_kinds(text, expected):
-    assert contenders(Question(text, text, STREET)) == expected
+    assert eligible_objects(Question(text, text, STREET)) == expected
 
 
 @pytest.mark.parametrize(
@@ -54,12 +54,12 @@ def test_without_pixels_only_the_labels_tell_the_named_kinds(text, expected):
         ("the cars and the dogs", "cell phone", 1, 0, False),
     ],
 )
-def test_siglip_counts_a_doubtful_thing_among_a_plural(
+def test_siglip_counts_a_doubtful_object_among_a_plural(
     text, label, confidence, resemblance, is_confirmed
 ):
     cues = tuple(resemblance * (cue == "kind") for cue in CUES * 2)
     objects = [Object("car", AROUND), Object(label, BESIDE, confidence, cues=cues)]
-    found = confirmed(Question(text, text, objects, seen=True), [0, 1], lambda *_: False)
+    found = confirmed_classes(Question(text, text, objects, seen=True), [0, 1], lambda *_: False)
     assert found == ({1: "car"} if is_confirmed else {})
 
 
@@ -71,7 +71,7 @@ def test_siglip_counts_a_doubtful_thing_among_a_plural(
 def test_nothing_unseen_and_no_part_of_a_member_is_confirmed(seen, nested, expected):
     objects = [Object("car", AROUND), Object("clock", SMALL), Object("car", BESIDE, 0.5)]
     question = Question("all the cars", "the cars", objects, seen=True)
-    assert [*confirmed(question, seen, lambda i, j: {i, j} == nested)] == expected
+    assert [*confirmed_classes(question, seen, lambda i, j: {i, j} == nested)] == expected
 
 
 def cued(label, confidence=1.0, long=0.0, short=None, kind=0.0, **more):
@@ -102,7 +102,7 @@ def test_the_evidence_for_a_kind_adds_up(one, score, searched, is_there):
 
 
 @pytest.mark.parametrize(
-    ("text", "odds", "other", "contends"),
+    ("text", "odds", "other", "is_eligible"),
     [
         ("the rope of the man in black", 1, cued("person", odds=2), False),
         ("the rope of the man in black", -3, cued("person", odds=2), True),
@@ -113,14 +113,14 @@ def test_the_evidence_for_a_kind_adds_up(one, score, searched, is_there):
     ],
     ids=["holder", "no rope", "found", "wearer", "colour", "in doubt"],
 )
-def test_the_odds_decide_where_no_detector_is_sure(text, odds, other, contends):
+def test_the_odds_decide_where_no_detector_is_sure(text, odds, other, is_eligible):
     thing = Object("rope", SMALL, 0, 0.5, odds=odds)
     question = Question(text, text, [thing, other], seen=True, searched=True)
-    assert contenders(question)[1] == contends
+    assert eligible_objects(question)[1] == is_eligible
 
 
-@pytest.mark.parametrize(("kind", "contends"), [(-1, True), (-2, False)])
-def test_a_passing_member_leaves_room_for_what_looks_like_one(kind, contends):
+@pytest.mark.parametrize(("kind", "is_eligible"), [(-1, True), (-2, False)])
+def test_a_passing_member_leaves_room_for_what_looks_like_one(kind, is_eligible):
     passing = Object("car", SMALL, motion=Motion(0.8), odds=5)
     question = Question("the car", "the car", [passing, cued("boat", kind=kind, odds=-4)], True)
-    assert contenders(question) == [True, contends]
+    assert eligible_objects(question) == [True, is_eligible]

@@ -7,7 +7,12 @@ import torch
 
 from losh.core.media.videos import StoredFrame
 from losh.inference.tracker import PredictedObject
-from losh.video_tool.trained_head.instances import confirmed, parted, sharpened, steadied
+from losh.video_tool.trained_head.instances import (
+    guided_filter,
+    hysteresis,
+    smoothed_over_time,
+    split_instances,
+)
 
 
 def columns(*spans):
@@ -22,7 +27,7 @@ def test_a_blurred_outline_moves_to_the_edge_in_the_picture():
     image = np.repeat(np.uint8(200) * truth[..., None], 3, 2)
     rough = cv2.blur(np.tile(np.float32(np.arange(100) >= 48), (20, 1)), (9, 1))
     assert ((rough > 0.5) != truth).any()
-    assert ((sharpened(rough, image, 6) > 0.5) == truth).all()
+    assert ((guided_filter(rough, image, 6) > 0.5) == truth).all()
 
 
 @pytest.mark.parametrize(
@@ -34,15 +39,15 @@ def test_a_blurred_outline_moves_to_the_edge_in_the_picture():
         (0.8, 0.7, []),
     ],
 )
-def test_a_piece_stays_if_it_is_sure_however_small_it_is(large, small, kept):
+def test_a_component_stays_if_it_is_sure_however_small_it_is(large, small, kept):
     probability = large * columns((5, 50)) + small * columns((70, 72))
-    assert (confirmed(probability > 0.5, probability) == columns(*kept)).all()
+    assert (hysteresis(probability > 0.5, probability) == columns(*kept)).all()
 
 
 def test_only_a_sure_hole_stays():
     probability = 0.999 * columns((5, 50))
     probability[9, [10, 20]] = 0.001, 0.3
-    assert confirmed(probability > 0.5, probability)[9, [10, 20]].tolist() == [False, True]
+    assert hysteresis(probability > 0.5, probability)[9, [10, 20]].tolist() == [False, True]
 
 
 def texture(seed):
@@ -59,29 +64,29 @@ def test_a_dip_of_one_frame_is_bridged_but_not_across_a_cut(is_cut, share):
 
     images = texture(0), texture(0) // 4 if is_cut else texture(0)
     frames = zip(map(StoredFrame, images), (found(3.0), found(-1.0)), strict=True)
-    *_, (_, [last]) = steadied(frames)
+    *_, (_, [last]) = smoothed_over_time(frames)
     assert (last.logits[0] > 0).float().mean() == pytest.approx(share, abs=0.05)
 
 
-def test_things_that_touch_are_parted_between_their_cores():
-    labels = parted(columns((10, 50), (70, 74)), columns((14, 26), (34, 46)), None, 2)
+def test_objects_that_touch_are_split_between_their_cores():
+    labels = split_instances(columns((10, 50), (70, 74)), columns((14, 26), (34, 46)), None, 2)
     for number, span in enumerate([(10, 30), (30, 50), (70, 74)], 1):
         assert ((labels == number) == columns(span)).all()
 
 
-def test_a_speck_of_a_core_makes_no_object():
+def test_a_tiny_part_of_a_core_makes_no_object():
     cores = columns((14, 40))
     cores[9, 46] = True
-    assert parted(columns((10, 50)), cores, None, 2).max() == 1
+    assert split_instances(columns((10, 50)), cores, None, 2).max() == 1
 
 
 @pytest.mark.parametrize(("kind", "count"), [(columns((10, 90)), 1), (None, 2)])
-def test_a_thing_stays_whole_where_a_like_one_lies_across_it(kind, count):
-    assert parted(columns((10, 48), (52, 90)), columns((0, 100)), kind, 2).max() == count
+def test_an_object_stays_whole_where_a_like_one_lies_across_it(kind, count):
+    assert split_instances(columns((10, 48), (52, 90)), columns((0, 100)), kind, 2).max() == count
 
 
 @pytest.mark.parametrize(("neck", "count"), [(0.7, 2), (0.99, 1)])
 def test_a_core_is_cut_at_a_neck_of_which_the_head_is_unsure(neck, count):
     cores = 0.99 * columns((10, 28), (32, 50))
     cores[9:11, 28:32] = neck
-    assert parted(columns((10, 50)), cores, None, 2).max() == count
+    assert split_instances(columns((10, 50)), cores, None, 2).max() == count
