@@ -61,7 +61,7 @@ class Candidate:
                 mask=one.mask,
                 detected=one.detected,
                 neighbours=one.neighbours,
-                rivals=one.rivals,
+                rivals=one.distractors,
             )
             for one in regions
         )

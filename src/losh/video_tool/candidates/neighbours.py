@@ -34,7 +34,7 @@ ENCLOSED = 0.9
 
 
 def resolve_overlaps(objects: Sequence[Sequence[Region]], frames: KeyFrames) -> list[list[Region]]:
-    """Return each object's regions with `neighbours`, `rivals` and `purity`, the fittest first.
+    """Return each object's regions with `neighbours`, `distractors` and `purity`, fittest first.
 
     Where SAM 2 has joined two objects of a class, the larger mask gives up the smaller.
     """
@@ -54,10 +54,10 @@ def resolve_overlaps(objects: Sequence[Sequence[Region]], frames: KeyFrames) -> 
         return replace(one, purity=fill * (1 - shared) ** 2, neighbours=_touching(one, near))
 
     kept = [sorted(map(measured, seen), key=lambda region: -region.fitness) for seen in objects]
-    return [[replace(seen[0], rivals=_rivals(seen, kept)), *seen[1:]] for seen in kept]
+    return [[replace(seen[0], distractors=_distractors(seen, kept)), *seen[1:]] for seen in kept]
 
 
-def _rivals(seen: list[Region], objects: list[list[Region]]) -> tuple[tuple[int, Rle], ...]:
+def _distractors(seen: list[Region], objects: list[list[Region]]) -> tuple[tuple[int, Rle], ...]:
     """Return the regions of the objects of its class that some frame shows beside it."""
     return tuple(
         (region.frame - seen[0].frame, region.mask)

@@ -49,8 +49,8 @@ class Region:
     purity: float = 1.0
     """0 to 1: lower if its mask does not fill that box, or spreads to a neighbour."""
     neighbours: tuple[Rle, ...] = ()
-    rivals: tuple[tuple[int, Rle], ...] = ()
-    """Both as those of a `Sighting`. Only an object's first region has rivals."""
+    distractors: tuple[tuple[int, Rle], ...] = ()
+    """Both as those of a `Sighting`. Only an object's first region has distractors."""
     aliases: tuple[tuple[str, float], ...] = ()
     """Other labels under which it was detected, each with its confidence."""
 
