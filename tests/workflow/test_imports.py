@@ -77,8 +77,8 @@ def edit(monkeypatch, name):
 @pytest.mark.parametrize(
     ("changes", "file", "stages"),
     [
-        ({}, "video_tool/tracking/follower.py", set()),
-        ({"evaluate__refine": "sam2"}, "video_tool/tracking/follower.py", {"evaluate"}),
+        ({}, "video_tool/tracking/shot_tracker.py", set()),
+        ({"evaluate__refine": "sam2"}, "video_tool/tracking/shot_tracker.py", {"evaluate"}),
         (
             {"train__start_from": "sam3", "train__epochs": 0},
             "video_tool/evaluate/outcomes.py",

@@ -15,7 +15,7 @@ from losh.inference.segmenter import Network, SampleSet, Segmenter, frame_of
 from losh.video_tool.candidates.candidate import Expressions, FoundObject
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import load_sam2
-from losh.video_tool.tracking.follower import Follower
+from losh.video_tool.tracking.shot_tracker import ShotTracker
 from losh.video_tool.zero_shot.model import download_size
 
 NEARLY = 0.9
@@ -34,7 +34,7 @@ class RefiningTracker:
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker. An object that the inner model never sees stays empty."""
-        follower, size = Follower(video, self.params, self.device), video.size
+        tracker, size = ShotTracker(video, self.params, self.device), video.size
         load_sam2(self.params, self.device)  # wrong weights are refused before the inner model runs
         rough: list[list[Rle | None]] = [[] for _ in sentences]
         scores: list[list[float]] = [[] for _ in sentences]
@@ -43,7 +43,7 @@ class RefiningTracker:
                 rough[i].append(encode(found.mask(size)))
                 scores[i].append(found.score)
         prompts = list(map(confident_prompts, rough, scores))
-        tracked = iter(follower.track([given for given in prompts if given], mends=False))
+        tracked = iter(tracker.track([given for given in prompts if given], repairs=False))
         masks = [next(tracked) if given else [None] * video.count for given in prompts]
         for t, frame in enumerate(video.frames()):
             yield frame, [FoundObject.of(s[t], m[t]) for s, m in zip(scores, masks, strict=True)]

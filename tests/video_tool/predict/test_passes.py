@@ -56,8 +56,10 @@ def test_a_prediction_measures_changes_once_while_it_counts_the_frames(
     monkeypatch.setattr(
         shot_boundaries, "_change", lambda *pair: found.append(change(*pair)) or found[-1]
     )
-    monkeypatch.setattr("losh.video_tool.tracking.follower.track", follow)
-    monkeypatch.setattr("losh.video_tool.tracking.follower.mend", lambda masks, *_: masks)
+    monkeypatch.setattr("losh.video_tool.tracking.shot_tracker.track", follow)
+    monkeypatch.setattr(
+        "losh.video_tool.tracking.shot_tracker.repair_track", lambda masks, *_: masks
+    )
     settings = Settings(zero_shot=weights | {"chooser": "rules", "absent_below": -1000})
     files = OutputPaths(masks=tmp_path / "masks")
     Session(Path("losh_sam2"), settings, print).predict(

@@ -11,7 +11,7 @@ from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import Outline, Prompt
 from losh.video_tool.tracking.clicks import apply_clicks
-from losh.video_tool.tracking.correcting import correct, share_out
+from losh.video_tool.tracking.correcting import assign_prompts, correct
 from losh.video_tool.zero_shot.find import make_model
 
 CLIP = ArrayClip(np.random.default_rng(0).integers(0, 255, (4, 48, 64, 3), np.uint8))
@@ -145,7 +145,7 @@ def test_a_point_that_is_obeyed_changes_nothing(more):
 
 
 def test_a_point_goes_to_the_nearest_object_and_one_that_excludes_to_all():
-    shares = share_out([click("b"), click("A")], [[things("c")], [None], [things("a")]])
+    shares = assign_prompts([click("b"), click("A")], [[things("c")], [None], [things("a")]])
     assert shares == [[click("A")], [click("A")], [click("b"), click("A")]]
 
 

@@ -61,15 +61,15 @@ def frames_encoded(monkeypatch):
     return run
 
 
-def test_steady_motion_is_carried_both_ways_from_the_prompt(frames_encoded):
+def test_steady_motion_is_warped_both_ways_from_the_prompt(frames_encoded):
     assert frames_encoded(range(20, 44, 2), start=6) == [0, 2, 6, 10, 11]
 
 
-def test_a_carried_mask_scores_less_than_its_two_sides(frames_encoded):
+def test_a_warped_mask_scores_less_than_its_two_sides(frames_encoded):
     scores = {}
     frames_encoded([20, 22, 24], scores=scores)
-    first, carried, last = (scores[key] for key in sorted(scores))
-    assert first == last == 0.8 and 0.75 < carried <= 0.8
+    first, warped, last = (scores[key] for key in sorted(scores))
+    assert first == last == 0.8 and 0.75 < warped <= 0.8
 
 
 def test_a_step_of_one_tracks_every_frame(frames_encoded):

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from losh.core.media.masks import encode
-from losh.video_tool.pretrained.prompts import Prompt, Sighting
+from losh.video_tool.pretrained.prompts import DetectionPrompt, Prompt
 from losh.video_tool.tracking.outlining import outline
 
 
@@ -22,5 +22,5 @@ def test_only_a_sure_output_closes_a_hole_and_it_adds_nothing_outside(quality, i
     )
     mask, _ = outline(sam, np.zeros((40, 40, 3), np.uint8), Prompt(0, mask=ring))
     assert mask == (encode(solid) if is_closed else ring)
-    held = Sighting(0, mask=ring, neighbours=(encode(np.pad(np.ones((8, 8), bool), 16)),))
+    held = DetectionPrompt(0, mask=ring, neighbours=(encode(np.pad(np.ones((8, 8), bool), 16)),))
     assert outline(sam, np.zeros((40, 40, 3), np.uint8), held)[0] == ring

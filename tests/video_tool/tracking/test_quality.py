@@ -13,10 +13,10 @@ from losh.core.params import ZeroShotParams
 from losh.networks.pretrained import computing
 from losh.video_tool.candidates.proposals import Proposer
 from losh.video_tool.predict.clips import ArrayClip
-from losh.video_tool.pretrained.prompts import Outline, Prompt, Sighting
+from losh.video_tool.pretrained.prompts import DetectionPrompt, Outline, Prompt
 from losh.video_tool.pretrained.sam2 import BATCH, Track, load_sam2
-from losh.video_tool.tracking.follower import Follower
-from losh.video_tool.tracking.motion_model import Trail
+from losh.video_tool.tracking.motion_model import MotionModel
+from losh.video_tool.tracking.shot_tracker import ShotTracker
 from losh.video_tool.zero_shot.find import make_model
 
 CPU, CUDA = torch.device("cpu"), torch.device("cuda")
@@ -33,16 +33,16 @@ def changed(params, **values):
 )
 def test_only_auto_depends_on_the_device(quality, steps):
     params = ZeroShotParams(quality=quality)
-    assert [Follower(CLIP, params, device).step for device in (CPU, CUDA)] == steps
+    assert [ShotTracker(CLIP, params, device).step for device in (CPU, CUDA)] == steps
 
 
 def test_best_is_as_published_and_a_track_side_shares_the_weights(params):
     fast = changed(params, sam2_side=128, sam2_track_side=96, sam2_memory=1)
-    large, small = load_sam2(fast, CPU), Follower(CLIP, fast, CPU).sam
+    large, small = load_sam2(fast, CPU), ShotTracker(CLIP, fast, CPU).sam
     assert (large.side, small.side, small.model.num_maskmem) == (128, 96, 2)
     for pair in zip(large.model.parameters(), small.model.parameters(), strict=True):
         assert pair[0].data_ptr() == pair[1].data_ptr()
-    best = Follower(CLIP, changed(fast, quality="best"), CPU).sam
+    best = ShotTracker(CLIP, changed(fast, quality="best"), CPU).sam
     assert not best.is_reduced and (best.side, best.model.num_maskmem) == (64, 7)
 
 
@@ -53,10 +53,10 @@ def test_objects_that_touch_are_tracked_at_the_larger_side(params, monkeypatch):
         sides.append(sam.side)
         return [[mask] * shot.count for _ in objects]
 
-    monkeypatch.setattr("losh.video_tool.tracking.follower.track", track)
-    follower = Follower(CLIP, changed(params, sam2_side=128, sam2_track_side=96), CPU)
+    monkeypatch.setattr("losh.video_tool.tracking.shot_tracker.track", track)
+    tracker = ShotTracker(CLIP, changed(params, sam2_side=128, sam2_track_side=96), CPU)
     for neighbours in (), (mask,):
-        follower.track([[Sighting(0, mask=mask, neighbours=neighbours)]])
+        tracker.track([[DetectionPrompt(0, mask=mask, neighbours=neighbours)]])
     assert sides == [96, 128]
 
 
@@ -110,12 +110,12 @@ def test_a_gpu_tracks_in_batches_and_finds_the_same(params):
         changed(params, quality="best"),
         [[Prompt(0, point=box[:2])] for box in BOXES[:2]],
     )
-    expected, batches = Follower(CLIP, params, CPU).track(objects), []
+    expected, batches = ShotTracker(CLIP, params, CPU).track(objects), []
     with pretend_gpu("cuda") as gpu:
-        follower = Follower(CLIP, params, gpu.device)
-        encoder = follower.sam.model.vision_encoder
+        tracker = ShotTracker(CLIP, params, gpu.device)
+        encoder = tracker.sam.model.vision_encoder
         with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
-            found = follower.track(objects, mends=False)
+            found = tracker.track(objects, repairs=False)
     assert batches == [BATCH, BATCH] and ours(gpu) == 4, gpu.waits
     assert any(found[0]) and np.mean([*map(mask_iou, chain(*found), chain(*expected))]) > 0.98
 
@@ -123,12 +123,12 @@ def test_a_gpu_tracks_in_batches_and_finds_the_same(params):
 def test_a_gpu_outlines_and_guards_as_a_cpu_does_and_still_encodes_in_batches(params):
     params = changed(params, quality="best", cuts=True)
     objects = [[Prompt(0, box)] for box in BOXES[:2]]
-    expected, batches = Follower(CLIP, params, CPU).track(objects), []
+    expected, batches = ShotTracker(CLIP, params, CPU).track(objects), []
     with pretend_gpu("cuda") as gpu:
-        follower = Follower(CLIP, params, gpu.device)
-        encoder = follower.sam.model.vision_encoder
+        tracker = ShotTracker(CLIP, params, gpu.device)
+        encoder = tracker.sam.model.vision_encoder
         with encoder.register_forward_pre_hook(lambda _, given: batches.append(len(given[0]))):
-            found = follower.track(objects, mends=False)
+            found = tracker.track(objects, repairs=False)
     assert batches[-2:] == [BATCH, BATCH]
     assert any(found[0]) and np.mean([*map(mask_iou, chain(*found), chain(*expected))]) > 0.98
 
@@ -145,11 +145,11 @@ def test_a_gpu_outlines_boxes_together_and_finds_the_same(params):
 
 
 def test_a_gpu_encodes_the_key_frames_together(params, tmp_path, monkeypatch):
-    followed, waits_of_linking = Proposer._followed, []
+    tracked, waits_of_linking = Proposer._followed, []
 
     def counted(*given):
         before = ours(gpu)
-        mask = followed(*given)
+        mask = tracked(*given)
         waits_of_linking.append(ours(gpu) - before)
         return mask
 
@@ -167,11 +167,11 @@ def test_a_gpu_encodes_the_key_frames_together(params, tmp_path, monkeypatch):
 def test_a_gpu_checks_its_masks_by_the_batch_and_goes_back_if_one_fails(
     params, monkeypatch, doubted
 ):
-    monkeypatch.setattr(Trail, "admits", lambda _, t, *__: t != doubted)
+    monkeypatch.setattr(MotionModel, "admits", lambda _, t, *__: t != doubted)
     params, objects = changed(params, quality="best", cuts=True), [[Prompt(0, point=(4, 4))]]
-    (expected,) = Follower(CLIP, params, CPU).track(objects)
+    (expected,) = ShotTracker(CLIP, params, CPU).track(objects)
     with pretend_gpu("cuda") as gpu:
-        (found,) = Follower(CLIP, params, gpu.device).track(objects)
+        (found,) = ShotTracker(CLIP, params, gpu.device).track(objects)
     assert [t for t, mask in enumerate(found) if not mask] == [doubted] * bool(doubted)
     assert min(map(mask_iou, found, expected)) > 0.98
     assert ours(gpu) == 2 * (3 + BATCH * bool(doubted)), gpu.waits

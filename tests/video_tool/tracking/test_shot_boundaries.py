@@ -12,7 +12,7 @@ from losh.core.params import ZeroShotParams
 from losh.video_tool.candidates.key_frames import read_key_frames
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.prompts import Prompt
-from losh.video_tool.tracking import follower, propagation
+from losh.video_tool.tracking import propagation, shot_tracker
 from losh.video_tool.tracking.shot_boundaries import find_shots
 
 SCENES = [cv2.resize(one, (400, 72)) for one in np.random.default_rng(0).random((2, 9, 50, 3))]
@@ -78,13 +78,13 @@ class StaysPut:
 def test_an_object_crosses_a_cut_only_by_its_looks(monkeypatch, script, prompted, cuts, expected):
     frame = SimpleNamespace(levels=[], window=(0, 0, 128, 72))
     sam = SimpleNamespace(encode=lambda *_: frame, is_reduced=False, batch=1)
-    monkeypatch.setattr(follower.Follower, "sam", sam)
-    monkeypatch.setattr(follower, "load_sam2", lambda *_: sam)
-    monkeypatch.setattr(follower, "outline", lambda sam, image, prompt: (prompt.mask, 0.7))
-    for module in follower, propagation:
+    monkeypatch.setattr(shot_tracker.ShotTracker, "sam", sam)
+    monkeypatch.setattr(shot_tracker, "load_sam2", lambda *_: sam)
+    monkeypatch.setattr(shot_tracker, "outline", lambda sam, image, prompt: (prompt.mask, 0.7))
+    for module in shot_tracker, propagation:
         monkeypatch.setattr(module, "Track", StaysPut)
     params = ZeroShotParams(cuts=cuts, sam2_step=1)
-    following = follower.Follower(ArrayClip(film(script)), params, torch.device("cpu"))
+    following = shot_tracker.ShotTracker(ArrayClip(film(script)), params, torch.device("cpu"))
     (masks,) = following.track([[Prompt(t, mask=encode(SQUARE)) for t in prompted]])
     assert "".join("x" if mask else "-" for mask in masks) == expected
     assert following.confidences(masks) == {t: 0.7 for t, mask in enumerate(masks) if mask}

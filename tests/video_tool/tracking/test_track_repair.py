@@ -5,7 +5,7 @@ import pytest
 
 from losh.core.media.masks import encode
 from losh.video_tool.pretrained.prompts import Prompt
-from losh.video_tool.tracking.track_repair import mend
+from losh.video_tool.tracking.track_repair import repair_track
 
 MASKS = {name: encode(np.arange(2)[None] == i) for i, name in enumerate("ab")} | {"-": None}
 CASES = {  # the track, the prompts, what tracking from a later prompt sees, the result, its cost
@@ -20,7 +20,7 @@ CASES = {  # the track, the prompts, what tracking from a later prompt sees, the
 
 @pytest.mark.parametrize("way", [1, -1])
 @pytest.mark.parametrize("case", CASES)
-def test_mending(case, way):
+def test_repair(case, way):
     *rows, cost = CASES[case]
     track, given, seen, expected = ([MASKS[name] for name in row[::way]] for row in rows)
     prompts, visited = [Prompt(t, mask=mask) for t, mask in enumerate(given) if mask][::way], []
@@ -31,5 +31,5 @@ def test_mending(case, way):
             visited.append(t)
             yield t, seen[t]
 
-    assert mend(track, prompts, follow) == expected
+    assert repair_track(track, prompts, follow) == expected
     assert len(visited) == cost

@@ -10,7 +10,7 @@ from losh.core.media.masks import area, encode
 from losh.video_tool.candidates.candidate import ONE_OF_ALL, Candidate
 from losh.video_tool.candidates.regions import Region
 from losh.video_tool.pretrained.detectors import Detection
-from losh.video_tool.tracking.track_termination import supported_part
+from losh.video_tool.tracking.track_termination import terminate_unsupported
 from losh.video_tool.zero_shot.targets import follow_targets
 
 COUNT, KEYS = 41, range(0, 41, 10)
@@ -27,7 +27,7 @@ def mask(box):
 def frames_kept(boxes, detections, label="person"):
     track = [box and mask(box) for box in boxes]
     found = {t: [Detection(*one) for one in detections(t)] for t in KEYS}
-    kept = supported_part(track, found, {label}, area(mask(WALKER)))
+    kept = terminate_unsupported(track, found, {label}, area(mask(WALKER)))
     return [t for t in range(COUNT) if kept[t]]
 
 
@@ -90,12 +90,12 @@ def candidate(label, *boxes, **more):
 
 def follow(group):
     """Track with a SAM 2 that stays where it starts; return each object's number of masks."""
-    follower = SimpleNamespace(
+    tracker = SimpleNamespace(
         video=SimpleNamespace(count=COUNT, size=(60, 100)),
         track=lambda objects: [[prompts[0].mask] * COUNT for prompts in objects],
         confidences=lambda masks: {},
     )
-    return [sum(map(bool, one.masks)) for one in follow_targets(follower, [group])[0]]
+    return [sum(map(bool, one.masks)) for one in follow_targets(tracker, [group])[0]]
 
 
 STREET = {t: [Detection(*one) for one in street(t)] for t in KEYS}

@@ -8,7 +8,7 @@ import torch
 
 from losh.core.media.masks import decode, encode
 from losh.video_tool.predict.clips import ArrayClip
-from losh.video_tool.pretrained.prompts import Outline, Sighting
+from losh.video_tool.pretrained.prompts import DetectionPrompt, Outline
 from losh.video_tool.tracking import propagation, tracked_objects
 from losh.video_tool.tracking.instances import instances
 from losh.video_tool.tracking.track import track
@@ -47,7 +47,7 @@ class Greedy:
     def mask(self):
         return encode(self.logits.numpy() > 0)
 
-    def cede(self, cells):
+    def suppress(self, cells):
         cells = torch.nn.functional.interpolate(cells[None, None].float(), self.logits.shape)
         self.logits = self.logits.masked_fill(cells[0, 0] > 0, -5)
 
@@ -56,7 +56,7 @@ class Greedy:
 
 
 @pytest.fixture
-def followed(monkeypatch):
+def tracked(monkeypatch):
     for module in propagation, tracked_objects:
         monkeypatch.setattr(module, "Track", Greedy)
 
@@ -65,76 +65,78 @@ def followed(monkeypatch):
             return SimpleNamespace(image=image, window=(0, 0, image.shape[1], 10), levels=[])
 
         sam = SimpleNamespace(encode=encode_frame, is_reduced=False, batch=1)
-        tracks = track(sam, film(*frames), objects, step, guards=True)
+        tracks = track(sam, film(*frames), objects, step, distractor_aware=True)
         return [[spelled(mask, len(frames[0])) for mask in masks] for masks in tracks]
 
     return run
 
 
-def test_a_mask_does_not_spread_to_a_neighbour_that_is_not_asked_for(followed):
+def test_a_mask_does_not_spread_to_a_neighbour_that_is_not_asked_for(tracked):
     frames, own = ["rrb--", "-rrb-"], blocks("xx---")
-    assert followed(frames, [Sighting(0, mask=own)]) == [["xx---", "-xxx-"]]
-    beside = Sighting(0, mask=own, neighbours=(blocks("--x--"),))
-    assert followed(frames, [beside]) == [["xx---", "-xx--"]]
+    assert tracked(frames, [DetectionPrompt(0, mask=own)]) == [["xx---", "-xxx-"]]
+    beside = DetectionPrompt(0, mask=own, neighbours=(blocks("--x--"),))
+    assert tracked(frames, [beside]) == [["xx---", "-xx--"]]
 
 
-def test_two_objects_share_no_pixel_but_a_part_stays_within_its_whole(followed):
+def test_two_objects_share_no_pixel_but_a_part_stays_within_its_whole(tracked):
     frames = ["rrbb", "rrbb"]
     left, right, both = ([Outline(0, mask=blocks(row))] for row in ("xx--", "--xx", "xxxx"))
-    assert [masks[1] for masks in followed(frames, left, right)] == ["xx--", "--xx"]
-    assert followed(frames, both, right)[0][1] == "xxxx"
+    assert [masks[1] for masks in tracked(frames, left, right)] == ["xx--", "--xx"]
+    assert tracked(frames, both, right)[0][1] == "xxxx"
 
 
 @pytest.mark.parametrize(
     ("script", "expected"),
     [("rrbbg", "xxxxx"), ("rr-bbr", "xx---x"), ("rb-b", "xx-x")],
-    ids=["in view", "a stranger", "as it last looked"],
+    ids=["in view", "a distractor", "as it last looked"],
 )
-def test_colours_count_only_after_an_absence(followed, script, expected):
-    assert "".join(followed(script, [Outline(0, mask=blocks("x"))])[0]) == expected
+def test_colours_count_only_after_an_absence(tracked, script, expected):
+    assert "".join(tracked(script, [Outline(0, mask=blocks("x"))])[0]) == expected
 
 
-def test_an_object_that_was_two_candidates_is_followed_once(followed, monkeypatch):
+def test_an_object_that_was_two_candidates_is_tracked_once(tracked, monkeypatch):
     started = []
     monkeypatch.setattr(propagation, "Track", lambda *given: started.append(1) or Greedy(*given))
-    early, late = ([Sighting(t, mask=blocks("x"), detected=(0, 0, 10, 10))] for t in (0, 2))
-    assert followed("rrrr", early, late) == [["x"] * 4] * 2 and len(started) == 1
+    early, late = ([DetectionPrompt(t, mask=blocks("x"), detected=(0, 0, 10, 10))] for t in (0, 2))
+    assert tracked("rrrr", early, late) == [["x"] * 4] * 2 and len(started) == 1
 
 
-def test_an_object_at_rest_is_not_looked_for_while_another_moves(followed, monkeypatch):
+def test_an_object_at_rest_is_not_looked_for_while_another_moves(tracked, monkeypatch):
     advance, paints = Greedy.advance, set()
     monkeypatch.setattr(
         Greedy, "advance", lambda *a: paints.add(a[0].paint.argmax()) or advance(*a)
     )
     resting, moving = ([Outline(0, mask=blocks(row))] for row in ("x-----", "---x--"))
-    found = followed(["r--b--", "r---b-", "r----b"], resting, moving, step=2)
+    found = tracked(["r--b--", "r---b-", "r----b"], resting, moving, step=2)
     assert found[0] == ["x-----"] * 3 and found[1][2].endswith("--x") and paints == {2}
 
 
-def test_a_lost_object_is_not_found_in_a_look_alike_that_stood_beside_it(followed):
+def test_a_lost_object_is_not_found_in_a_distractor_that_stood_beside_it(tracked):
     frames, own = ["r------", "------r", "r------"], blocks("x------")
-    assert followed(frames, [Sighting(0, mask=own)])[0][1] == "------x"
-    known = Sighting(0, mask=own, rivals=((0, blocks("------x")), (2, blocks("------x"))))
-    assert followed(frames, [known]) == [["x------", "-------", "x------"]]
+    assert tracked(frames, [DetectionPrompt(0, mask=own)])[0][1] == "------x"
+    known = DetectionPrompt(
+        0, mask=own, distractors=((0, blocks("------x")), (2, blocks("------x")))
+    )
+    assert tracked(frames, [known]) == [["x------", "-------", "x------"]]
 
 
-def test_a_mask_does_not_gain_a_look_alike_far_from_it(followed):
+def test_a_mask_does_not_gain_a_distractor_far_from_it(tracked):
     frames = ["r-----r"] * 2
-    assert followed(frames, [Outline(0, mask=blocks("x------"))]) == [["x------"] * 2]
+    assert tracked(frames, [Outline(0, mask=blocks("x------"))]) == [["x------"] * 2]
 
 
 @pytest.mark.parametrize(
     ("script", "frames", "expected"),
     [("r-bb", (0, 2), "x---"), ("bb-r", (3, 1), "---x"), ("r-rr", (0, 2), "x-xx")],
-    ids=["onward", "backward", "no stranger"],
+    ids=["onward", "backward", "no distractor"],
 )
-def test_a_wrongly_linked_detection_starts_no_stranger(followed, script, frames, expected):
-    sightings = [Sighting(t, mask=blocks("x")) for t in frames]
-    assert "".join(followed(script, sightings)[0]) == expected
+def test_a_wrongly_linked_detection_starts_no_distractor(tracked, script, frames, expected):
+    detected = [DetectionPrompt(t, mask=blocks("x")) for t in frames]
+    assert "".join(tracked(script, detected)[0]) == expected
 
 
 @pytest.mark.parametrize(
-    ("tracks", "sightings", "expected"),
+    ("tracks", "detected", "expected"),
     [
         (["aa---", "---bb"], [[0], [3]], ["aa---", "---bb"]),
         (["aa-bb", "---bb"], [[0], [3]], ["aa---", "---bb"]),
@@ -144,7 +146,7 @@ def test_a_wrongly_linked_detection_starts_no_stranger(followed, script, frames,
         (["-aaa", "-aaa"], [[0, 1], [0, 2]], ["-aaa", "-aaa"]),
     ],
 )
-def test_each_object_of_a_plural_is_in_one_track(tracks, sightings, expected):
+def test_each_object_of_a_plural_is_in_one_track(tracks, detected, expected):
     masks = {"a": blocks("x-"), "b": blocks("-x"), "-": None}
     given, wanted = ([[masks[name] for name in row] for row in rows] for rows in (tracks, expected))
-    assert instances(given, sightings) == wanted
+    assert instances(given, detected) == wanted

@@ -17,8 +17,8 @@ from losh.video_tool.refined import RefiningTracker, confident_prompts
 from losh.video_tool.tracking import propagation
 from losh.video_tool.tracking import track as tracking
 from losh.video_tool.tracking.encoder import WINDOWS, Encoder
-from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.tracking.image_operations import window_around
+from losh.video_tool.tracking.shot_tracker import ShotTracker
 
 CPU = torch.device("cpu")
 CLIP = ArrayClip(np.random.default_rng(0).integers(0, 255, (6, 48, 64, 3), np.uint8))
@@ -73,7 +73,7 @@ def test_tracking_again_gives_the_same_masks_both_ways(params):
     sam, prompts = load_sam2(params, CPU), [Prompt(2, mask=square(5))]
     (masks,) = tracking.track(sam, CLIP, [prompts])
     for numbers in range(2, 6), range(2, -1, -1):
-        again = list(tracking.retrack(sam, CLIP, 1, prompts, numbers))
+        again = list(tracking.retrack_object(sam, CLIP, 1, prompts, numbers))
         assert any(masks) and again == [(t, masks[t]) for t in numbers]
 
 
@@ -112,7 +112,7 @@ def test_ten_times_the_frames_go_backwards_in_the_same_memory(monkeypatch):
     assert peaks[1] < 1.2 * peaks[0]
 
 
-def test_going_backwards_and_mending_decode_only_the_frames_that_they_track(params, monkeypatch):
+def test_going_backwards_and_repair_decode_only_the_frames_that_they_track(params, monkeypatch):
     class Counting:
         count, size, decoded = 200, CLIP.size, 0
 
@@ -126,7 +126,9 @@ def test_going_backwards_and_mending_decode_only_the_frames_that_they_track(para
     assert len(list(tracking.backwards(video, range(199, -1, -1)))) == video.decoded == 200
     for numbers in range(150, 153), range(150, 147, -1):
         video = Counting()
-        again = tracking.retrack(load_sam2(params, CPU), video, 1, [Prompt(150, BOX)], numbers)
+        again = tracking.retrack_object(
+            load_sam2(params, CPU), video, 1, [Prompt(150, BOX)], numbers
+        )
         assert len(list(again)) == video.decoded == 3
 
 
@@ -140,7 +142,7 @@ def test_refinement_tracks_the_confident_mask_and_leaves_the_unseen_empty(params
     rough = {"none": [], "one": [Candidate(0.8, [None, None, square(5), None, None, None])]}
     refining = RefiningTracker(CandidateTracker(lambda *_: rough, "long", "best"), params, CPU)
     frames = [objects for _, objects in refining.start(CLIP, [("none",) * 2, ("one",) * 2])]
-    (expected,) = Follower(CLIP, params, CPU).track([[Prompt(2, mask=square(5))]])
+    (expected,) = ShotTracker(CLIP, params, CPU).track([[Prompt(2, mask=square(5))]])
     assert [one.rles for _, one in frames] == [[mask] if mask else [] for mask in expected]
     assert frames[2][1].score == pytest.approx(0.8) and not any(none.rles for none, _ in frames)
 

@@ -34,7 +34,7 @@ from losh.report.dataset import Workspace, dataset_section
 from losh.train.inputs import load_train_samples
 from losh.video_tool.candidates.candidate import Candidate, Ranking
 from losh.video_tool.predict.predict import Session
-from losh.video_tool.tracking.follower import Follower
+from losh.video_tool.tracking.shot_tracker import ShotTracker
 from losh.video_tool.trained_head import untrained
 from losh.video_tool.trained_head.subjects import Baseline
 from losh.video_tool.trained_head.targets import Ids, PhraseTarget
@@ -163,7 +163,7 @@ def test_other_objects_and_other_domains_are_left_to_the_untrained_model(model, 
 
 
 def test_a_point_corrects_the_trained_masks(study, model, monkeypatch):
-    monkeypatch.setattr(Follower, "correct", lambda self, masks, *_: [None, *masks[1:]])
+    monkeypatch.setattr(ShotTracker, "correct", lambda self, masks, *_: [None, *masks[1:]])
     [ranking] = model.candidates(TEST.frames, "the red square")
     click = losh.Prompt(0, point=(30, 20), exclude=True)
     masks = [frame.masks[0] for frame in model.track(TEST.frames, [[ranking.best, click]])]

@@ -20,7 +20,7 @@ from losh.video_tool.candidates.stored import CandidateTracker, read_candidates,
 from losh.video_tool.predict.clips import ArrayClip
 from losh.video_tool.pretrained.detectors import Detection
 from losh.video_tool.pretrained.prompts import Prompt
-from losh.video_tool.tracking import follower
+from losh.video_tool.tracking import shot_tracker
 from losh.video_tool.zero_shot import losh_sam2
 from losh.video_tool.zero_shot.find import stored_candidates
 
@@ -96,17 +96,17 @@ def networks(monkeypatch):
     for name in ("load_class_detector", "load_phrase_detector", "load_sam2"):
         monkeypatch.setattr(proposals, name, lambda *_: networks)
     monkeypatch.setattr(outlines, "Track", SameColour)
-    monkeypatch.setattr(follower, "load_sam2", lambda *_: networks)
-    monkeypatch.setattr(follower, "outline", lambda sam, image, prompt: (prompt.mask, 0.9))
+    monkeypatch.setattr(shot_tracker, "load_sam2", lambda *_: networks)
+    monkeypatch.setattr(shot_tracker, "outline", lambda sam, image, prompt: (prompt.mask, 0.9))
     monkeypatch.setattr(rules, "load_matcher", lambda *_: networks)
-    monkeypatch.setattr(follower.Follower, "sam", networks)
+    monkeypatch.setattr(shot_tracker.ShotTracker, "sam", networks)
     monkeypatch.setattr(losh_sam2, "missing_weights", lambda *_: [])
     monkeypatch.setattr(
-        follower,
+        shot_tracker,
         "track",
         lambda _, video, objects, step, **options: [[p[0].mask] * video.count for p in objects],
     )
-    monkeypatch.setattr(follower, "retrack", lambda *_, **options: iter(()))
+    monkeypatch.setattr(shot_tracker, "retrack_object", lambda *_, **options: iter(()))
     return networks
 
 
@@ -160,7 +160,7 @@ def test_a_track_that_a_key_frame_contradicts_is_mended(model, monkeypatch):
     clip = scene(red=(20 + 30 * np.arange(LENGTH), 40))
     truth = [squares_in(image) for image in clip.array]
     monkeypatch.setattr(
-        follower, "retrack", lambda *given, **_: ((t, *truth[t]) for t in given[-1])
+        shot_tracker, "retrack_object", lambda *given, **_: ((t, *truth[t]) for t in given[-1])
     )
     assert [one.rles for _, (one,) in model.start(clip, [("the car",) * 2])] == truth
 

@@ -19,7 +19,7 @@ from losh.video_tool.predict.clips import ArrayClip, open_clip
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import Track, load_sam2
 from losh.video_tool.pretrained.siglip import load_matcher
-from losh.video_tool.tracking.follower import Follower
+from losh.video_tool.tracking.shot_tracker import ShotTracker
 from losh.video_tool.zero_shot.losh_sam2 import LoshSam2
 from losh.video_tool.zero_shot.model import download_size
 
@@ -120,7 +120,7 @@ def test_a_small_object_wins_against_a_large_one_beside_it(photo):
 def test_an_absent_noun_gets_no_mask_and_is_not_tracked(capfd, monkeypatch):
     frames, settings = frames_of(PEOPLE)[:5], losh.Settings(zero_shot={"key_frames": 2})
     model = losh.load("losh_sam2", device="cpu", settings=settings)
-    monkeypatch.setattr(Follower, "track", lambda *_: pytest.fail("something was tracked"))
+    monkeypatch.setattr(ShotTracker, "track", lambda *_: pytest.fail("something was tracked"))
     absent = ["the forklift", "the ladder on the left", "the record player"]
     assert not model.segment(frames, absent).any()
     assert capfd.readouterr().err.count("The nearest is candidate 1") == len(absent)

@@ -15,6 +15,8 @@ Rle = dict[str, Any]
 """COCO compressed run-length code: {"size": [H, W], "counts": str}."""
 Box = tuple[float, float, float, float]
 """Left, top, right and bottom in pixels."""
+Window = tuple[int, int, int, int]
+"""A box of whole pixels, to which a frame is cropped."""
 Areas = tuple[int, int]
 """Pixels in both masks (intersection), and in either (union)."""
 

@@ -1,4 +1,4 @@
-"""Resize frames, masks and flow, and compute the network's input size."""
+"""Resize frames, masks and flow, warp by flow, and compute the network's input size."""
 
 from __future__ import annotations
 
@@ -92,3 +92,9 @@ def resize_flow(flow: np.ndarray, size: tuple[int, int]) -> np.ndarray:
         return flow
     resized = cv2.resize(np.moveaxis(flow, 0, -1), size[::-1], interpolation=cv2.INTER_LINEAR)
     return np.moveaxis(resized * np.array([size[1] / width, size[0] / height], np.float32), -1, 0)
+
+
+def warp(image: np.ndarray, flow: np.ndarray) -> np.ndarray:
+    """Return image(x + flow(x)), bilinear; the border continues outside. `flow`: [H, W, 2], px."""
+    y, x = np.indices(flow.shape[:2], np.float32) + flow.transpose(2, 0, 1)[::-1]
+    return cv2.remap(image, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE)

@@ -7,7 +7,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from losh.core.media.resizing import resize_frame
+from losh.core.media.resizing import resize_frame, warp
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.core.runtime.files import write_json
 from losh.core.runtime.layout import DATA_METRICS
@@ -82,11 +82,11 @@ def _measure_pair(
     size = here.shape[::-1]
     there = cv2.resize(there, size)  # a video's frames may differ by a pixel
     forward = _resized_flow(flows.flow(video, t, neighbour), size)
-    back = _warped(_resized_flow(flows.flow(video, neighbour, t), size), forward)
+    back = warp(_resized_flow(flows.flow(video, neighbour, t), size), forward)
     # The test of Sundaram et al. (ECCV 2010), as in the consistency loss.
     gap, lengths = np.square(forward + back).sum(-1), (forward**2 + back**2).sum(-1)
     errors = {
-        "warp_error": abs(here - _warped(there, forward)),
+        "warp_error": abs(here - warp(there, forward)),
         "zero_flow_error": abs(here - there),
     }
     row = {key: error.mean() for key, error in errors.items()}
@@ -123,10 +123,3 @@ def _resized_flow(flow: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
     return cv2.resize(flow.transpose(1, 2, 0), size) * np.float32(
         np.divide(size, flow.shape[:0:-1])
     )
-
-
-def _warped(image: np.ndarray, flow: np.ndarray) -> np.ndarray:
-    """Return image(x + flow(x)), bilinear; the border continues outside."""
-    rows, columns = np.indices(flow.shape[:2], np.float32)
-    x, y = columns + flow[..., 0], rows + flow[..., 1]
-    return cv2.remap(image, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE)

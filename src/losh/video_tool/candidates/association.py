@@ -12,21 +12,21 @@ import numpy as np
 from scipy.optimize import linear_sum_assignment
 
 from losh.core.media.masks import Rle, decode, mask_iou, share_within
+from losh.core.media.resizing import warp
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.outlines import WHOLE
 from losh.video_tool.candidates.regions import NOISE, Region, downsampled_mask
 from losh.video_tool.pretrained import detectors
-from losh.video_tool.tracking.image_operations import warp
 from losh.video_tool.tracking.thresholds import (
-    ALIKE,
-    CERTAIN,
-    HIDDEN,
-    IN_PLACE,
-    LEFT,
-    LINKED,
+    CERTAIN_MATCH_IOU,
+    MATCH_SIMILARITY,
     MAX_AGE,
-    PART,
-    RECOGNISED,
+    MAX_DISTANCE,
+    MIN_MATCH_IOU,
+    MIN_WARPED_SHARE,
+    PART_SHARE,
+    REID_SIMILARITY,
+    STATIC_IOU,
 )
 from losh.video_tool.words.noun_phrases import WORN_OR_CARRIED, head_noun
 
@@ -82,7 +82,7 @@ def link(
                 else warp(one.soft_mask, back[..., :2]) * (back[..., 2] < 0.5)
             )
             # What has left its place before a still picture is not on its way to another one.
-            has_left = frames[t].has_rested and one.soft_mask.sum() < LEFT * one.extent
+            has_left = frames[t].has_rested and one.soft_mask.sum() < MIN_WARPED_SHARE * one.extent
             one.missed += MAX_AGE * bool(has_left)
         if t not in searched:
             continue
@@ -110,14 +110,14 @@ def _pairs(
     t: int, new: dict[Region, np.ndarray], live: list[_Object], follow: Follow | None
 ) -> dict[Region, _Object]:
     carried = {(r, one): _soft_iou(new[r], one.soft_mask) for r in new for one in live}
-    pairs = _matched({key: iou * (iou > CERTAIN) for key, iou in carried.items()})
+    pairs = _matched({key: iou * (iou > CERTAIN_MATCH_IOU) for key, iou in carried.items()})
     rest = [region for region in new if region not in pairs]
     open_ = [one for one in live if one not in pairs.values()]
     plausible = {
         (region, one): carried[region, one]
         for region in rest
         for one in open_
-        if carried[region, one] > LINKED or one.similarity(region) > ALIKE
+        if carried[region, one] > MIN_MATCH_IOU or one.similarity(region) > MATCH_SIMILARITY
     }
     doubtful = sorted(
         (one for one in open_ if one in {other for _, other in plausible} and one.is_large),
@@ -131,7 +131,7 @@ def _pairs(
     gains = {}
     for (region, one), iou in plausible.items():
         evidence = max(iou, mask_iou(followed.get(one), region.mask))
-        gains[region, one] = (evidence + iou) * one.similarity(region) * (evidence > LINKED)
+        gains[region, one] = (evidence + iou) * one.similarity(region) * (evidence > MIN_MATCH_IOU)
     return pairs | _matched(gains)
 
 
@@ -151,11 +151,11 @@ def _reidentification(region: Region, one: _Object, is_cut: bool) -> float:
     """Return the similarity of a lost object that may be back: after a cut, or near its place."""
     last = one.regions[-1]
     is_still = max(last.speed, region.speed) < NOISE
-    is_in_place = is_still and mask_iou(last.mask, region.mask) > IN_PLACE
-    reach = HIDDEN * min(last.area, region.area) ** 0.5
+    is_in_place = is_still and mask_iou(last.mask, region.mask) > STATIC_IOU
+    reach = MAX_DISTANCE * min(last.area, region.area) ** 0.5
     was_hidden = one.missed < MAX_AGE and dist(last.centre, region.centre) < reach
     similarity, may_be_back = one.similarity(region), is_cut or is_in_place or was_hidden
-    return similarity * (similarity > RECOGNISED and may_be_back)
+    return similarity * (similarity > REID_SIMILARITY and may_be_back)
 
 
 def _is_fragment(group: Tracklet, groups: list[Tracklet]) -> bool:
@@ -164,7 +164,7 @@ def _is_fragment(group: Tracklet, groups: list[Tracklet]) -> bool:
         any(
             whole.frame == part.frame
             and whole.label == part.label
-            and share_within(part.mask, whole.mask) > PART
+            and share_within(part.mask, whole.mask) > PART_SHARE
             for other in groups
             if len(other) > len(group)
             for whole in other

@@ -15,7 +15,7 @@ from losh.core.media.masks import Rle, area, decode, union
 from losh.core.media.resizing import resize_mask
 from losh.core.media.videos import Size
 from losh.errors import UserError
-from losh.video_tool.pretrained.prompts import Prompt, Sighting
+from losh.video_tool.pretrained.prompts import DetectionPrompt, Prompt
 
 if TYPE_CHECKING:
     from losh.video_tool.candidates.key_frames import KeyFrames
@@ -56,12 +56,12 @@ class Candidate:
         """Return the object that regions show, the clearest first, in a video of `count` frames."""
         masks = {region.frame: region.mask for region in regions}
         prompts = tuple(
-            Sighting(
+            DetectionPrompt(
                 one.frame,
                 mask=one.mask,
                 detected=one.detected,
                 neighbours=one.neighbours,
-                rivals=one.distractors,
+                distractors=one.distractors,
             )
             for one in regions
         )

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from losh.core.media.masks import Box, Rle
-from losh.video_tool.pretrained.sam2 import Sam2, Window, paste
-from losh.video_tool.tracking.image_operations import cut_square
+from losh.core.media.masks import Box, Rle, Window
+from losh.video_tool.pretrained.sam2 import Sam2, paste
+from losh.video_tool.tracking.image_operations import crop_and_resize
 
 TILES = (0, 0), (0, 1), (1, 0), (1, 1)
 """Row and column of each close-up on the sheet."""
@@ -27,7 +27,7 @@ def outline_close_ups(sam: Sam2, boxes: Sequence[tuple[np.ndarray, Box]]) -> Ite
         for (image, box), (row, column) in zip(boxes[start:], TILES, strict=False):
             left, top, right, bottom = window = _surroundings(box, image)
             x, y = column * half, row * half
-            sheet[y : y + half, x : x + half] = cut_square(image, window, half)
+            sheet[y : y + half, x : x + half] = crop_and_resize(image, window, half)
             corners = (np.reshape(box, (2, 2)) - (left, top)) / (right - left, bottom - top)
             on_sheet = tuple((corners.clip(0, 1) * half + (x, y)).ravel().tolist())
             placed.append((on_sheet, row, column, window, image.shape[:2]))

@@ -9,9 +9,9 @@ import numpy as np
 from scipy.ndimage import median_filter
 from torch import Tensor
 
-from losh.core.media.resizing import resize_frame
+from losh.core.media.resizing import resize_frame, warp
 from losh.core.media.videos import Video
-from losh.video_tool.tracking.image_operations import quick_flow, warp
+from losh.video_tool.tracking.image_operations import dis_flow
 from losh.video_tool.tracking.shot_boundaries import NEW, Change, measure_changes
 
 GAP, QUIET_GAP = 15, 250
@@ -120,7 +120,7 @@ def own_motion(first: np.ndarray, second: np.ndarray) -> np.ndarray:
 
     The camera's is the affine motion that most of the picture shares.
     """
-    flow = quick_flow(first, second)
+    flow = dis_flow(first, second)
     grid = np.dstack(list(np.indices(first.shape, np.float32)[::-1]))
     before, after = (points[::8, ::8].reshape(-1, 2) for points in (grid, grid + flow))
     camera, _ = cv2.estimateAffine2D(before, after, method=cv2.LMEDS)

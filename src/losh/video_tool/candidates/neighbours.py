@@ -20,8 +20,8 @@ from losh.core.media.masks import (
 )
 from losh.video_tool.candidates.key_frames import KeyFrames
 from losh.video_tool.candidates.regions import Region, region_of
-from losh.video_tool.tracking.image_operations import filled
-from losh.video_tool.tracking.thresholds import PART
+from losh.video_tool.tracking.image_operations import fill_holes
+from losh.video_tool.tracking.thresholds import PART_SHARE
 
 SURE = 0.9
 """The confidence in any key frame from which an object takes pixels from another."""
@@ -77,7 +77,7 @@ def _may_spread(one: Region, other: Region) -> bool:
 def _is_part(one: Region, whole: Region) -> bool:
     """Whether a region lies within another, and the detector's boxes do not say otherwise."""
     inner, outer = one.detected or one.box, whole.detected or whole.box
-    is_inside = share_within(one.mask, whole.mask) > PART and one.area < whole.area
+    is_inside = share_within(one.mask, whole.mask) > PART_SHARE and one.area < whole.area
     is_boxed = box_within(inner, outer) > 0.9
     return is_inside and is_boxed and one.label == whole.label
 
@@ -104,14 +104,14 @@ def _touching(one: Region, others: Sequence[Region]) -> tuple[Rle, ...]:
     if not others:
         return ()
     pixels = decode(one.mask)
-    solid = encode_mask(filled(pixels))
+    solid = encode_mask(fill_holes(pixels))
     others = [o for o in others if o.label == one.label or share_within(o.mask, solid) < ENCLOSED]
     width = 2 * (max(pixels.shape) // 200) + 3
     grown = cv2.dilate(pixels.astype(np.uint8, order="C"), np.ones((width, width), np.uint8))
     rim, contacts = encode(grown.view(bool) & ~pixels), []
     for other in others:
         if rim and (contact := share_within(rim, other.mask)) > TOUCHING:
-            is_clear = other.area < one.area and share_within(other.mask, one.mask) < PART
+            is_clear = other.area < one.area and share_within(other.mask, one.mask) < PART_SHARE
             if mask := other.mask if is_clear else encode(decode(other.mask) & ~pixels):
                 contacts.append((contact, mask))
     return tuple(mask for _, mask in sorted(contacts, key=lambda pair: -pair[0]))

@@ -13,7 +13,7 @@ from losh.core.media.masks import Box, Rle, box_of, decode
 from losh.core.runtime.progress import Progress
 from losh.video_tool.candidates.key_frames import FLOW_SIZE, KeyFrame, KeyFrames
 from losh.video_tool.pretrained.siglip import Matcher
-from losh.video_tool.tracking.image_operations import colours_under
+from losh.video_tool.tracking.image_operations import colour_histogram
 
 BATCH = 8
 """Regions that SigLIP embeds at once."""
@@ -50,7 +50,7 @@ class Region:
     """0 to 1: lower if its mask does not fill that box, or spreads to a neighbour."""
     neighbours: tuple[Rle, ...] = ()
     distractors: tuple[tuple[int, Rle], ...] = ()
-    """Both as those of a `Sighting`. Only an object's first region has distractors."""
+    """Both as those of a `DetectionPrompt`. Only an object's first region has distractors."""
     aliases: tuple[tuple[str, float], ...] = ()
     """Other labels under which it was detected, each with its confidence."""
 
@@ -95,7 +95,7 @@ def region_of(t: int, frame: KeyFrame, mask: Rle, confidence: float, label: str 
         is_cut=min(left, top, width - right, height - bottom) < 0.01 * width,
         speed=float(np.average(np.linalg.norm(frame.motion, axis=2), weights=weights)),
         rightward=float(np.average(frame.motion[..., 0], weights=weights)),
-        colours=colours_under(frame.image, mask),
+        colours=colour_histogram(frame.image, mask),
         label=label,
     )
 

@@ -28,7 +28,7 @@ from losh.video_tool.candidates.proposals import Proposer
 from losh.video_tool.candidates.regions import Region
 from losh.video_tool.candidates.rules import salience
 from losh.video_tool.chooser.kinds import means_several
-from losh.video_tool.tracking.thresholds import PART, WEAKER
+from losh.video_tool.tracking.thresholds import MIN_SUPPORT, PART_SHARE
 from losh.video_tool.words.classes import names_class
 from losh.video_tool.words.noun_phrases import target_nouns
 
@@ -171,7 +171,7 @@ def _as_named(seen: Tracklet, labels: Collection[str], is_plural: bool) -> Track
 
 
 def _without_parts(candidates: list[Candidate], labels: Collection[str]) -> list[Candidate]:
-    """Leave out the parts and the mergers of what a sentence names; see `PART` and `WEAKER`."""
+    """Leave out parts and mergers of what a sentence names; see `PART_SHARE` and `MIN_SUPPORT`."""
 
     def support(one: Candidate) -> float:
         is_named = bool(one.cues.get("classed")) and one.label in labels
@@ -181,9 +181,9 @@ def _without_parts(candidates: list[Candidate], labels: Collection[str]) -> list
     supports = [*map(support, candidates)]
 
     def is_covered(region: Region, own: float) -> bool:
-        better = (one for one, x in zip(candidates, supports, strict=True) if own < WEAKER * x)
+        better = (one for one, x in zip(candidates, supports, strict=True) if own < MIN_SUPPORT * x)
         masks = [mask for one in better if (mask := one.masks[region.frame])]
-        return bool(masks) and share_within(region.mask, union(masks)) > PART
+        return bool(masks) and share_within(region.mask, union(masks)) > PART_SHARE
 
     return [
         one

@@ -25,7 +25,7 @@ DEPTH = 6
 """Folders below an export that are searched."""
 
 
-def telling(names: Iterable[str]) -> list[str]:
+def informative(names: Iterable[str]) -> list[str]:
     """Return the names that may be a video's, in lower case."""
     return [tidy(name).lower() for name in names if name and not GENERIC.fullmatch(name)]
 
@@ -50,14 +50,14 @@ class Files:
         direct = self.root / PurePosixPath(subset).parent / wanted
         if wanted.suffix.lower() in suffixes and os.path.isfile(direct):
             return direct
-        folders = telling(wanted.parent.parts)
+        folders = informative(wanted.parent.parts)
         hints = {*re.split(r"[/_.]", subset.lower()), *f"{subset}/{wanted}".lower().split("/")}
         by_folder = self._index.get(_key(wanted), {})
         ranked: dict[tuple[int, ...], list[Path]] = {}
         for last in (folders[-1], "") if folders else by_folder:
             for path in by_folder.get(last, ()):
                 parts = {part.lower() for part in path.parent.parts}
-                own = telling(path.parent.parts)
+                own = informative(path.parent.parts)
                 if path.suffix.lower() in suffixes and not parts & OF_MASKS - {*folders}:
                     fit = len({*own} & {*folders}), len(parts & hints), -len(own)
                     name = path.stem == stem_of(wanted), path.name == wanted.name
@@ -76,12 +76,12 @@ class Files:
 
     @cached_property
     def _index(self) -> dict[str, dict[str, list[Path]]]:
-        """`_key` -> the last telling folder -> paths relative to the root."""
+        """`_key` -> the last informative folder -> paths relative to the root."""
         index: dict[str, dict[str, list[Path]]] = {}
         for place, folders, names in os.walk(self.root, followlinks=True):
             folder = Path(place).relative_to(self.root)
             folders[:] = [name for name in folders if name[0] != "." and len(folder.parts) < DEPTH]
-            last = ["", *telling(folder.parts)][-1]
+            last = ["", *informative(folder.parts)][-1]
             for path in (
                 folder / name for name in names if name.lower().endswith(PICTURES + MOVIES)
             ):

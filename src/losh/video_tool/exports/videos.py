@@ -13,7 +13,7 @@ from losh.core.tables import tidy
 from losh.data.download.check_folder import SPLIT_RULE, splits_of
 from losh.errors import UserError
 from losh.video_tool.exports.export import Export, Frame, split_in
-from losh.video_tool.exports.files import MOVIES, NUMBERED, UPLOAD, Files, stem_of, telling
+from losh.video_tool.exports.files import MOVIES, NUMBERED, UPLOAD, Files, informative, stem_of
 
 ROBOFLOW = re.compile(r"(_(jpe?g|png|bmp|webp))?\.rf\.[0-9a-z]+$", re.IGNORECASE)
 """What Roboflow puts after a file's name."""
@@ -156,7 +156,7 @@ def _groups(
             name = name or export.root.name
             # Tools deal one video's frames out to the splits; but two videos may both count from 0.
             distinct = len({stems[frame.file] for frame in group}) == len(group)
-            whole = distinct and (from_roboflow or telling([text, folder.name]))
+            whole = distinct and (from_roboflow or informative([text, folder.name]))
             parts = defaultdict(list)
             for frame in group:
                 parts["" if whole else frame.subset].append(frame)

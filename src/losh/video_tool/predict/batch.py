@@ -14,7 +14,7 @@ from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.exports.files import MOVIES
 from losh.video_tool.predict.dataset import name_of
-from losh.video_tool.predict.merged_labels import ENTRIES, gathered
+from losh.video_tool.predict.merged_labels import ENTRIES, read_merged
 from losh.video_tool.predict.objects import join_tracks
 from losh.video_tool.predict.outputs import KINDS, OutputPaths
 from losh.video_tool.predict.ownership import is_marked
@@ -158,7 +158,9 @@ def predict_folder(
         )
         join_tracks((own.with_name(f"{name}.csv") for name in found), joined)
     for option in shared:
-        if old := [name for name in gathered(paths[option]).entries if name.casefold() not in done]:
+        if old := [
+            name for name in read_merged(paths[option]).entries if name.casefold() not in done
+        ]:
             what = f"{paths[option]} also has an earlier run's labels of {', '.join(old)}"
             report(Summary(0, [], [f"{what}; delete it to start again"]))
     return outcome

@@ -216,7 +216,7 @@ def _new_rows(part: Path, earlier: list[Row], job: Job) -> list[Row]:
     """Return the rows of the job's sentences, with the other cells that they had."""
     known, rows = {tidy(row["expression"]): row for row in earlier}, {}
     has_plural = any(len(some) > 1 for some in job.tracks.values())
-    same = _drop_doubles(part) if has_plural and len(job.tracks) > 1 else {}
+    same = _drop_duplicates(part) if has_plural and len(job.tracks) > 1 else {}
     for place, sentence in enumerate(job.sentences):
         names = dict.fromkeys(same.get(name, name) for name in _objects_of(job, place))
         row = {"expression": sentence, "object": "+".join(names) or NOTHING, MADE_BY: job.made_by}
@@ -224,7 +224,7 @@ def _new_rows(part: Path, earlier: list[Row], job: Job) -> list[Row]:
     return [*rows.values()]
 
 
-def _drop_doubles(part: Path) -> dict[str, str]:
+def _drop_duplicates(part: Path) -> dict[str, str]:
     """Keep once an object that two sentences mean; return each name -> the one that stays."""
     frames, masks = json.loads(part.read_bytes()), defaultdict(list)
     for key, codes in frames.items():
@@ -278,7 +278,7 @@ def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row
         shown = {name for codes in frames.values() for name in codes}
         members[:] = [name for name in dict.fromkeys([*members, *names.values()]) if name in shown]
     _write_frames(part, frames)
-    same = _drop_doubles(part) if any(len(members) > 1 for _, members in rows) else {}
+    same = _drop_duplicates(part) if any(len(members) > 1 for _, members in rows) else {}
     return [
         row | {"object": "+".join(dict.fromkeys(same.get(n, n) for n in members)) or NOTHING}
         for row, members in rows

@@ -38,7 +38,7 @@ from losh.video_tool.predict.labels import (
     place_of,
 )
 from losh.video_tool.predict.outputs import FORCE, OutputPaths, json_lists
-from losh.video_tool.predict.ownership import GATHERED, VIDEO_LIST, is_gathered
+from losh.video_tool.predict.ownership import MERGED, VIDEO_LIST, is_merged
 
 Row = dict[str, Any]
 CLASS = re.compile(r"^\d+", re.MULTILINE)
@@ -47,7 +47,7 @@ _LISTS = ("videos", "images", "annotations")
 
 
 @dataclass(frozen=True)
-class Gathered:
+class MergedLabels:
     """What a COCO file or a YOLO folder holds."""
 
     path: Path
@@ -84,14 +84,14 @@ class Gathered:
         return _digest(texts) if texts and (self.path / "data.yaml").exists() else ""
 
 
-def gathered(path: Path) -> Gathered:
+def read_merged(path: Path) -> MergedLabels:
     """Read a file or folder of several videos; any other gives an empty one.
 
     Raises:
         UserError: it is damaged.
     """
-    if not is_gathered(path):
-        return Gathered(path, [], {}, {})
+    if not is_merged(path):
+        return MergedLabels(path, [], {}, {})
     found = (path / VIDEO_LIST if path.is_dir() else path).stat()
     try:
         return _read(path.absolute(), found.st_ino, found.st_size, found.st_mtime_ns)
@@ -102,19 +102,19 @@ def gathered(path: Path) -> Gathered:
 
 
 @lru_cache(maxsize=2)
-def _read(path: Path, *stamp: int) -> Gathered:
+def _read(path: Path, *stamp: int) -> MergedLabels:
     """Read once for all the videos that a batch skips."""
     data = read_limited_json(path / VIDEO_LIST if path.is_dir() else path)
     entries = {row["name"]: row for row in data["videos"]}
     if path.is_dir():
-        return Gathered(path, data["classes"], entries, {})
+        return MergedLabels(path, data["classes"], entries, {})
     found = _images_by_video(data)
     images = {name: found[row["id"]] for name, row in entries.items()}
     head = {key: value for key, value in data.items() if key not in _LISTS}
-    return Gathered(path, [row["name"] for row in data["categories"]], entries, images, head)
+    return MergedLabels(path, [row["name"] for row in data["categories"]], entries, images, head)
 
 
-def check_gathering(files: OutputPaths, source: Path, clip: Clip, is_part: bool) -> None:
+def check_merge(files: OutputPaths, source: Path, clip: Clip, is_part: bool) -> None:
     """Refuse, without `overwrite`, to lose edited labels, other frames or another video.
 
     Raises:
@@ -122,7 +122,7 @@ def check_gathering(files: OutputPaths, source: Path, clip: Clip, is_part: bool)
     """
     for option in files.shared:
         path, name = files.requested()[option], name_of(source)
-        old = gathered(path)
+        old = read_merged(path)
         if files.overwrite:
             continue
         if old.entries and _described(path).get("names") not in (
@@ -196,7 +196,7 @@ def coco_entry(path: Path, job: Job) -> Iterator[Path]:
     """Yield the file for `write_coco`. At the end its rows join those of the other videos."""
     with atomic_write(path) as part:
         yield part
-        old, own = gathered(path), _images_by_video(json.loads(part.read_bytes()))[1]
+        old, own = read_merged(path), _images_by_video(json.loads(part.read_bytes()))[1]
         entry = _entry(job, _folder_of(path))
         entry |= {"seal": _digest_of_images(own), "details": _details_of_images(own)}
         for image in own:  # `frame_name` is for `import-masks`
@@ -250,14 +250,14 @@ def _details_of_files(folder: Path, entry: Row, classes: list[str]) -> str:
 
 
 def _write_coco(
-    path: Path, old: Gathered, entries: dict[str, Row], images: dict[str, list[Row]]
+    path: Path, old: MergedLabels, entries: dict[str, Row], images: dict[str, list[Row]]
 ) -> None:
     """Write all videos, with ids of images, annotations and tracks that are unique in the file."""
     rows = (row for some in images.values() for one in some for row in one["annotations"])
     used = [*map(category_of, _classes_of(entries)), *{row["category_id"] for row in rows}]
     classes = _in_order(old.classes, used)
     known = {row["name"]: row for row in old.head.get("categories", ())}
-    head = {"info": {"description": GATHERED}, "licenses": []} | old.head
+    head = {"info": {"description": MERGED}, "licenses": []} | old.head
     head["info"] = head["info"] | {"made_by": _models_of(entries)}
     head["categories"] = [
         known.get(row["name"], row) | {"id": row["id"]} for row in categories(classes)
@@ -291,7 +291,7 @@ def yolo_entry(folder: Path, job: Job) -> Iterator[Path]:
 
 
 def _add_yolo(part: Path, folder: Path, job: Job) -> None:
-    old, entry = gathered(folder), _entry(job, folder)
+    old, entry = read_merged(folder), _entry(job, folder)
     own = entry | {"stems": sorted(file.stem for file in part.glob("labels/*/*"))}
     entry["stems"] = [_prefix(job) + stem for stem in own["stems"]]
     entries, mine = old.entries | {entry["name"]: entry}, [*dict.fromkeys(job.class_names)]
@@ -327,7 +327,7 @@ def _add_yolo(part: Path, folder: Path, job: Job) -> None:
 
 
 def _renumber_others(
-    old: Gathered, used: list[str], gone: set[Path], part: Path
+    old: MergedLabels, used: list[str], gone: set[Path], part: Path
 ) -> tuple[list[str], dict[Path, Path]]:
     """Drop the classes that no label has any more, and write the labels whose numbers change.
 
@@ -370,4 +370,4 @@ def _described(folder: Path) -> Row:
 
 
 ENTRIES = {"--coco": coco_entry, "--yolo": yolo_entry}
-"""The options that can gather videos."""
+"""The options that can merge several videos' labels."""

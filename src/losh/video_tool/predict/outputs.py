@@ -16,7 +16,7 @@ import numpy as np
 from losh.core.media.images import open_image
 from losh.core.runtime.seals import seal_of
 from losh.errors import UserError, reason
-from losh.video_tool.predict.ownership import is_gathered, is_marked, marked_png, why_kept
+from losh.video_tool.predict.ownership import is_marked, is_merged, marked_png, why_kept
 from losh.video_tool.predict.video import CUTOUTS, MATTES
 
 MASK = re.compile(r"(\d+/)?[^/]+\.png")
@@ -91,7 +91,7 @@ class OutputPaths:
     dataset: Path | None = None
     """A folder of own data, to which the clip is added."""
     shared: tuple[str, ...] = ()
-    """Of --coco and --yolo, those that gather several videos: the clip is added to them."""
+    """Of --coco and --yolo, those that hold several videos: the clip is added to them."""
     # Receipts digest a request's repr, which stays that of earlier releases.
     label_images: Path | None = field(default=None, repr=False)
     """Each pixel's track id: a folder of PNGs, or one TIFF."""
@@ -174,7 +174,7 @@ class OutputPaths:
             raise UserError(f"{option} {path} is a {kind}", ELSEWHERE)
         target = path.resolve()
         is_free = is_folder and not any((path / name).exists() for name in YOLO_NAMES)
-        is_added = option in self.shared and (is_free or is_gathered(path))
+        is_added = option in self.shared and (is_free or is_merged(path))
         if option != "--dataset" and not is_added:  # what is added to may hold the clip
             for file in (clip, *(clip.iterdir() if clip.is_dir() else ())):
                 if target in (file.resolve(), *file.resolve().parents):

@@ -38,7 +38,7 @@ _PICTURE_MARK = re.compile(
 )
 """A PNG's second chunk, or a JPEG's comment. It tells predicted masks from annotations."""
 JSON_HEAD = re.compile(rb'\{\s*"clip": ".*",\s*"frames_per_second": \S+,\s*"(expressions|said)":')
-GATHERED = f"{MARK}, several videos"
+MERGED = f"{MARK}, several videos"
 """The description of a COCO file to which videos are added."""
 VIDEO_LIST = ".losh-videos.json"
 """In a YOLO folder to which videos are added."""
@@ -102,13 +102,13 @@ def read_receipt(path: Path) -> dict[str, str]:
         return {}
 
 
-def is_gathered(path: Path) -> bool:
+def is_merged(path: Path) -> bool:
     """Return whether a COCO file or a YOLO folder is one to which videos are added."""
     if not os.path.isfile(path):
         return os.path.isfile(path / VIDEO_LIST)
     with path.open("rb") as file:
         head = re.sub(rb"\s*([{:])\s*", rb"\1", file.read(200))
-    return head.startswith(f'{{"info":{{"description":"{GATHERED}"'.encode())
+    return head.startswith(f'{{"info":{{"description":"{MERGED}"'.encode())
 
 
 def is_marked(path: Path) -> bool:

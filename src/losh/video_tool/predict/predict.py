@@ -27,9 +27,9 @@ from losh.video_tool.predict.dataset import check_entry, name_of
 from losh.video_tool.predict.inverse import Subjects, rank
 from losh.video_tool.predict.job import Job
 from losh.video_tool.predict.masked import MaskedFrame
-from losh.video_tool.predict.merged_labels import ENTRIES, check_gathering, gathered
+from losh.video_tool.predict.merged_labels import ENTRIES, check_merge, read_merged
 from losh.video_tool.predict.outputs import OutputPaths
-from losh.video_tool.predict.ownership import is_gathered, marked_png
+from losh.video_tool.predict.ownership import is_merged, marked_png
 from losh.video_tool.predict.ranges import Bound
 from losh.video_tool.predict.settings import (
     READY_MODEL,
@@ -179,13 +179,13 @@ class Session:
         meter = ChangeMeter()
         watch = meter.add if self.is_zero_shot else None  # which spares the model one pass
         clip = open_clip(request.path, request.rate, request.start, request.end, watch)
-        meter.leave_with(clip)
+        meter.store_in(clip)
         request.files.check_count(clip.count)
         check_sizes(clip, request.sentences, request.files)
         is_part = _is_part(request, clip)
         if request.files.dataset:
             check_entry(request.files, request.path, request.sentences, clip, is_part)
-        check_gathering(request.files, request.path, clip, is_part)
+        check_merge(request.files, request.path, clip, is_part)
         held = min(clip.count, self.settings.chunk or clip.count)
         check_memory(clip.name, clip.size, 1 if self.is_zero_shot else held)
         return clip
@@ -251,11 +251,11 @@ def as_entry(request: Request) -> Request:
     It keeps the split, the classes and the polygons that it has there.
     """
     paths = request.files.requested()
-    shared = tuple(option for option in ENTRIES if option in paths and is_gathered(paths[option]))
+    shared = tuple(option for option in ENTRIES if option in paths and is_merged(paths[option]))
     if request.files.shared or not shared:
         return request
     for option in shared:
-        if entry := gathered(paths[option]).entries.get(name_of(request.path)):
+        if entry := read_merged(paths[option]).entries.get(name_of(request.path)):
             classes = [dict(entry["classes"]).get(text, "") for text in request.sentences]
             request = replace(
                 request,

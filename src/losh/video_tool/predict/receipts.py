@@ -16,7 +16,7 @@ from losh.core.runtime.machine import pick_device
 from losh.data.download.folder_media import visible
 from losh.errors import UserError
 from losh.video_tool.predict.dataset import masks_of, name_of
-from losh.video_tool.predict.merged_labels import gathered
+from losh.video_tool.predict.merged_labels import read_merged
 from losh.video_tool.predict.outputs import OutputPaths
 from losh.video_tool.predict.ownership import is_own, read_receipt, receipt_of
 from losh.video_tool.predict.predict import Request, Session
@@ -46,12 +46,12 @@ class Output:
     def digest(self) -> str:
         """Digest what it holds now; empty if it is missing."""
         if self.entry:
-            return gathered(self.path).digest(self.entry)
+            return read_merged(self.path).digest(self.entry)
         return content_digest(self.path) if self.path.exists() else ""
 
     def is_edited(self) -> bool:
         """Whether what it holds differs from what was written."""
-        return gathered(self.path).is_edited(self.entry) if self.entry else not is_own(self.path)
+        return read_merged(self.path).is_edited(self.entry) if self.entry else not is_own(self.path)
 
 
 def outputs_of(request: Request) -> list[Output]:

@@ -155,7 +155,7 @@ class FrameIndex:
                 yield None
 
     def _packets(self, key: KeyFrame | None) -> Iterator[av.Packet]:
-        """Yield the packets from a key frame's on, with mended times."""
+        """Yield the packets from a key frame's on, with repaired times."""
         time = key and (key.pts if key.dts is None else key.dts)
         if key and key.position is not None and time is not None:
             with self.decoder.open() as stream:
@@ -165,12 +165,12 @@ class FrameIndex:
                     stream.container.seek(time, stream=stream)
                     found = next((p for p in packets if (p.pos or 0) >= key.position), None)
                 if found is not None and (found.pos, found.pts) == (key.position, key.pts):
-                    yield from timeline.mend(chain([found], packets), has_sought=True)
+                    yield from timeline.repair(chain([found], packets), has_sought=True)
                     return
         # Without times to seek by, or after a join, packets are skipped: read, but not decoded.
         with self.decoder.open() as stream:
             timeline = Timeline(stream)
-            yield from islice(timeline.mend(timeline.demux()), key.packet if key else 0, None)
+            yield from islice(timeline.repair(timeline.demux()), key.packet if key else 0, None)
 
     def _key_before(self, wanted: Range) -> KeyFrame | None:
         """Find the last key frame before a range, and its number, by counting packets.

@@ -77,7 +77,7 @@ class SoundTrack:
             # A decoder needs a few packets before its sound is right.
             packets = dropwhile(
                 lambda packet: packet.pts is not None and packet.pts * packet.time_base < begin - 1,
-                timeline.mend(timeline.demux()),
+                timeline.repair(timeline.demux()),
             )
             # A resampler takes one format, and broadcasts switch between stereo and 5.1.
             for form, run in groupby(self._decoded(packets, begin), _format_of):
@@ -145,7 +145,7 @@ def _joins_of(path: Path) -> list[Join]:
     with VideoDecoder(path).open() as stream:
         timeline = Timeline(stream)
         with suppress(av.error.FFmpegError):
-            for _ in timeline.mend(timeline.demux()):
+            for _ in timeline.repair(timeline.demux()):
                 pass
     return timeline.joins
 

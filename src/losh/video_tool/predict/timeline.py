@@ -1,4 +1,4 @@
-"""Mend the times of a stream's packets, as the program ffmpeg does and its libraries do not.
+"""Repair the times of a stream's packets, as the program ffmpeg does and its libraries do not.
 
 A transport stream's clock begins anew where recordings were joined, and no checksum guards a time.
 """
@@ -57,7 +57,7 @@ class Timeline:
         self._begin = 0
         """When the first picture of the present recording is shown, by its own clock."""
         self._held: deque[av.Packet] = deque(maxlen=DELAY)
-        """The last packets, which `mend` has not yielded yet."""
+        """The last packets, which `repair` has not yielded yet."""
         self.heard: set[int] = set()
         """The seconds of a video's present clock that have sound."""
 
@@ -72,15 +72,15 @@ class Timeline:
             elif packet.pts is not None:
                 self.heard.add(int(packet.pts * packet.time_base))
 
-    def mend(self, packets: Iterator[av.Packet], has_sought: bool = False) -> Iterator[av.Packet]:
+    def repair(self, packets: Iterator[av.Packet], has_sought: bool = False) -> Iterator[av.Packet]:
         """Yield the packets of `demux` with their times changed; the file must stay open."""
         if self.stream.type == "video" and not may_jump(self.stream):
             yield from packets  # other containers may only guess a time of decoding
             return
-        for packet, _ in _with_later(self._mended(packets, has_sought), DELAY):
+        for packet, _ in _with_later(self._repaired(packets, has_sought), DELAY):
             yield packet
 
-    def _mended(self, packets: Iterator[av.Packet], has_sought: bool) -> Iterator[av.Packet]:
+    def _repaired(self, packets: Iterator[av.Packet], has_sought: bool) -> Iterator[av.Packet]:
         """Yield the packets with new times; a pause that is closed still moves the `_held` ones."""
         is_video, is_free = self.stream.type == "video", may_jump(self.stream)
         start = None if has_sought else self.stream.container.start_time

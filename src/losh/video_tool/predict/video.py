@@ -279,7 +279,7 @@ def encoded(
     seal(path)
 
 
-def rehearse(what: str, clip: Clip, encoding: Encoding) -> None:
+def trial_encode(what: str, clip: Clip, encoding: Encoding) -> None:
     """Write one small frame with the clip's rate, tags and sound, and throw it away.
 
     Raises:

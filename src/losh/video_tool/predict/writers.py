@@ -40,7 +40,7 @@ from losh.video_tool.predict.video import (
     colour_chunk,
     encoded,
     legend,
-    rehearse,
+    trial_encode,
 )
 
 UNCALIBRATED = (
@@ -68,7 +68,7 @@ def check_sizes(clip: Clip, sentences: Sequence[str], files: OutputPaths) -> Non
             height += len(legend(sentences, height, width))
         if encoding := VIDEOS.get(option, {}).get(ending.lower()):
             encoding.check(f"{option} {path}", height, width)
-            rehearse(f"{option} {path}", clip, encoding)
+            trial_encode(f"{option} {path}", clip, encoding)
         is_jpeg = option == "--yolo" or (option == "-o" and ending.lower() != ".png")
         if is_jpeg and max(height, width) > JPEG_SIDE:
             what = f"{option} {path} would be {width} x {height}"

@@ -50,12 +50,12 @@ class Outline(Prompt):
 
 
 @dataclass(frozen=True)
-class Sighting(Prompt):
+class DetectionPrompt(Prompt):
     """The rough mask of a detected object."""
 
     detected: Box | None = None
     """The class detector's box, from which it is outlined at full detail."""
     neighbours: tuple[Rle, ...] = ()
     """The other objects that touch it in this frame, those with the most contact first."""
-    rivals: tuple[tuple[int, Rle], ...] = ()
+    distractors: tuple[tuple[int, Rle], ...] = ()
     """The detections of others of its class: how many frames after this one, and the mask."""

@@ -1,4 +1,4 @@
-"""SAM 2 at any input side: encode a part of a frame, segment in it, carry a mask to the next."""
+"""SAM 2 at any input side: encode a part of a frame, segment in it, propagate a mask."""
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -14,13 +14,13 @@ from torch import Tensor
 from torch.nn.functional import adaptive_avg_pool2d, interpolate, max_pool2d
 from transformers.image_utils import SizeDict
 
-from losh.core.media.masks import Box, Rle, box_of, decode, encode, mask_iou
+from losh.core.media.masks import Box, Rle, Window, box_of, decode, encode, mask_iou
 from losh.core.media.videos import Size
 from losh.core.params import ZeroShotParams
 from losh.networks.pretrained.computing import autocast, is_best, precision_of
 from losh.networks.pretrained.weights import find_weights, set_existing
 from losh.video_tool.pretrained.prompts import Outline, Prompt
-from losh.video_tool.pretrained.token_pruning import focused
+from losh.video_tool.pretrained.token_pruning import pruned_attention
 
 FAST_SIDE, DETAIL_SIDE = 448, 672
 """The encoder's attention windows divide both, so that no work goes into padding."""
@@ -42,8 +42,6 @@ RECENT = "non_cond_frame_outputs"
 EXPECTED = 0.8
 """Share of a mask that must lie where tokens were not pruned, or all tokens are read again."""
 
-Window = tuple[int, int, int, int]
-"""The part of a frame that is encoded: left, top, right and bottom in pixels."""
 Where = Box | tuple[float, float]
 """A box or a point."""
 
@@ -286,8 +284,8 @@ class Sam2:
 class Track:
     """One object's memory in one direction of time; it does not grow with the video.
 
-    A frame enters the memory when the next one is given. Until then `cede` and `forget` may change
-    what is remembered of it.
+    A frame enters the memory when the next one is given. Until then `suppress` and `forget` may
+    change what is remembered of it.
     """
 
     def __init__(self, sam: Sam2, frame: Encoded, prompt: Prompt, length: int) -> None:
@@ -356,7 +354,9 @@ class Track:
     def _find(self, frame: Encoded, near: np.ndarray | None) -> None:
         model, ious = self.sam.model, []
         cells = frame.levels[-1][:, 0]
-        focus = nullcontext() if near is None else focused(model.memory_attention, cells, near)
+        focus = (
+            nullcontext() if near is None else pruned_attention(model.memory_attention, cells, near)
+        )
         # The network's output lacks the IoU that its decoder expects of the mask.
         hook = model.mask_decoder.register_forward_hook(lambda *call: ious.append(call[2][1].max()))
         with hook, focus, self.sam.computing():
@@ -367,7 +367,7 @@ class Track:
         """That the object is in the latest frame, times the expected IoU of its mask."""
         self.__dict__.pop("mask", None)
 
-    def cede(self, cells: Tensor) -> None:
+    def suppress(self, cells: Tensor) -> None:
         """Take cells of the latest frame, bool in the shape of `logits`, out of the mask."""
         self.logits = torch.where(cells & (self.logits > 0), -self.logits, self.logits)
         self.__dict__.pop("mask", None)

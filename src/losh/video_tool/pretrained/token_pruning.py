@@ -18,10 +18,10 @@ STRIDE = 2
 
 
 @contextmanager
-def focused(attention: Any, features: Tensor, near: np.ndarray) -> Iterator[None]:
+def pruned_attention(attention: Any, features: Tensor, near: np.ndarray) -> Iterator[None]:
     """Give memory attention the same few cells of the frame and of each memory.
 
-    A cell that is left out gets the output of the kept cell that `stands_for` it.
+    A cell that is left out gets the output of a kept one; see `representatives`.
 
     Args:
         attention: transformers' `Sam2VideoMemoryAttention`, on the CPU.
@@ -31,7 +31,7 @@ def focused(attention: Any, features: Tensor, near: np.ndarray) -> Iterator[None
     is_kept = near.copy()
     is_kept[STRIDE // 2 :: STRIDE, STRIDE // 2 :: STRIDE] = True
     kept = torch.from_numpy(np.flatnonzero(is_kept))
-    sources = stands_for(features, kept, torch.from_numpy(near[is_kept]))
+    sources = representatives(features, kept, torch.from_numpy(near[is_kept]))
 
     def pruned(tokens: Tensor, pointers: int = 0) -> Tensor:
         cells, rest = tokens.tensor_split([len(tokens) - pointers])
@@ -53,7 +53,7 @@ def focused(attention: Any, features: Tensor, near: np.ndarray) -> Iterator[None
         yield
 
 
-def stands_for(features: Tensor, kept: Tensor, is_near: Tensor) -> Tensor:
+def representatives(features: Tensor, kept: Tensor, is_near: Tensor) -> Tensor:
     """Return for each cell a position in `kept`: its own, or that of the most similar background.
 
     A cell near the object stands for others only if no background is kept: the mask would spread.

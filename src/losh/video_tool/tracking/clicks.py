@@ -10,7 +10,7 @@ from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import Encoded, Sam2
 from losh.video_tool.tracking.outlining import outline
 
-CRUMB = 0.1
+MIN_REMAINDER = 0.1
 """Share of a mask below which what an excluding point leaves of it is dropped too."""
 
 
@@ -20,7 +20,7 @@ def apply_clicks(
     """Return a mask after some prompts in its frame, uint8 [H, W, 3] RGB.
 
     The first box or mask replaces it, and further ones add to it. A point adds or removes the part
-    around it and leaves the rest; where the mask obeys it already, nothing changes.
+    around it and leaves the rest; where the mask satisfies it already, nothing changes.
     """
     frame = sam.encode(image)
     pixels = _pixels(mask, frame)
@@ -29,9 +29,13 @@ def apply_clicks(
     points = [one for one in clicks if one.point]
     for i, click in enumerate(points):
         if pixels[_place(click)] == click.exclude:
-            obeyed = [one for one in points[:i] if pixels[_place(one)] != one.exclude]
-            change = _change(sam, frame, pixels, click, obeyed)
-            is_all = click.exclude and not obeyed and change.sum() > (1 - CRUMB) * pixels.sum()
+            satisfied = [one for one in points[:i] if pixels[_place(one)] != one.exclude]
+            change = _change(sam, frame, pixels, click, satisfied)
+            is_all = (
+                click.exclude
+                and not satisfied
+                and change.sum() > (1 - MIN_REMAINDER) * pixels.sum()
+            )
             pixels = pixels ^ (pixels if is_all else change)
     return encode(pixels)
 
@@ -39,10 +43,10 @@ def apply_clicks(
 def _change(
     sam: Sam2, frame: Encoded, pixels: np.ndarray, click: Prompt, earlier: Sequence[Prompt]
 ) -> np.ndarray:
-    """Return the pixels that a point turns over: bool [H, W].
+    """Return the pixels that a point adds or removes: bool [H, W].
 
-    They come from SAM 2's surest reading that obeys all points: of the corrected object, or else of
-    the thing under the point. If there is none, they are a dot.
+    They come from SAM 2's most confident mask that satisfies all points: of the corrected object,
+    or else of the thing under the point. If there is none, they are a dot.
     """
     assert click.point is not None
     changes = []
@@ -52,7 +56,7 @@ def _change(
     readings = sorted(sam.segment(frame, click.point, several=True), key=lambda one: -one[1])
     changes += [decode(mask) for mask, _ in readings]
     for change in changes:
-        part = _piece(change & (pixels == click.exclude), _place(click))
+        part = _component(change & (pixels == click.exclude), _place(click))
         if part.any() and not any(part[_place(one)] for one in earlier):
             return part
     dot = np.zeros(frame.size, np.uint8)
@@ -60,8 +64,8 @@ def _change(
     return dot.view(bool) & (pixels == click.exclude)
 
 
-def _piece(pixels: np.ndarray, place: tuple[int, int]) -> np.ndarray:
-    """Return the connected piece of a mask at a row and column; nothing if it is not there."""
+def _component(pixels: np.ndarray, place: tuple[int, int]) -> np.ndarray:
+    """Return the connected component of a mask at a row and column; nothing if it is not there."""
     labels = cv2.connectedComponents(pixels.astype(np.uint8, order="C"))[1]
     return pixels & (labels == labels[place])
 

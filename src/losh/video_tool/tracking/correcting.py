@@ -9,9 +9,9 @@ import numpy as np
 
 from losh.core.media.masks import Rle, area, box_of, decode, encode_mask, mask_iou, union
 from losh.video_tool.pretrained.prompts import Outline, Prompt
-from losh.video_tool.tracking.clicks import CRUMB
-from losh.video_tool.tracking.thresholds import APART, JOINED
-from losh.video_tool.tracking.track_repair import Follow
+from losh.video_tool.tracking.clicks import MIN_REMAINDER
+from losh.video_tool.tracking.thresholds import CONVERGED_IOU, DISJOINT_IOU
+from losh.video_tool.tracking.track_repair import Retrack
 
 Masks = Sequence[Rle | None]
 """Of one object, in every frame."""
@@ -23,10 +23,10 @@ def correct(
     masks: Masks,
     clicks: Sequence[Prompt],
     apply: Apply,
-    follow: Follow,
+    retrack: Retrack,
     keys: Sequence[Prompt] = (),
 ) -> list[Rle | None]:
-    """Return an object's masks after some prompts; one that they obey changes nothing.
+    """Return an object's masks after some prompts; one that they satisfy changes nothing.
 
     Boxes and points that exclude come first. Then what each point adds is tracked by itself through
     all frames and joined to the masks, so that it neither replaces nor is lost with the rest.
@@ -34,18 +34,18 @@ def correct(
     Args:
         keys: from which the object was tracked. They start a lost track again.
     """
-    masks, points = _redrawn(masks, clicks, apply, follow, keys), [c for c in clicks if c.point]
+    masks, points = _redrawn(masks, clicks, apply, retrack, keys), [c for c in clicks if c.point]
     for t in dict.fromkeys(point.frame for point in points if not point.exclude):
         old, own = masks[t], [point for point in points if point.frame == t]
-        if all(_obeys(old, point) for point in own):
+        if all(_satisfies(old, point) for point in own):
             continue
         new = apply(old, own)
         for piece in _grown(old, new):
             track: dict[int, Rle | None] = {t: piece}
             for numbers in range(t, len(masks)), range(t, -1, -1):
-                track |= islice(follow([Outline(t, mask=piece)], numbers), 1, None)
-            added = _redrawn([*map(track.get, range(len(masks)))], points, apply, follow)
-            least = CRUMB * _beyond(piece, old)
+                track |= islice(retrack([Outline(t, mask=piece)], numbers), 1, None)
+            added = _redrawn([*map(track.get, range(len(masks)))], points, apply, retrack)
+            least = MIN_REMAINDER * _beyond(piece, old)
             masks = [
                 union([mask, more])
                 if mask and more and _beyond(more, mask) > least
@@ -60,7 +60,7 @@ def _redrawn(
     given: Masks,
     clicks: Sequence[Prompt],
     apply: Apply,
-    follow: Follow,
+    retrack: Retrack,
     keys: Sequence[Prompt] = (),
 ) -> list[Rle | None]:
     """Return the masks after the boxes and the points that exclude, in their order.
@@ -71,14 +71,14 @@ def _redrawn(
     masks, settled = list(given), {click.frame for click in clicks if click in keys}
     excluded: list[Prompt] = []
 
-    def spread(prompts: list[Prompt], numbers: range, kept: float | None) -> Iterator[int]:
+    def propagate(prompts: list[Prompt], numbers: range, kept: float | None) -> Iterator[int]:
         """Replace masks frame by frame. `kept`: the share that points have left of the first."""
         fixed = next((i for i, number in enumerate(numbers) if i and number in settled), math.inf)
-        for i, (number, mask) in islice(enumerate(follow(prompts, numbers)), 1, None):
+        for i, (number, mask) in islice(enumerate(retrack(prompts, numbers)), 1, None):
             overlap = mask_iou(mask, masks[number])
-            has_met = overlap > max(JOINED, (1 + (kept or 0)) / 2)
-            is_barred = i >= fixed and (kept is None or overlap < APART)
-            is_undone = any(not _obeys(mask, one) for one in excluded if one.frame == number)
+            has_met = overlap > max(CONVERGED_IOU, (1 + (kept or 0)) / 2)
+            is_barred = i >= fixed and (kept is None or overlap < DISJOINT_IOU)
+            is_undone = any(not _satisfies(mask, one) for one in excluded if one.frame == number)
             if is_barred or is_undone or (2 * i > fixed and (has_met or not mask)):
                 return
             masks[number] = mask
@@ -90,25 +90,25 @@ def _redrawn(
         old, own = masks[t], [click for click in clicks if click.frame == t]
         outlines = [one for one in own if not one.point]
         outlines = [] if all(one in keys for one in outlines) else outlines
-        points = [one for one in own if one.exclude or (one.point and _obeys(old, one))]
+        points = [one for one in own if one.exclude or (one.point and _satisfies(old, one))]
         excluded += [one for one in points if one.exclude]
-        if not outlines and all(_obeys(old, one) for one in points):
+        if not outlines and all(_satisfies(old, one) for one in points):
             continue
         masks[t] = new = apply(old, [*outlines, *points])
         settled.add(t)
         onward, back = range(t, len(masks)), range(t, -1, -1)
         if new is None:
             list(ahead)
-            shown = {c.frame for c in clicks if not c.exclude and _obeys(masks[c.frame], c)}
+            shown = {c.frame for c in clicks if not c.exclude and _satisfies(masks[c.frame], c)}
             for numbers in onward, back:
                 _erase(masks, old, numbers[1:], shown)
         elif new != old:
-            if old and mask_iou(old, new) < APART:
+            if old and mask_iou(old, new) < DISJOINT_IOU:
                 keys = ()  # they show the object that was turned down
             prompts = [Outline(t, mask=new), *(key for key in keys if key.frame != t)]
             kept = None if outlines else mask_iou(old, new)
-            ahead = spread(prompts, onward, kept)
-            list(spread(prompts, back, kept))
+            ahead = propagate(prompts, onward, kept)
+            list(propagate(prompts, back, kept))
     list(ahead)
     return masks
 
@@ -119,12 +119,12 @@ def _erase(masks: list[Rle | None], wrong: Rle | None, numbers: range, shown: se
     It ends at a gap, at a jump, and where the user has `shown` the object.
     """
     for t in numbers:
-        if not wrong or t in shown or mask_iou(masks[t], wrong) < APART:
+        if not wrong or t in shown or mask_iou(masks[t], wrong) < DISJOINT_IOU:
             break
         wrong, masks[t] = masks[t], None
 
 
-def _obeys(mask: Rle | None, click: Prompt) -> bool:
+def _satisfies(mask: Rle | None, click: Prompt) -> bool:
     """Whether a mask has a point, or lacks one that excludes; of a box, whether there is a mask."""
     if not (mask and click.point):
         return bool(mask) != click.exclude
@@ -132,7 +132,7 @@ def _obeys(mask: Rle | None, click: Prompt) -> bool:
 
 
 def _grown(old: Rle | None, new: Rle | None) -> list[Rle]:
-    """Return the connected pieces of `new` that hold more than `old`."""
+    """Return the connected components of `new` that hold more than `old`."""
     if not new:
         return []
     labels = cv2.connectedComponents(decode(new).astype(np.uint8, order="C"))[1]
@@ -145,7 +145,7 @@ def _beyond(mask: Rle, other: Rle | None) -> float:
     return (area(union([mask, other])) - area(other)) / area(mask) if other else 1.0
 
 
-def share_out(clicks: Sequence[Prompt], objects: Sequence[Masks]) -> list[list[Prompt]]:
+def assign_prompts(clicks: Sequence[Prompt], objects: Sequence[Masks]) -> list[list[Prompt]]:
     """Give each prompt to the nearest object, and one that excludes to all."""
     shares: list[list[Prompt]] = [[] for _ in objects]
     for click in clicks:

@@ -5,11 +5,11 @@ from itertools import combinations, islice
 
 import numpy as np
 
-from losh.core.media.masks import Box, box_iou
+from losh.core.media.masks import Box, Window, box_iou
 from losh.core.media.videos import Size
 from losh.video_tool.pretrained.sam2 import Encoded, Sam2
 from losh.video_tool.tracking.flow_warping import SIDE
-from losh.video_tool.tracking.image_operations import Window, holds, window_around
+from losh.video_tool.tracking.image_operations import contains, window_around
 
 BUFFER = 200 << 20
 """Bytes of frames that wait for the backward pass, and as many of features."""
@@ -62,7 +62,7 @@ class Encoder:
             self.current, self.windows = t, self.kept.pop(t, [])
         needed, wanted = (window_around(boxes, size, self.margin * share) for share in (0.5, 1))
         for frame in self.windows:
-            if holds(frame.window, needed) and box_iou(frame.window, wanted) > 1 / DETAIL:
+            if contains(frame.window, needed) and box_iou(frame.window, wanted) > 1 / DETAIL:
                 return frame
         self.windows.append(self.sam.encode(image, wanted))
         held = sum(map(len, self.kept.values())) * sum(x.nbytes for x in self.windows[-1].levels)

@@ -1,15 +1,12 @@
-"""What tracking does to pictures without a network: cut a window, estimate flow, count colours."""
+"""What tracking does to pictures without a network: crops, flow and colour histograms."""
 
 from collections.abc import Sequence
 
 import cv2
 import numpy as np
 
-from losh.core.media.masks import Box, Rle, box_of, decode
+from losh.core.media.masks import Box, Rle, Window, box_of, decode
 from losh.core.media.videos import Size
-
-Window = tuple[int, int, int, int]
-"""Left, top, right and bottom in pixels."""
 
 
 def window_around(boxes: Sequence[Box | None], size: Size, margin: float) -> Window:
@@ -26,7 +23,7 @@ def window_around(boxes: Sequence[Box | None], size: Size, margin: float) -> Win
     return int(left), int(top), int(right), int(bottom)
 
 
-def holds(window: Window, box: Box) -> bool:
+def contains(window: Window, box: Box) -> bool:
     """Whether a box lies within a window."""
     return bool((np.subtract(box, window) * (1, 1, -1, -1) >= 0).all())
 
@@ -39,7 +36,7 @@ def reaches_edge(box: Box, window: Window, size: Size) -> bool:
     return bool((is_inner & (np.subtract(box, window) * outward > -slack)).any())
 
 
-def colours_under(image: np.ndarray, mask: Rle) -> np.ndarray:
+def colour_histogram(image: np.ndarray, mask: Rle) -> np.ndarray:
     """Return the square root of the colour histogram under a mask: a unit vector."""
     left, top, right, bottom = map(int, box_of(mask))
     box, pixels = np.s_[top : bottom + 1, left : right + 1], decode(mask).view(np.uint8)
@@ -47,27 +44,21 @@ def colours_under(image: np.ndarray, mask: Rle) -> np.ndarray:
     return np.sqrt(counts / counts.sum())
 
 
-def filled(pixels: np.ndarray) -> np.ndarray:
+def fill_holes(pixels: np.ndarray) -> np.ndarray:
     """Return a mask, bool [H, W], with all that it encloses."""
     solid = pixels.astype(np.uint8, order="C")
     outlines, _ = cv2.findContours(solid, cv2.RETR_EXTERNAL, cv2.CHAIN_APPROX_SIMPLE)
     return cv2.drawContours(solid, outlines, -1, 1, cv2.FILLED).view(bool)
 
 
-def cut_square(picture: np.ndarray, window: Window, side: int) -> np.ndarray:
+def crop_and_resize(picture: np.ndarray, window: Window, side: int) -> np.ndarray:
     """Resize a window (left, top, right, bottom) of a picture [H, W, ...] to [side, side, ...]."""
     left, top, right, bottom = window
     method = cv2.INTER_AREA if min(right - left, bottom - top) > side else cv2.INTER_LINEAR
     return cv2.resize(picture[top:bottom, left:right], (side, side), interpolation=method)
 
 
-def quick_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
+def dis_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     """Return DIS optical flow between grey pictures: float32 [H, W, 2], right and down in px."""
     estimator = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
     return estimator.calc(first, second, np.zeros((*first.shape, 2), np.float32))
-
-
-def warp(picture: np.ndarray, flow: np.ndarray) -> np.ndarray:
-    """Return a picture [H, W, ...] read at each pixel plus its flow, float32 [H, W, 2]."""
-    y, x = np.indices(flow.shape[:2], np.float32) + flow.transpose(2, 0, 1)[::-1]
-    return cv2.remap(picture, x, y, cv2.INTER_LINEAR, borderMode=cv2.BORDER_REPLICATE)

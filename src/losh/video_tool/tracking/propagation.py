@@ -8,19 +8,24 @@ import cv2
 import numpy as np
 
 from losh.core.media.masks import Box, Rle, box_iou, box_of, mask_iou
-from losh.video_tool.pretrained.prompts import Prompt, Sighting
+from losh.video_tool.pretrained.prompts import DetectionPrompt, Prompt
 from losh.video_tool.pretrained.sam2 import Encoded, Track
 from losh.video_tool.tracking.encoder import Encoder
-from losh.video_tool.tracking.image_operations import cut_square, holds, reaches_edge, window_around
-from losh.video_tool.tracking.thresholds import SAME
+from losh.video_tool.tracking.image_operations import (
+    contains,
+    crop_and_resize,
+    reaches_edge,
+    window_around,
+)
+from losh.video_tool.tracking.thresholds import SAME_OBJECT_IOU
 from losh.video_tool.tracking.tracked_objects import (
     NEIGHBOURS,
-    Followed,
-    Found,
+    FrameMasks,
+    TrackedInstance,
+    distractors_of,
     kept_neighbours,
     new_neighbours,
-    rivals_of,
-    settle,
+    resolve_overlaps,
 )
 
 PATIENCE = 24
@@ -35,11 +40,11 @@ window that may exceed it while an object counts as still."""
 class Propagation:
     """The objects of one pass through a shot, in one direction of time.
 
-    A frame takes two calls. `look` finds the masks. Then `accept` makes them a part of the objects'
-    past, or `undo` takes them back. Subclasses decide which frames are looked at.
+    A frame takes two calls. `predict` finds the masks. Then `accept` makes them a part of the
+    objects' past, or `undo` takes them back. Subclasses decide which frames SAM 2 sees.
 
     Args:
-        objects, step, guards: see `track`.
+        objects, step, distractor_aware: see `track`.
         numbers: of the frames, ascending or descending.
         joined: receives i: j if the detected object i turns out to be j.
     """
@@ -50,11 +55,16 @@ class Propagation:
         objects: Sequence[Sequence[Prompt]],
         numbers: range,
         step: int,
-        guards: bool,
+        distractor_aware: bool,
         joined: dict[int, int],
     ) -> None:
-        self.encoder, self.numbers, self.step, self.guards = encoder, numbers, step, guards
-        self.joined, self.rivals = joined, [*map(rivals_of, objects)]
+        self.encoder, self.numbers, self.step, self.distractor_aware = (
+            encoder,
+            numbers,
+            step,
+            distractor_aware,
+        )
+        self.joined, self.distractors = joined, [*map(distractors_of, objects)]
         self.starts = [prompts[0].frame for prompts in objects]
         self.prompts: dict[int, list[tuple[int, Prompt]]] = defaultdict(list)
         """By frame, each with the index of its object."""
@@ -63,20 +73,20 @@ class Propagation:
                 self.prompts[prompt.frame].append((joined.get(i, i), prompt))
         self.detected = [{p.frame for p in prompts if _is_classed(p)} for prompts in objects]
         """By object, the frames in which the class detector found it."""
-        self.objects: dict[int, Followed] = {}
+        self.objects: dict[int, TrackedInstance] = {}
         """Those that have started."""
-        self.neighbours: list[Followed] = []
+        self.neighbours: list[TrackedInstance] = []
         self.image = np.empty(0)
         """The last frame that was accepted."""
-        self.latest: Found = {}
+        self.latest: FrameMasks = {}
         """In `image`."""
         self.shown: dict[int, np.ndarray] = {}
-        """By object, the last frame in which it was looked for."""
+        """By object, the last frame in which it was searched for."""
         self.sought = numbers.start
         """The frame of the last search for objects that have long been lost."""
 
     @property
-    def company(self) -> list[Followed]:
+    def active(self) -> list[TrackedInstance]:
         """The objects, then their neighbours."""
         return [*self.objects.values(), *self.neighbours]
 
@@ -92,10 +102,10 @@ class Propagation:
             if (not self.latest[i][0] if i in self.latest else self.starts[i] == t)
         }
 
-    def reach(self, i: int, t: int) -> Box | None:
+    def search_region(self, i: int, t: int) -> Box | None:
         """Return where an object may be in frame `t`; None: anywhere."""
-        trail = self.objects[i].trail
-        return trail.reach(t) if trail else None
+        motion = self.objects[i].motion
+        return motion.search_region(t) if motion else None
 
     def still(self, image: np.ndarray) -> set[int]:
         """Return the objects around which nothing has changed; for a lost one, in the frame."""
@@ -103,12 +113,14 @@ class Propagation:
         for i, (mask, _) in self.latest.items() if self.step > 1 else ():
             window = window_around([box_of(mask) if mask else None], image.shape[:2], 0.02)
             side = 64 if mask else 256
-            change = cv2.absdiff(*(cut_square(x, window, side) for x in (image, self.shown[i])))
+            change = cv2.absdiff(
+                *(crop_and_resize(x, window, side) for x in (image, self.shown[i]))
+            )
             if (change.max(2) > FAINT).sum() <= FEW:
                 still.add(i)
         return still
 
-    def look(self, t: int, image: np.ndarray) -> list[Encoded]:
+    def predict(self, t: int, image: np.ndarray) -> list[Encoded]:
         """Find all masks in a frame, and return the windows in which they lie.
 
         A still object keeps its mask, and no other may take its place.
@@ -117,31 +129,35 @@ class Propagation:
         for i in still:
             self.objects[i].mask = self.latest[i][0]
         places = self._places(t, image, still)
-        frames = self._look_in_windows(t, image, places)
+        frames = self._predict_in_windows(t, image, places)
         for i, j in product(places, still):
             one, other = self.objects[i], self.objects[j]
-            if one.mask and one.meets(other) and mask_iou(one.mask, other.mask) > SAME:
+            if (
+                one.mask
+                and one.is_distinct_from(other)
+                and mask_iou(one.mask, other.mask) > SAME_OBJECT_IOU
+            ):
                 one.mask = None
         return frames
 
     def undo(self) -> None:
-        """Take back the last `look`."""
-        for one in self.company:
+        """Take back the last `predict`."""
+        for one in self.active:
             one.track.forget()
             one.mask = None
 
-    def accept(self, t: int, image: np.ndarray, frames: list[Encoded]) -> Found:
+    def accept(self, t: int, image: np.ndarray, frames: list[Encoded]) -> FrameMasks:
         """Make a frame the latest, and start the objects and neighbours that it prompts.
 
         Args:
-            frames: what `look` has returned.
+            frames: what `predict` has returned.
         """
         still, starting = self.still(image), self.starting(t)
         self._start_objects(t, image, starting, frames)
         self._start_neighbours(t, frames, still)
-        for one, other in permutations(self.company, 2):
-            one.meets(other)  # which decides, once, whether they are apart
-        for one in self.company:
+        for one, other in permutations(self.active, 2):
+            one.is_distinct_from(other)  # which decides, once, whether they are distinct
+        for one in self.active:
             one.accept(t, image)
         if self._is_search_due(t):
             self.sought = t
@@ -154,15 +170,15 @@ class Propagation:
         return abs(t - self.sought) >= SEARCH_GAP
 
     def _places(self, t: int, image: np.ndarray, still: set[int]) -> dict[int, Box | None]:
-        """Return where to look for each object that is not still.
+        """Return the search region of each object that is not still.
 
         Those that have long been lost are sought only now and then, while others are in view.
         """
         seen = self.in_view()
         places = {
-            i: self.reach(i, t)
+            i: self.search_region(i, t)
             for i, one in self.objects.items()
-            if i not in still and (not seen or i in seen or not _is_gone(one, t))
+            if i not in still and (not seen or i in seen or not _is_long_lost(one, t))
         }
         if self._is_search_due(t):
             for i in self.objects.keys() - places.keys() - still:
@@ -170,14 +186,14 @@ class Propagation:
                     places[i] = box
         return places
 
-    def _search(self, one: Followed, t: int, image: np.ndarray) -> Box | None:
+    def _search(self, one: TrackedInstance, t: int, image: np.ndarray) -> Box | None:
         """Return where the whole frame shows a lost object; its track does not advance."""
         one.track.forget()
-        one.look(t, image, self.encoder.encode(t, image, [None]), self.guards)
+        one.predict(t, image, self.encoder.encode(t, image, [None]), self.distractor_aware)
         one.track.forget()
         return box_of(one.mask) if one.mask else None
 
-    def _look_in_windows(
+    def _predict_in_windows(
         self, t: int, image: np.ndarray, places: dict[int, Box | None]
     ) -> list[Encoded]:
         """Group the places and the new prompts into windows; a neighbour in none is lost."""
@@ -187,33 +203,33 @@ class Propagation:
         for group in self.encoder.groups(boxes, size):
             own = [boxes[k] for k in group]
             window = window_around(own, size, self.encoder.margin)
-            near = [o for o in unplaced if o.trail and box_iou(o.trail.reach(t), window)]
+            near = [o for o in unplaced if o.motion and box_iou(o.motion.search_region(t), window)]
             unplaced = [one for one in unplaced if one not in near]
             members = [asked[k] for k in group if k < len(asked)]
-            frames.append(self._look_in(t, image, own, members, near))
+            frames.append(self._predict_in(t, image, own, members, near))
         for one in unplaced:
             one.track.forget()
             one.mask = None
         return frames
 
-    def _look_in(
+    def _predict_in(
         self,
         t: int,
         image: np.ndarray,
         boxes: list[Box | None],
-        objects: list[Followed],
-        neighbours: list[Followed],
+        objects: list[TrackedInstance],
+        neighbours: list[TrackedInstance],
     ) -> Encoded:
         """Find masks in one window, which widens until it cuts none of the objects.
 
         An object that vanishes from it is sought in the whole frame.
         """
         size = image.shape[:2]
-        unsought = [one for one in objects if one.trail and not one.trail.is_lost]
+        unsought = [one for one in objects if one.motion and not one.motion.is_lost]
         while True:
             frame = self.encoder.encode(t, image, boxes)
             for one in *objects, *neighbours:
-                one.look(t, image, frame, self.guards)
+                one.predict(t, image, frame, self.distractor_aware)
             now = [box_of(one.mask) for one in objects if one.mask]
             beyond = [box for box in now if reaches_edge(box, frame.window, size)]
             if frame.window != (0, 0, *size[::-1]):
@@ -225,8 +241,8 @@ class Propagation:
             boxes = [*boxes, frame.window, window_around(beyond, size, self.encoder.margin)]
             for one in *objects, *neighbours:
                 one.track.forget()
-        if self.guards or neighbours:
-            settle(t, [*objects, *neighbours])
+        if self.distractor_aware or neighbours:
+            resolve_overlaps(t, [*objects, *neighbours])
         return frame
 
     def _start_objects(
@@ -236,14 +252,16 @@ class Propagation:
             if i not in self.objects and self._join(i, prompt):
                 continue
             known = self.objects.get(i)
-            if not known or not (known.mask or self._is_stranger(known, t, image, prompt)):
+            if not known or not (known.mask or self._is_other_object(known, t, image, prompt)):
                 track = Track(self.encoder.sam, _showing(prompt, frames), prompt, len(self.numbers))
-                self.objects[i] = Followed(track, track.mask, self.rivals[i])
+                self.objects[i] = TrackedInstance(track, track.mask, self.distractors[i])
 
-    def _is_stranger(self, lost: Followed, t: int, image: np.ndarray, prompt: Prompt) -> bool:
+    def _is_other_object(
+        self, lost: TrackedInstance, t: int, image: np.ndarray, prompt: Prompt
+    ) -> bool:
         """Whether a detection is not the lost object: association links whoever takes its place."""
-        trail, mask = lost.trail, isinstance(prompt, Sighting) and prompt.mask
-        return bool(self.guards and trail and mask and not trail.admits(t, image, mask))
+        motion, mask = lost.motion, isinstance(prompt, DetectionPrompt) and prompt.mask
+        return bool(self.distractor_aware and motion and mask and not motion.admits(t, image, mask))
 
     def _start_neighbours(self, t: int, frames: list[Encoded], still: Collection[int]) -> None:
         self.neighbours = kept_neighbours(self.neighbours, self.objects.values())
@@ -254,11 +272,11 @@ class Propagation:
                     _showing(prompt, frames),
                     prompt,
                     self.objects[i],
-                    self.company,
+                    self.active,
                 )
 
     def _join(self, i: int, prompt: Prompt) -> bool:
-        """Give a new object's prompts to one that is followed already, if both are the same.
+        """Give a new object's prompts to one that is tracked already, if both are the same.
 
         Only the forward pass does so, and only for what the class detector has found.
         """
@@ -267,7 +285,7 @@ class Propagation:
         for j, one in self.objects.items():
             # Two that were detected side by side are two, whatever a track says.
             may_be = self.detected[j] and self.detected[j].isdisjoint(self.detected[i])
-            if may_be and one.mask and mask_iou(one.mask, prompt.mask) > SAME:
+            if may_be and one.mask and mask_iou(one.mask, prompt.mask) > SAME_OBJECT_IOU:
                 self.detected[j] |= self.detected[i]
                 self.joined[i] = j
                 for given in self.prompts.values():
@@ -278,18 +296,18 @@ class Propagation:
 
 def has_neighbours(prompt: Prompt) -> bool:
     """Whether other objects touch that of a prompt."""
-    return isinstance(prompt, Sighting) and bool(prompt.neighbours)
+    return isinstance(prompt, DetectionPrompt) and bool(prompt.neighbours)
 
 
 def _showing(prompt: Prompt, frames: list[Encoded]) -> Encoded:
     """Return the smallest window that holds a prompt."""
     box = box_of(prompt.mask) if prompt.mask else prompt.box or (0, 0, *frames[0].size[::-1])
-    return max(frames, key=lambda one: (holds(one.window, box), box_iou(one.window, box)))
+    return max(frames, key=lambda one: (contains(one.window, box), box_iou(one.window, box)))
 
 
 def _is_classed(prompt: Prompt) -> bool:
-    return isinstance(prompt, Sighting) and prompt.detected is not None
+    return isinstance(prompt, DetectionPrompt) and prompt.detected is not None
 
 
-def _is_gone(one: Followed, t: int) -> bool:
-    return not one.trail or abs(t - one.trail.t) > PATIENCE
+def _is_long_lost(one: TrackedInstance, t: int) -> bool:
+    return not one.motion or abs(t - one.motion.t) > PATIENCE

@@ -7,8 +7,8 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
+from losh.core.media.resizing import warp
 from losh.core.media.videos import Video, measures_of
-from losh.video_tool.tracking.image_operations import warp
 
 SIZE = (128, 72)
 """Width and height at which frames are compared."""
@@ -50,7 +50,7 @@ class ChangeMeter:
             self.changes.append(_change(self._estimator, self._last, small))
         self._last = small
 
-    def leave_with(self, video: Video) -> None:
+    def store_in(self, video: Video) -> None:
         """Keep the changes for `measure_changes`, if all of the video's frames were given."""
         if len(self.changes) + 1 == video.count:
             measures_of(video)[Change] = self.changes
@@ -63,7 +63,7 @@ def measure_changes(video: Video) -> list[Change]:
     meter = ChangeMeter()
     for frame in video.frames():
         meter.add(frame.image)
-    meter.leave_with(video)
+    meter.store_in(video)
     return meter.changes
 
 
@@ -88,8 +88,8 @@ def _change(estimator: cv2.DISOpticalFlow, first: np.ndarray, second: np.ndarray
 
 
 def _is_cut(changes: Sequence[float], i: int) -> bool:
-    def around(reach: int) -> list[float]:
-        return sorted([*changes[max(i - reach, 0) : i], *changes[i + 1 : i + 1 + reach]])
+    def around(radius: int) -> list[float]:
+        return sorted([*changes[max(i - radius, 0) : i], *changes[i + 1 : i + 1 + radius]])
 
-    rivals = around(NEAR) + around(FAR)[:-1]
-    return bool(rivals) and changes[i] > max(LEAST, SUDDEN * max(rivals))
+    nearby = around(NEAR) + around(FAR)[:-1]
+    return bool(nearby) and changes[i] > max(LEAST, SUDDEN * max(nearby))

@@ -12,11 +12,11 @@ from losh.core.media.videos import Video, frames_from
 from losh.core.runtime.progress import Progress
 from losh.video_tool.pretrained.prompts import Prompt
 from losh.video_tool.pretrained.sam2 import Sam2
-from losh.video_tool.tracking.batches import BatchedSweep, follow_in_batches
+from losh.video_tool.tracking.batches import BatchedPropagation, track_in_batches
 from losh.video_tool.tracking.encoder import BUFFER, Encoder
-from losh.video_tool.tracking.frame_skipping import Sweep
+from losh.video_tool.tracking.frame_skipping import SkippingPropagation
 from losh.video_tool.tracking.propagation import has_neighbours
-from losh.video_tool.tracking.tracked_objects import Found
+from losh.video_tool.tracking.tracked_objects import FrameMasks
 
 COMPRESSION = 8
 """Of JPEG at quality 95, about."""
@@ -33,7 +33,7 @@ def track(
     *,
     is_tight: bool = False,
     scores: Scores | None = None,
-    guards: bool = False,
+    distractor_aware: bool = False,
 ) -> list[list[Rle | None]]:
     """Return each object's mask in every frame; None where it is not seen.
 
@@ -43,11 +43,11 @@ def track(
     Args:
         objects: the prompts of each. Tracking starts at the first; the others start it again where
             the object has been lost.
-        step: SAM 2 sees at least one in so many of the frames that change; see `Sweep`.
+        step: SAM 2 sees at least one in so many changing frames; see `SkippingPropagation`.
         is_tight: use a smaller window, and estimate flow at SAM 2's side. It suits a small side.
         scores: receives the confidence in each mask.
-        guards: keep the objects apart, and accept one after an absence only by its colours. The
-            neighbours of a `Sighting` are kept apart from it in any case.
+        distractor_aware: let no two objects overlap, and accept one after an absence only by its
+            colours. The neighbours of a `DetectionPrompt` never overlap it in any case.
     """
     distinct = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
     if not distinct:
@@ -57,22 +57,24 @@ def track(
     masks: list[list[Rle | None]] = [[None] * video.count for _ in distinct]
     encoder, joined = Encoder(sam, back, is_tight), dict[int, int]()
 
-    def sweep(numbers: range, images: Iterator[np.ndarray]) -> None:
-        for t, found in _follow(encoder, distinct, numbers, images, step, guards, joined):
+    def run_pass(numbers: range, images: Iterator[np.ndarray]) -> None:
+        for t, found in _propagate(
+            encoder, distinct, numbers, images, step, distractor_aware, joined
+        ):
             for i, mask in _noted(t, found, scores).items():
                 masks[i][t] = mask
             bar.update()
 
     with Progress(desc="track", total=len(onward) + len(back), unit="frame", leave=False) as bar:
-        sweep(onward, images_of(video, onward))
+        run_pass(onward, images_of(video, onward))
         last = max(start for i, start in enumerate(starts) if i not in joined)
-        needed = range(last or -1, -1, -1)  # an object that was joined has no way back of its own
+        needed = range(last or -1, -1, -1)  # a merged object needs no backward pass of its own
         bar.update(len(back) - len(needed))
-        sweep(needed, backwards(video, needed))
+        run_pass(needed, backwards(video, needed))
     return [masks[joined.get(i, i)] for i in map(distinct.index, objects)]
 
 
-def retrack(
+def retrack_object(
     sam: Sam2,
     video: Video,
     step: int,
@@ -81,7 +83,7 @@ def retrack(
     *,
     is_tight: bool = False,
     scores: Scores | None = None,
-    guards: bool = False,
+    distractor_aware: bool = False,
 ) -> Iterator[tuple[int, Rle | None]]:
     """Track one object from its first prompt through ascending or descending frames; see `track`.
 
@@ -89,35 +91,39 @@ def retrack(
     """
     images = (images_of if numbers.step > 0 else backwards)(video, numbers)
     with Progress(desc="track again", total=len(numbers), unit="frame", leave=False) as bar:
-        for t, found in _follow(
-            Encoder(sam, range(0), is_tight), [prompts], numbers, images, step, guards, {}
+        for t, found in _propagate(
+            Encoder(sam, range(0), is_tight), [prompts], numbers, images, step, distractor_aware, {}
         ):
             bar.update()
             yield t, _noted(t, found, scores)[0]
 
 
-def _noted(t: int, found: Found, scores: Scores | None) -> dict[int, Rle | None]:
+def _noted(t: int, found: FrameMasks, scores: Scores | None) -> dict[int, Rle | None]:
     """Return the masks, and add their confidences to `scores`."""
     if scores is not None:
         scores.update({(t, mask["counts"]): score for mask, score in found.values() if mask})
     return {i: mask for i, (mask, _) in found.items()}
 
 
-def _follow(
+def _propagate(
     encoder: Encoder,
     objects: Sequence[Sequence[Prompt]],
     numbers: range,
     images: Iterator[np.ndarray],
     step: int,
-    guards: bool,
+    distractor_aware: bool,
     joined: dict[int, int],
-) -> Iterator[tuple[int, Found]]:
+) -> Iterator[tuple[int, FrameMasks]]:
     """Yield each frame's number and the masks of the objects started so far, in one direction."""
     if step == 1 and encoder.sam.batch > 1 and not encoder.sam.is_reduced:
-        if not guards and not any(map(has_neighbours, chain(*objects))):
-            return follow_in_batches(encoder.sam, objects, numbers, images)  # nothing to wait for
-        return BatchedSweep(encoder, objects, numbers, step, guards, joined).through(images)
-    return Sweep(encoder, objects, numbers, step, guards, joined).through(images)
+        if not distractor_aware and not any(map(has_neighbours, chain(*objects))):
+            return track_in_batches(encoder.sam, objects, numbers, images)  # nothing to wait for
+        return BatchedPropagation(
+            encoder, objects, numbers, step, distractor_aware, joined
+        ).propagate(images)
+    return SkippingPropagation(encoder, objects, numbers, step, distractor_aware, joined).propagate(
+        images
+    )
 
 
 def images_of(video: Video, numbers: range) -> Iterator[np.ndarray]:

@@ -1,6 +1,6 @@
 """End the tracks of a plural where no detection of their kind supports them (ours).
 
-SAM 2 follows whatever it was left on. So a track that has drifted from a passing person to a parked
+SAM 2 tracks whatever it was left on. So a track that has drifted from a passing person to a parked
 bicycle stays there, and so does one that began on a false detection.
 """
 
@@ -11,10 +11,16 @@ import numpy as np
 
 from losh.core.media.masks import Rle, area, box_iou, box_of, decode, mask_iou
 from losh.video_tool.pretrained.detectors import Detection
-from losh.video_tool.tracking.thresholds import APART, MAX_AGE, SAME, SURE_DETECTION, VISIBLE
+from losh.video_tool.tracking.thresholds import (
+    DISJOINT_IOU,
+    MAX_AGE,
+    MIN_VISIBLE_SHARE,
+    SAME_OBJECT_IOU,
+    SURE_DETECTION,
+)
 
 
-def supported_part(
+def terminate_unsupported(
     track: Sequence[Rle | None],
     detections: Mapping[int, Sequence[Detection]],
     labels: Collection[str],
@@ -53,13 +59,13 @@ def _is_supported(
         return None
     box, pixels = box_of(mask), decode(mask).nonzero()
     # A far larger box, such as a bus's behind a person, says nothing about the mask.
-    near = [one for one in detections if box_iou(one.box, box) > APART]
+    near = [one for one in detections if box_iou(one.box, box) > DISJOINT_IOU]
     own = _median_score(pixels, [one for one in detections if one.label in labels])
     other = _median_score(pixels, [one for one in near if one.label not in labels])
     # The detector rarely doubts a true person. It often doubts a chair under a sure person.
     if own >= SURE_DETECTION or own > (other if "person" in labels else 0):
         return True
-    is_small_or_occluded = area(mask) < VISIBLE * usual_area
+    is_small_or_occluded = area(mask) < MIN_VISIBLE_SHARE * usual_area
     return None if is_small_or_occluded and (own or not other) else False
 
 
@@ -79,5 +85,5 @@ def _edge(track: Sequence[Rle | None], numbers: range) -> int:
     That is halfway, or further while the mask stays where it was wrong.
     """
     wrong, half = track[numbers[0]], (len(numbers) + 1) // 2
-    stays = takewhile(lambda t: mask_iou(track[t], wrong) > SAME, numbers[half:])
+    stays = takewhile(lambda t: mask_iou(track[t], wrong) > SAME_OBJECT_IOU, numbers[half:])
     return [*numbers[:half], *stays][-1]

@@ -10,9 +10,10 @@ import torch
 from scipy.ndimage import distance_transform_edt, find_objects
 from scipy.special import logit
 
+from losh.core.media.resizing import warp
 from losh.core.media.videos import Picture
 from losh.inference.tracker import PredictedObject
-from losh.video_tool.tracking.image_operations import quick_flow, warp
+from losh.video_tool.tracking.image_operations import dis_flow
 
 MOMENTUM = 0.6
 """Weight of the logits from the frame before, where optical flow explains the change."""
@@ -51,7 +52,7 @@ def smoothed_over_time(
         grey = np.pad(grey, [(0, p // 2 - n) for p, n in zip(padded, grey.shape, strict=True)])
         current = list(objects)
         if before is not None:
-            flow, cells = quick_flow(grey, before[0]), objects[0].logits[0].shape[:0:-1]
+            flow, cells = dis_flow(grey, before[0]), objects[0].logits[0].shape[:0:-1]
             left = cv2.blur(cv2.absdiff(warp(before[0], flow), grey).astype(np.float32), (7, 7))
             weight = cv2.resize(MOMENTUM * np.exp(-((left / UNEXPLAINED) ** 2)), cells)
             flow = cv2.resize(flow, cells) * (cells[0] / grey.shape[1])

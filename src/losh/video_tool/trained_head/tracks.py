@@ -14,8 +14,8 @@ from losh.core.media.masks import Rle, encode, union
 from losh.core.media.patches import patches_of
 from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.candidates.measures import Measures, pixels_of
-from losh.video_tool.tracking.image_operations import quick_flow
-from losh.video_tool.tracking.thresholds import HIDDEN, ON_OTHERS
+from losh.video_tool.tracking.image_operations import dis_flow
+from losh.video_tool.tracking.thresholds import DISTRACTOR_SHARE, MAX_DISTANCE
 from losh.video_tool.trained_head.instances import nearest_label
 
 FLOW_SIDE = 192
@@ -42,7 +42,7 @@ class Flow:
         grey = cv2.cvtColor(image, cv2.COLOR_RGB2GRAY)
         grey = cv2.resize(grey, (self._side, self._side), interpolation=cv2.INTER_AREA)
         last, self._last = self._last, grey
-        flow = np.zeros((*grey.shape, 2)) if last is None else quick_flow(last, grey)[..., ::-1]
+        flow = np.zeros((*grey.shape, 2)) if last is None else dis_flow(last, grey)[..., ::-1]
         return flow * image.shape[:2] / self._side
 
 
@@ -124,7 +124,7 @@ class Tracks:
         within: dict[int, list[_Track]] = {}
         for one in (one for one in self._live if one.missed == 1 and one.apart >= MIN_HITS):
             shares = _shares(labels, one)
-            if (number := int(shares.argmax())) and shares[number] > ON_OTHERS:
+            if (number := int(shares.argmax())) and shares[number] > DISTRACTOR_SHARE:
                 within.setdefault(number, []).append(one)
         mergers = {number: tracks for number, tracks in within.items() if len(tracks) > 1}
         patches, free = patches_of(labels) if mergers else {}, labels.max() + 1
@@ -149,7 +149,9 @@ class Tracks:
         for one in self._live:
             shared = _shares(labels, one, numbers.max() + 1)[numbers] * len(one.pixels)
             smaller, larger = (f(areas, len(one.pixels)) for f in (np.minimum, np.maximum))
-            away = np.linalg.norm(centres - one.pixels.mean(0), axis=1) / (HIDDEN * smaller**0.5)
+            away = np.linalg.norm(centres - one.pixels.mean(0), axis=1) / (
+                MAX_DISTANCE * smaller**0.5
+            )
             near = (1 - away).clip(0) * smaller / larger / one.missed
             if one.missed > 1:  # what was lost does not return elsewhere and far larger
                 near[areas > 2 * one.largest] = 0

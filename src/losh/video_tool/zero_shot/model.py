@@ -29,8 +29,8 @@ from losh.video_tool.candidates.key_frames import KeyFrames, read_key_frames
 from losh.video_tool.candidates.trained import TrainedChooser
 from losh.video_tool.chooser.inputs import words_read
 from losh.video_tool.chooser.words import MOST_WORDS
-from losh.video_tool.tracking.follower import Follower
 from losh.video_tool.tracking.shot_boundaries import find_shots, measure_changes
+from losh.video_tool.tracking.shot_tracker import ShotTracker
 from losh.video_tool.zero_shot.targets import follow_candidates, follow_targets
 
 MOST_TOKENS = {"sam3": 32, "matcher": 64, "clipseg": 77, "detector": 256}
@@ -94,11 +94,11 @@ class CandidateModel(ABC):
 
     def followed(self, video: Video, targets: Sequence[Target]) -> list[list[Candidate]]:
         """Return the objects of each target with their masks in every frame; see `follow`."""
-        return follow_targets(Follower(video, self.params, self.device), targets)
+        return follow_targets(ShotTracker(video, self.params, self.device), targets)
 
     def tracked(self, video: Video, candidates: Sequence[Candidate]) -> list[Candidate]:
         """Return copies of candidates with their masks in every frame; all share one pass."""
-        return follow_candidates(Follower(video, self.params, self.device), candidates)
+        return follow_candidates(ShotTracker(video, self.params, self.device), candidates)
 
     @abstractmethod
     def proposals(

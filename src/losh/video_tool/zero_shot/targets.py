@@ -9,22 +9,22 @@ from losh.errors import UserError
 from losh.video_tool.candidates.candidate import ONE_OF_ALL, Candidate, Target
 from losh.video_tool.candidates.neighbours import SURE
 from losh.video_tool.pretrained.prompts import Prompt
-from losh.video_tool.tracking.correcting import share_out
-from losh.video_tool.tracking.follower import Follower
+from losh.video_tool.tracking.correcting import assign_prompts
 from losh.video_tool.tracking.instances import instances
-from losh.video_tool.tracking.track_termination import supported_part
+from losh.video_tool.tracking.shot_tracker import ShotTracker
+from losh.video_tool.tracking.track_termination import terminate_unsupported
 
 
-def follow_targets(follower: Follower, targets: Sequence[Target]) -> list[list[Candidate]]:
+def follow_targets(tracker: ShotTracker, targets: Sequence[Target]) -> list[list[Candidate]]:
     """Return the objects of each target with their masks in every frame.
 
     Raises:
         UserError: a prompt lies outside the video, or a target's prompts all exclude.
     """
-    parts = [_parts_of(target, follower.video) for target in targets]
-    tracked = iter(follow_candidates(follower, [one for group, _ in parts for one in group]))
+    parts = [_parts_of(target, tracker.video) for target in targets]
+    tracked = iter(follow_candidates(tracker, [one for group, _ in parts for one in group]))
     return [
-        _corrected(follower, _distinct(follower, [next(tracked) for _ in group]), clicks)
+        _corrected(tracker, _distinct(tracker, [next(tracked) for _ in group]), clicks)
         for group, clicks in parts
     ]
 
@@ -44,31 +44,31 @@ def _parts_of(target: Target, video: Video) -> tuple[list[Candidate], list[Promp
     return [Candidate(1.0, [], prompts=(first,))], clicks
 
 
-def follow_candidates(follower: Follower, candidates: Sequence[Candidate]) -> list[Candidate]:
+def follow_candidates(tracker: ShotTracker, candidates: Sequence[Candidate]) -> list[Candidate]:
     """Return copies of candidates with their masks in every frame; all share one pass."""
     objects = [one.prompts for one in candidates if one.prompts]
     objects = [prompts for i, prompts in enumerate(objects) if prompts not in objects[:i]]
     objects.sort(key=repr)  # neighbours affect each other, but not by the order of the sentences
     for prompts in objects:
-        prompts[0].check(follower.video)
+        prompts[0].check(tracker.video)
     masks: list[list[Rle | None]] = [[] for _ in objects]
     missing = []
     for i, prompts in enumerate(objects):
         given = {prompt.frame: prompt for prompt in prompts if prompt.mask}
-        if len(given) == follower.video.count:
-            masks[i] = [follower.outline(given[t]) for t in sorted(given)]
+        if len(given) == tracker.video.count:
+            masks[i] = [tracker.outline(given[t]) for t in sorted(given)]
         else:
             missing.append(i)
     if missing:
-        for i, found in zip(missing, follower.track([objects[i] for i in missing]), strict=True):
+        for i, found in zip(missing, tracker.track([objects[i] for i in missing]), strict=True):
             masks[i] = found
     return [
-        _with_masks(one, masks[objects.index(one.prompts)], follower) if one.prompts else one
+        _with_masks(one, masks[objects.index(one.prompts)], tracker) if one.prompts else one
         for one in candidates
     ]
 
 
-def _distinct(follower: Follower, group: list[Candidate]) -> list[Candidate]:
+def _distinct(tracker: ShotTracker, group: list[Candidate]) -> list[Candidate]:
     """Return a plural's tracked candidates as `instances`, each only where its kind is detected.
 
     All of a class are followed by those left over.
@@ -78,9 +78,9 @@ def _distinct(follower: Follower, group: list[Candidate]) -> list[Candidate]:
     count, labels = len(group), _detected_as(group)
     group = _supported(group, labels)
     if all(one.cues.get(ONE_OF_ALL) == count for one in group):
-        group = group + _supported(follow_candidates(follower, _left_over(group)), labels)
+        group = group + _supported(follow_candidates(tracker, _left_over(group)), labels)
     tracks = instances([o.masks for o in group], [{p.frame for p in o.prompts} for o in group])
-    kept = [_with_masks(*pair, follower) for pair in zip(group, tracks, strict=True)]
+    kept = [_with_masks(*pair, tracker) for pair in zip(group, tracks, strict=True)]
     return kept[:count] + [one for one in kept[count:] if any(one.masks)]
 
 
@@ -98,7 +98,7 @@ def _detected_as(group: list[Candidate]) -> set[str]:
 def _supported(group: list[Candidate], labels: set[str]) -> list[Candidate]:
     def masks(one: Candidate) -> list[Rle | None]:
         smallest = min(area(region.mask) for region in one.regions)
-        return supported_part(one.masks, one.detections, labels, smallest)
+        return terminate_unsupported(one.masks, one.detections, labels, smallest)
 
     return [replace(one, masks=masks(one)) if one.detections else one for one in group]
 
@@ -120,14 +120,14 @@ def _left_over(group: list[Candidate]) -> list[Candidate]:
 
 
 def _corrected(
-    follower: Follower, candidates: list[Candidate], clicks: Sequence[Prompt]
+    tracker: ShotTracker, candidates: list[Candidate], clicks: Sequence[Prompt]
 ) -> list[Candidate]:
-    shares = share_out(clicks, [one.masks for one in candidates])
+    shares = assign_prompts(clicks, [one.masks for one in candidates])
     return [
-        _with_masks(one, follower.correct(one.masks, own, one.prompts), follower) if own else one
+        _with_masks(one, tracker.correct(one.masks, own, one.prompts), tracker) if own else one
         for one, own in zip(candidates, shares, strict=True)
     ]
 
 
-def _with_masks(candidate: Candidate, masks: list[Rle | None], follower: Follower) -> Candidate:
-    return replace(candidate, masks=masks, confidences=follower.confidences(masks))
+def _with_masks(candidate: Candidate, masks: list[Rle | None], tracker: ShotTracker) -> Candidate:
+    return replace(candidate, masks=masks, confidences=tracker.confidences(masks))

@@ -1,4 +1,4 @@
-"""Follow objects through one video as the section zero_shot says, shot by shot."""
+"""Track objects through one video as the section zero_shot says, shot by shot."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -17,13 +17,13 @@ from losh.video_tool.pretrained.prompts import Outline, Prompt
 from losh.video_tool.pretrained.sam2 import Sam2, Track, load_sam2
 from losh.video_tool.tracking.clicks import apply_clicks
 from losh.video_tool.tracking.correcting import Masks, correct
-from losh.video_tool.tracking.image_operations import colours_under
+from losh.video_tool.tracking.image_operations import colour_histogram
 from losh.video_tool.tracking.outlining import outline
 from losh.video_tool.tracking.propagation import has_neighbours
 from losh.video_tool.tracking.shot_boundaries import find_shots
-from losh.video_tool.tracking.thresholds import SAME_LOOKS
-from losh.video_tool.tracking.track import Scores, images_of, retrack, track
-from losh.video_tool.tracking.track_repair import Follow, mend
+from losh.video_tool.tracking.thresholds import CROSS_SHOT_SIMILARITY
+from losh.video_tool.tracking.track import Scores, images_of, retrack_object, track
+from losh.video_tool.tracking.track_repair import Retrack, repair_track
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ class Shot:
         return slice(self.numbers.start, self.numbers.stop)
 
 
-class Follower:
+class ShotTracker:
     """Tracks and corrects objects, and remembers SAM 2's confidence in their masks.
 
     No track crosses a cut. A shot without a prompt gets the object only if SAM 2 finds something
@@ -85,17 +85,19 @@ class Follower:
         return sam.at_most(self.side or sam.side)
 
     def track(
-        self, objects: Sequence[Sequence[Prompt]], mends: bool = True
+        self, objects: Sequence[Sequence[Prompt]], repairs: bool = True
     ) -> list[list[Rle | None]]:
-        """Return each object's mask in every frame; see `track` and `mend`."""
+        """Return each object's mask in every frame; see `track` and `repair_track`."""
         masks: list[list[Rle | None]] = [[None] * self.video.count for _ in objects]
         for shot in self.shots:
             given = {i: own for i, prompts in enumerate(objects) if (own := shot.own(prompts))}
-            given |= self._recognised(shot, masks, set(given), forwards=True)
-            self._track(shot, given, masks, mends)
+            given |= self._reidentified(shot, masks, set(given), forwards=True)
+            self._track(shot, given, masks, repairs)
         for shot in self.shots[-2::-1]:
             known = {i for i, of_object in enumerate(masks) if any(of_object[shot.part])}
-            self._track(shot, self._recognised(shot, masks, known, forwards=False), masks, mends)
+            self._track(
+                shot, self._reidentified(shot, masks, known, forwards=False), masks, repairs
+            )
         return masks
 
     def correct(
@@ -105,7 +107,7 @@ class Follower:
         corrected = list(masks)
         for shot in self.shots:
             if own := shot.own(clicks):
-                apply, again = partial(self._apply, shot), self._again(shot)
+                apply, again = partial(self._apply, shot), self._retracker(shot)
                 corrected[shot.part] = correct(masks[shot.part], own, apply, again, shot.own(keys))
                 for t, pair in enumerate(zip(masks[shot.part], corrected[shot.part], strict=True)):
                     old, new = (one["counts"] if one else "" for one in pair)
@@ -141,7 +143,11 @@ class Follower:
         return [Outline(first.frame, mask=mask), *prompts]
 
     def _track(
-        self, shot: Shot, given: dict[int, list[Prompt]], masks: list[list[Rle | None]], mends: bool
+        self,
+        shot: Shot,
+        given: dict[int, list[Prompt]],
+        masks: list[list[Rle | None]],
+        repairs: bool,
     ) -> None:
         objects = [self._outlined(shot, prompts) for prompts in given.values()]
         sam = self.sam
@@ -151,14 +157,16 @@ class Follower:
         for i, prompts, own in zip(given, objects, tracks, strict=True):
             if prompts[0].mask:
                 own[prompts[0].frame] = prompts[0].mask  # tracking gives it back coarser
-            masks[i][shot.part] = mend(own, prompts, self._again(shot)) if mends else own
+            masks[i][shot.part] = (
+                repair_track(own, prompts, self._retracker(shot)) if repairs else own
+            )
 
     def _options(self, shot: Shot) -> dict[str, Any]:
-        is_tight, guards = self.side is not None, bool(self.params.cuts)
-        return {"is_tight": is_tight, "scores": shot.scores, "guards": guards}
+        is_tight, distractor_aware = self.side is not None, bool(self.params.cuts)
+        return {"is_tight": is_tight, "scores": shot.scores, "distractor_aware": distractor_aware}
 
-    def _again(self, shot: Shot) -> Follow:
-        return partial(retrack, self.sam, shot, self.step, **self._options(shot))
+    def _retracker(self, shot: Shot) -> Retrack:
+        return partial(retrack_object, self.sam, shot, self.step, **self._options(shot))
 
     def _apply(self, shot: Shot, mask: Rle | None, clicks: Sequence[Prompt]) -> Rle | None:
         t = clicks[0].frame
@@ -167,7 +175,7 @@ class Follower:
             shot.scores[t, new["counts"]] = 1.0  # the user has seen to it
         return new
 
-    def _recognised(
+    def _reidentified(
         self, shot: Shot, masks: Sequence[Masks], known: set[int], forwards: bool
     ) -> dict[int, list[Prompt]]:
         """Return prompts for the objects that enter a shot from the frames before or after it."""
@@ -183,7 +191,8 @@ class Follower:
             probe.advance(encoded := encoded or sam.encode(after))
             if (
                 probe.mask
-                and colours_under(before, last) @ colours_under(after, probe.mask) > SAME_LOOKS
+                and colour_histogram(before, last) @ colour_histogram(after, probe.mask)
+                > CROSS_SHOT_SIMILARITY
             ):
                 found[i] = shot.own([Prompt(edge, mask=probe.mask)])
         return found
