@@ -147,6 +147,17 @@ def test_a_missing_article_changes_nothing(sentence):
     assert parse(sentence.replace("the ", "")) == parse(sentence)
 
 
+@pytest.mark.parametrize("adverb", ["slightly", "partly", "completely"])
+def test_an_adverb_after_a_relation_is_no_landmark(adverb):
+    [phrase] = parse(f"the cells that overlap {adverb}").phrases
+    assert phrase.conditions == parse("the cells that overlap").phrases[0].conditions
+
+
+@pytest.mark.parametrize("noun", ["tubing", "assembly"])
+def test_a_landmark_may_end_like_an_adverb_or_a_participle(noun):
+    assert parse(f"cells touching {noun}") == parse(f"cells touching the {noun}")
+
+
 @pytest.mark.parametrize("name", ["part", "corner", "label", "light", "bearing", "end cap", "clip"])
 @pytest.mark.parametrize(
     "sentence",

@@ -106,10 +106,11 @@ _JOINED = {*_PLAIN, *_CARDINALS, *lists.PLACES} | word_set(
 SIDE = "(?:left|right|top|bottom|middle)"
 _NO_NOUN = lists.FUNCTION_WORDS | lists.DETERMINERS | lists.AUXILIARIES | lists.PRONOUNS
 _NO_NOUN |= lists.RELATIVES | word_set("all any both each every another one other others no not")
+_DEGREE = any_of(lists.DEGREES)
 _WITHOUT_ARTICLE = re.compile(
     r"\b(?P<relation>(?:touch|overlap|intersect|cross)(?:e?s|p?ing)?(?: with)?|contact with|off by"
     r"|near|next to|beside|adjacent to|away from|behind|(?:in|out)side(?: of)?|within) "
-    rf"(?={SIDE} |most |(?!{any_of(_NO_NOUN)} |away |neighbou?rs? |\w{(3,)}(?:ly|ing) $)[a-zA-Z])"
+    rf"(?={SIDE} |most |(?!{any_of(_NO_NOUN)} |away |neighbou?rs? |{_DEGREE} $)[a-zA-Z])"
     r"|\b(?:at|in|on|by|along) (?=(?:start|beginning|end|-?1th frame|edge|diagonal|same) )"
     rf"|\b(?:most \w+ of|among) (?!{any_of(_NO_NOUN)} |\d)(?=\S)"
     r"|^(?:all|every) (?:\S+ )*?but (?=most )"
