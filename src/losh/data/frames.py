@@ -4,8 +4,8 @@ import hashlib
 import json
 import zipfile
 from collections import deque
-from collections.abc import Callable, Iterable
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -17,13 +17,10 @@ from losh.core.media.images import VOID, decode_image
 from losh.core.media.masks import Rle, area
 from losh.core.media.windows import window_around
 from losh.core.params import FramesParams
-from losh.core.reuse.cache_key import say_reused
 from losh.core.reuse.video_cache import (
-    AddedFiles,
+    VideoCache,
     gather_output,
-    link_item,
     note_settings,
-    prune_items,
     settings_mark,
     shared_items,
 )
@@ -37,8 +34,7 @@ from losh.core.runtime.files import (
     write_json,
 )
 from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.parallel import map_items
-from losh.core.runtime.progress import Progress
+from losh.core.runtime.parallel import WorkerRequirements
 from losh.data.datasets.reader import UNNAMED, DatasetReader, Video
 from losh.data.datasets.sources import MISSING, downloaded_videos, open_reader, video_versions
 from losh.errors import UserError
@@ -50,6 +46,14 @@ PNG_OPTIONS = [cv2.IMWRITE_PNG_COMPRESSION, 1, cv2.IMWRITE_PNG_FILTER, cv2.IMWRI
 """Level and filter that read and write fastest; set explicitly, because OpenCV's defaults
 change between versions.
 """
+Result = dict[str, Any] | str
+"""What `pack_video` returns, with the `root` of the paths in its notes; or why there is no zip."""
+
+
+@dataclass(frozen=True)
+class _Task:
+    video: Video
+    target: Path
 
 
 def extract_frames(
@@ -72,30 +76,30 @@ def _extract(
     raw: Path, out: Path, params: FramesParams, scratch: Path, items: Path
 ) -> dict[str, Any]:
     reader, videos = open_reader(raw), downloaded_videos(raw)
-    rows: dict[str, dict[str, Any]] = {}
-    skipped: list[tuple[str, str]] = []
-    clamped: list[tuple[str, str]] = []
     settings = settings_mark("extract_frames", params, reader.name)
-    added = AddedFiles(out, items, settings)
-    kept = set(items.iterdir())
-    note_settings(items, params, is_reused=any(settings in path.name for path in kept))
-    work = partial(_pack_or_explain, raw, items, params, settings, added.after_item)
-    versions = video_versions(reader.root, videos, scratch)
-    with map_items(work, [(video, versions[video.video]) for video in videos]) as results:
-        bar = Progress(results, f"frames {reader.name}", len(videos), unit="video")
-        for video, (row, fault) in zip(videos, bar, strict=True):
-            faults = [fault] if fault else row.pop("without_pixels")
-            if faults and params.on_error == "stop":
-                frame = "that instance out of that frame, keeps the video"
-                raise UserError(
-                    faults[0],
-                    "Or set frames.on_error to skip, which leaves "
-                    f"{'the whole video out' if fault else frame} and counts it",
-                )
-            skipped += [(video.video, why) for why in faults]
-            if not fault:
-                clamped += [(video.video, why) for why in row.pop("clamped")]
-                rows[video.video] = row
+    cache = VideoCache("extract_frames", reader.name, out, items, settings)
+    note_settings(items, params, is_reused=any(settings in path.name for path in cache.files))
+    # An experiment's copy reaches the same files by another path.
+    root, versions = f"{reader.root}/", video_versions(reader.root, videos, scratch)
+    packed = {}
+    for video in videos:
+        name, protocol = video.video, reader.protocol_of(video.split)
+        mark = fingerprint(protocol, str(video).replace(root, ""), versions[name])
+        packed[name] = items / f"{quoted(name)}.{settings}.{mark}.zip"
+    results = cache.rows(packed)
+    check = partial(_stop_at_fault, params, root)
+    for row in results.values():
+        check(row)
+    missing = [_Task(video, packed[video.video]) for video in videos if video.video not in results]
+    work = partial(_pack_or_explain, raw, params)
+    computed = cache.compute(work, missing, len(videos), WorkerRequirements(), check=check)
+    results.update(zip((task.video.video for task in missing), computed, strict=True))
+    skipped = [(name, why) for name in packed for why in _faults(results[name], root)]
+    rows = {name: results[name] for name in packed if isinstance(results[name], dict)}
+    clamped = []
+    for name, row in rows.items():
+        clamped += [(name, why.replace(row["root"], root)) for why in row["clamped"]]
+        del row["root"], row["without_pixels"], row["clamped"]
     if not rows:
         raise UserError(
             f"{raw} gave no video that can be read ({len(skipped)} skipped)",
@@ -107,15 +111,8 @@ def _extract(
             rows[name]["source_digest"] = digest
     if reader.kind != "folder":  # whose instances a user names
         _note_unnamed(reader.name, rows)
-    out.mkdir(parents=True, exist_ok=True)
-    packed = {video: items / row.pop("scratch") for video, row in rows.items()}
-    if reused := sum(_row_of(path) in kept for path in packed.values()):
-        say_reused(f"extract_frames@{reader.name}", f"{reused} of {len(packed)} videos")
-    for stale in {*out.absolute().glob("*.zip")} - added.note():  # Slurm lacks DVC's removal
-        stale.unlink()
-    for name, path in packed.items():
-        link_item(path, out / f"{quoted(name)}.zip")
-    prune_items(items, {file.name for path in packed.values() for file in (path, _row_of(path))})
+    cache.link({name: packed[name] for name in rows}, ".zip")
+    cache.prune(packed[name] for name in rows)
     index = {
         "name": reader.name,
         "kind": reader.kind,
@@ -128,8 +125,8 @@ def _extract(
     of_splits = {split: reader.protocol_of(split) for split in ("train", "valid")}
     if others := {split: one for split, one in of_splits.items() if one != reader.protocol}:
         index["protocols"] = others  # of a folder whose test videos have fewer masks
-    if missing := read_json(raw / "dataset.json", f"dvc repro download@{reader.name}").get(MISSING):
-        index[MISSING] = missing  # for the mark on the scores
+    if lacking := read_json(raw / "dataset.json", f"dvc repro download@{reader.name}").get(MISSING):
+        index[MISSING] = lacking  # for the mark on the scores
     for table in ("objects", "scenes"):
         # Generated datasets have them: for the trivial predictors and for scores by kind.
         path = raw / "text_annotations" / f"{table}.json"
@@ -169,39 +166,32 @@ def _notes(reader: DatasetReader, what: str, faults: list[tuple[str, str]]) -> l
     return notes
 
 
-def _pack_or_explain(
-    raw: Path,
-    items: Path,
-    params: FramesParams,
-    settings: str,
-    done: Callable[[], object],
-    task: tuple[Video, str],
-) -> tuple[dict[str, Any], str]:
-    """Return (index row, fault); faults are returned, since this runs in a worker process."""
-    reader, (video, version) = open_reader(raw), task
-    try:
-        if video.lacking:
-            raise UserError(video.lacking, video.advice)
-        # An experiment's copy reaches the same files by another path.
-        root = f"{reader.root}/"
-        mark = fingerprint(reader.protocol_of(video.split), str(video).replace(root, ""), version)
-        target = items / f"{quoted(video.video)}.{settings}.{mark}.zip"
-        if not (target.exists() and _row_of(target).exists()):
-            row = pack_video(reader, video, params, target) | {"scratch": target.name}
-            done()
-            write_json(_row_of(target), row | {"root": root})
-        row = json.loads(_row_of(target).read_text(encoding="utf-8"))
-        packed_in = row.pop("root")
-        for notes in ("without_pixels", "clamped"):
-            row[notes] = [why.replace(packed_in, root) for why in row[notes]]
-        return row, ""
-    except UserError as error:
-        return {}, str(error)
+def _pack_or_explain(raw: Path, params: FramesParams, tasks: Sequence[_Task]) -> Iterator[Result]:
+    """Write each video's zip. Faults are yielded, since this runs in a worker process."""
+    reader = open_reader(raw)
+    for task in tasks:
+        try:
+            if task.video.lacking:
+                raise UserError(task.video.lacking, task.video.advice)
+            yield pack_video(reader, task.video, params, task.target) | {"root": f"{reader.root}/"}
+        except UserError as error:
+            yield str(error)
 
 
-def _row_of(target: Path) -> Path:
-    """Return where a zip's row of the index waits, written after it."""
-    return target.with_suffix(".json")
+def _faults(result: Result, root: str) -> list[str]:
+    if isinstance(result, str):
+        return [result]
+    return [why.replace(result["root"], root) for why in result["without_pixels"]]
+
+
+def _stop_at_fault(params: FramesParams, root: str, result: Result) -> None:
+    if params.on_error == "stop" and (faults := _faults(result, root)):
+        frame = "that instance out of that frame, keeps the video"
+        raise UserError(
+            faults[0],
+            "Or set frames.on_error to skip, which leaves "
+            f"{'the whole video out' if isinstance(result, str) else frame} and counts it",
+        )
 
 
 def pack_video(

@@ -54,12 +54,9 @@ def searched(copied_data, monkeypatch):
     table = read_expressions(copied_data / "short_text/tiny.csv")
     videos, done = sorted({*table["video"]}), []
 
-    def search(work, tasks, _):
-        for task in tasks:
-            done.append(videos.index(task.video))
-            task.target.parent.mkdir(parents=True, exist_ok=True)
-            task.target.touch()
-        return nullcontext(iter(()))
+    def search(*given):
+        done.append(videos.index(given[-1].video))
+        given[-1].target.touch()
 
     def ask(*numbers, **changes):
         done.clear()
@@ -69,7 +66,7 @@ def searched(copied_data, monkeypatch):
         return done
 
     monkeypatch.setattr(find, "find_weights", lambda name: Weights(name, None, "1"))
-    monkeypatch.setattr(find, "map_items", search)
+    monkeypatch.setattr(find, "find_in_stored_video", search)
     return ask
 
 

@@ -89,13 +89,14 @@ def test_opencv_and_the_starter_of_workers_import_no_torch_or_ptlflow(tmp_path, 
 import sys
 from pathlib import Path
 from losh.core.params import FlowParams
+from losh.core.runtime.parallel import map_parts
 from losh.data.flow import compute, quality
 for model in {OF_OPENCV}:
     params = FlowParams(**{TINY_FLOW.model_dump()} | dict(model=model))
     assert compute.compute_flow(Path("toy"), Path("flow"), params, Path("scratch"))["videos"]
 for model in ("raft", "pwcnet"):
     compute._recipe(params.model_copy(update=dict(model=model, checkpoint="things")))
-with compute.map_parts(list, [1], compute.REQUIREMENTS):
+with map_parts(list, [1], compute.REQUIREMENTS):
     pass
 assert sys.modules.keys().isdisjoint(["torch", "ptlflow"])
 """

@@ -2,27 +2,143 @@
 
 import hashlib
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from os.path import isdir
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol, TypeVar
 
 from losh.core.dotted import as_edit, edits
 from losh.core.params import Section
-from losh.core.reuse.cache_key import cache_key, changed_files, must_recompute
+from losh.core.reuse.cache_key import cache_key, changed_files, must_recompute, say_reused
 from losh.core.runtime.files import (
     copy_file,
     link,
     project_folder,
+    quoted,
+    read_json,
     resolve_in_repo,
     sha256_of,
     write_json,
 )
 from losh.core.runtime.locks import locked, prune
+from losh.core.runtime.parallel import WorkerRequirements, map_parts
+from losh.core.runtime.progress import Progress
 
 _NAMED = 5
 """Edits that a line names."""
+
+
+class _Task(Protocol):
+    @property
+    def target(self) -> Path:
+        """The item: the file in scratch/ that the task writes, named by all that decides it."""
+
+
+Task = TypeVar("Task", bound=_Task)
+
+
+class VideoCache:
+    """The loop of a stage that keeps a file for each video: skip, compute, link, prune.
+
+    An item may have a row of the stage's index. That waits in a .json beside it, is written last,
+    and marks the item as finished.
+
+    Args:
+        stage: as in dvc.yaml.
+        out: the stage's output, into which nothing has been linked yet.
+        folder: of the items, from `shared_items`.
+        mark: the part of the names that the items of this code and these settings share.
+
+    Attributes:
+        files: those of `folder` before this run.
+    """
+
+    def __init__(self, stage: str, dataset: str, out: Path, folder: Path, mark: str = "") -> None:
+        self.stage, self.dataset, self.out, self.folder = stage, dataset, out, folder
+        self._added = _AddedFiles(out, folder, mark)
+        # One listing instead of many exists(): a network file system may cache a file's absence.
+        self.files = set(folder.iterdir())
+
+    def rows(self, items: Mapping[str, Path]) -> dict[str, Any]:
+        """Return video -> row, of those of these videos that are finished."""
+        return {
+            video: read_json(_row_of(item), "dvc repro")
+            for video, item in items.items()
+            if {item, _row_of(item)} <= self.files
+        }
+
+    def compute(
+        self,
+        work: Callable[[Sequence[Task]], Iterable[Any]],
+        missing: Sequence[Task],
+        total: int,
+        requirements: WorkerRequirements,
+        unit: str = "video",
+        size: Callable[[Task], int] = lambda _: 1,
+        check: Callable[[Any], object] = lambda _: None,
+    ) -> list[Any]:
+        """Say how much is reused, and run the missing tasks in one process or several.
+
+        Args:
+            work: writes the items of some tasks, and yields a result after each. A dict is kept as
+                the item's row. Workers import it, as for `map_parts`.
+            total: the units of all tasks, missing or not.
+            size: returns the units that a task has to compute.
+            check: gets each result as it arrives, and may raise to stop early.
+
+        Returns:
+            Each task's result.
+        """
+        count, results = sum(map(size, missing)), []
+        if reused := total - count:
+            say_reused(f"{self.stage}@{self.dataset}", f"{reused} of {total} {unit}s")
+        title = f"{self.stage.rpartition('_')[2]} {self.dataset}"
+        finish = partial(_finish_items, work, self._added.after_item)
+        with (
+            Progress(desc=title, total=count, unit=unit, disable=not count) as bar,
+            map_parts(finish, missing, requirements) as computed,
+        ):
+            for task, result in zip(missing, computed, strict=True):
+                check(result)
+                results.append(result)
+                bar.update(size(task))
+        self._added.note()
+        return results
+
+    def link(self, items: Mapping[str, Path], suffix: str, subfolder: str = "") -> None:
+        """Make the items the output's only videos, each as <video><suffix>."""
+        folder = self.out.absolute() / subfolder
+        # Slurm lacks DVC's removal. The index is written last: without it the output is incomplete.
+        (self.out / "index.json").unlink(missing_ok=True)
+        for stale in {*folder.glob(f"*{suffix}")} - self._added.paths():
+            stale.unlink()
+        for video, item in items.items():
+            _link_item(item, folder / f"{quoted(video)}{suffix}")
+
+    def prune(self, keep: Iterable[Path]) -> None:
+        """Remove all other items and their rows, by `prune_items`."""
+        prune_items(self.folder, {file.name for item in keep for file in (item, _row_of(item))})
+
+
+def _finish_items(
+    work: Callable[[Sequence[Task]], Iterable[Any]],
+    after_item: Callable[[], object],
+    tasks: Sequence[Task],
+) -> list[Any]:
+    results = []
+    for task, result in zip(tasks, work(tasks), strict=True):
+        after_item()
+        if isinstance(result, dict):
+            write_json(_row_of(task.target), result)
+            result = read_json(_row_of(task.target), "dvc repro")  # as a later run gets it
+        results.append(result)
+    return results
+
+
+def _row_of(item: Path) -> Path:
+    return item.with_suffix(".json")
 
 
 @contextmanager
@@ -92,7 +208,7 @@ def release_items(folder: Path, cache: Callable[[], Path]) -> None:
             item, cached = folder / name, cache() / "files" / "md5" / md5[:2] / md5[2:]
             if not (cached.exists() and item.exists()):
                 item.unlink(missing_ok=True)
-                item.with_suffix(".json").unlink(missing_ok=True)
+                _row_of(item).unlink(missing_ok=True)
                 del record[name]
             elif cached.stat().st_dev == item.stat().st_dev and not cached.samefile(item):
                 with suppress(OSError):  # no hard links there
@@ -103,7 +219,7 @@ def release_items(folder: Path, cache: Callable[[], Path]) -> None:
             write_json(_record_of(folder), record)
 
 
-def link_item(item: Path, target: Path) -> None:
+def _link_item(item: Path, target: Path) -> None:
     """Make an item a stage's output without copying it: from another disk, by a symbolic link.
 
     When the stage ends, DVC takes the item into its cache and points the output there.
@@ -124,7 +240,7 @@ def gather_output(out: Path, items: Path) -> None:
     if items.stat().st_dev != out.stat().st_dev:
         for path in [path for path in out.iterdir() if path.is_file() and not path.is_symlink()]:
             copy_file(path, moved := items / f"{sha256_of(path)[:16]}.output")
-            link_item(moved, path)
+            _link_item(moved, path)
             if project_folder() != Path.cwd():
                 _note_items(items, {moved.name})
 
@@ -174,17 +290,13 @@ def _nothing() -> None:
     pass
 
 
-class AddedFiles:
+class _AddedFiles:
     """Notes the files that edited code writes into a stage's output while it makes items.
 
     Reusing an item does not write them again. So the items are removed if a noted file is gone.
-
-    Args:
-        out: the output's folder, into which nothing has been linked yet.
-        mark: the part of the names that the items of this code and these settings share.
     """
 
-    def __init__(self, out: Path, items: Path, mark: str = "") -> None:
+    def __init__(self, out: Path, items: Path, mark: str) -> None:
         self._out = out.absolute()
         self._record = items.absolute().with_name(f".{items.name}{mark}.added")
         if gone := sorted(name for name in self._noted() if not (out / name).exists()):
@@ -193,10 +305,13 @@ class AddedFiles:
             self._record.unlink()
         self._before = self._times()
 
-    def note(self) -> set[Path]:
-        """Record the files that were written since; return the absolute paths of all noted ones."""
+    def note(self) -> None:
+        """Record the files that were written since."""
         if new := dict(self._times().items() - self._before.items()):
             write_json(self._record, sorted({*self._noted(), *new}))
+
+    def paths(self) -> set[Path]:
+        """Return the absolute paths of all noted files."""
         return {self._out / name for name in self._noted()}
 
     @property

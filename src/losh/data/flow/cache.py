@@ -1,7 +1,6 @@
 """The flow that stage compute_flow keeps in scratch/, so that no frame pair is computed twice."""
 
 import io
-from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -13,8 +12,7 @@ import numpy as np
 from losh.core.media.stores import UNREADABLE, FrameStore
 from losh.core.params import FlowParams
 from losh.core.params.flow import is_checkpoint_name
-from losh.core.reuse.cache_key import say_reused
-from losh.core.reuse.video_cache import link_item, note_settings, prune_items, settings_mark
+from losh.core.reuse.video_cache import VideoCache, note_settings, settings_mark
 from losh.core.runtime.files import fingerprint, quoted, read_json, resolve_in_repo, sha256_of
 from losh.errors import UserError
 
@@ -62,10 +60,11 @@ def _with_weights(recipe: dict[str, Any], params: FlowParams) -> dict[str, Any]:
     return recipe if digest in recipe.values() else recipe | {"the file of weights": digest}
 
 
-class FlowCache:
+class FlowCache(VideoCache):
     """Finds which of a dataset's frame pairs earlier runs have computed.
 
     Args:
+        out: data/flow/<name>.
         folder: scratch/compute_flow/<name>.
         pairs_of: video -> the frame pairs that need flow.
         recipe: the method, its settings and the digest of its weights.
@@ -74,19 +73,22 @@ class FlowCache:
         version: changes with the recipe and the weights.
         tasks: one for each video.
         missing: the tasks of the videos that are not finished.
-        rows: finished video -> its row of index.json, with its skipped pairs and fingerprints.
+        total: the number of frame pairs.
+        finished: video -> its row of index.json, with its skipped pairs and fingerprints.
     """
 
     def __init__(
         self,
+        out: Path,
         folder: Path,
         frames: FrameStore,
         pairs_of: dict[str, list[Pair]],
         params: FlowParams,
         recipe: dict[str, Any],
     ) -> None:
-        self.folder, self.tasks, name = folder, list[Task](), frames.root.name
+        self.tasks, name = list[Task](), frames.root.name
         settings = settings_mark("compute_flow", params, name)
+        super().__init__("compute_flow", name, out, folder, settings)
         recipe = _with_weights(recipe, params)
         self.version, shared = fingerprint(recipe), fingerprint(settings, recipe)
         for video, pairs in pairs_of.items():
@@ -94,36 +96,16 @@ class FlowCache:
             marks = {pair: fingerprint(shared, pair, [sums.get(t) for t in pair]) for pair in pairs}
             target = folder / f"{quoted(video)}.{settings}.{fingerprint([*marks.values()])}.h5"
             self.tasks.append(Task(video, pairs, target, marks))
-        self.rows = self._finished(allow_skipped=params.on_error == "skip")
-        self.missing = self._with_kept([task for task in self.tasks if task.video not in self.rows])
-        total = sum(len(task.pairs) for task in self.tasks)
-        if reused := total - sum(len(task.lacking) for task in self.missing):
-            say_reused(f"compute_flow@{name}", f"{reused} of {total} frame pairs")
-        if total:
-            note_settings(folder, params, bool(reused), recipe)
-
-    def link_into(self, out: Path, added: Collection[Path] = ()) -> None:
-        """Make the videos' files the stage's output, and remove outdated flow from scratch."""
-        out.mkdir(parents=True, exist_ok=True)
-        for stale in [out / "index.json", *{*out.absolute().glob("*.h5")}.difference(added)]:
-            # The index is removed first and written last: without it the folder is incomplete.
-            stale.unlink(missing_ok=True)
-        for task in self.tasks:
-            link_item(task.target, out / f"{quoted(task.video)}.h5")
-        if self.tasks:  # a run that needs no flow removes none
-            kept = {p.name for t in self.tasks for p in (t.target, t.target.with_suffix(".json"))}
-            prune_items(self.folder, kept)
-
-    def _finished(self, allow_skipped: bool) -> dict[str, dict[str, Any]]:
-        """Return the rows of the finished videos."""
-        # One listing instead of many exists(): a network file system may cache a file's absence.
-        present = {path.name for path in self.folder.iterdir()}
-        rows = {
-            task.video: read_json(task.target.with_suffix(".json"), "dvc repro")
-            for task in self.tasks
-            if {task.target.name, task.target.with_suffix(".json").name} <= present
+        rows = self.rows({task.video: task.target for task in self.tasks})
+        may_skip = params.on_error == "skip"
+        self.finished = {
+            video: row for video, row in rows.items() if may_skip or not row["skipped"]
         }
-        return {video: row for video, row in rows.items() if allow_skipped or not row["skipped"]}
+        self.missing = self._with_kept([t for t in self.tasks if t.video not in self.finished])
+        self.total = sum(len(task.pairs) for task in self.tasks)
+        if self.total:
+            is_reused = self.total > sum(len(task.lacking) for task in self.missing)
+            note_settings(folder, params, is_reused, recipe)
 
     def _with_kept(self, tasks: list[Task]) -> list[Task]:
         """Fill in each task's `kept` from earlier runs, such as one of another `frames.window`."""

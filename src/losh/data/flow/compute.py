@@ -8,7 +8,7 @@ rounding error of at most 1/128 px is far below any method's own, and 512 px can
 from __future__ import annotations
 
 import io
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import lru_cache, partial
 from pathlib import Path
@@ -20,12 +20,7 @@ import numpy as np
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FrameStore
 from losh.core.params import FlowParams
-from losh.core.reuse.video_cache import (
-    AddedFiles,
-    gather_output,
-    settings_mark,
-    shared_items,
-)
+from losh.core.reuse.video_cache import gather_output, shared_items
 from losh.core.runtime.files import (
     atomic_write,
     read_ahead,
@@ -33,8 +28,7 @@ from losh.core.runtime.files import (
     write_json,
 )
 from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.parallel import WorkerRequirements, map_parts
-from losh.core.runtime.progress import Progress
+from losh.core.runtime.parallel import WorkerRequirements
 from losh.data.flow.cache import FlowCache, Pair, Task
 from losh.data.flow.method import FlowMethod
 from losh.data.flow.names import method_named, new_method
@@ -75,25 +69,17 @@ def compute_flow(
         frames = FrameStore(frames_root)
         pairs_of = _pairs_by_video(frames, params) if wanted else {}
         recipe = _recipe(params) if pairs_of else {}
-        added = AddedFiles(out, items, settings_mark("compute_flow", params, name))
-        cache = FlowCache(items, frames, pairs_of, params, recipe)
-
-        # The method runs on the pairs that no earlier run has computed, in one process or several.
-        work = partial(
-            _compute_videos, frames_root.absolute(), params, cache.version, added.after_item
-        )
+        cache = FlowCache(out, items, frames, pairs_of, params, recipe)
+        work = partial(_compute_videos, frames_root.absolute(), params, cache.version)
         uses_torch = cache.missing and method_named(params.model).uses_torch
         needs = REQUIREMENTS if uses_torch else _WITHOUT_TORCH
-        count = sum(len(task.lacking) for task in cache.missing)
-        with (
-            Progress(desc=f"flow {name}", total=count, unit="pair", disable=not count) as bar,
-            map_parts(work, cache.missing, needs) as computed,
-        ):
-            for task, row in zip(cache.missing, computed, strict=True):
-                cache.rows[task.video] = row
-                bar.update(len(task.lacking))
-
-        cache.link_into(out, added.note())
+        rows = cache.compute(
+            work, cache.missing, cache.total, needs, "frame pair", lambda task: len(task.lacking)
+        )
+        cache.finished.update(zip((task.video for task in cache.missing), rows, strict=True))
+        cache.link({task.video: task.target for task in cache.tasks}, ".h5")
+        if cache.tasks:  # a run that needs no flow removes none
+            cache.prune(task.target for task in cache.tasks)
         write_json(out / "index.json", index := _index(name, cache, params, recipe))
         gather_output(out, items)
     if pairs_of:
@@ -104,21 +90,16 @@ def compute_flow(
 
 
 def _compute_videos(
-    frames_root: Path,
-    params: FlowParams,
-    version: str,
-    done: Callable[[], object],
-    tasks: Sequence[Task],
-) -> list[dict[str, Any]]:
-    """Write each video's flow; return its row of the index, as in `FlowCache.rows`."""
-    rows = []
+    frames_root: Path, params: FlowParams, version: str, tasks: Sequence[Task]
+) -> Iterator[dict[str, Any]]:
+    """Write each video's flow; yield its row of the index, as in `FlowCache.finished`."""
     # The next batch is decoded while the method runs.
     with closing(read_ahead(_batches(FrameStore(frames_root), params, tasks), 1)) as batches:
         for task in tasks:
             fields, skipped = _estimate(task, params, version, batches)
             write_fields(task.target, fields)
             height, width = next(iter(fields.values())).shape[1:] if fields else (0, 0)
-            row = {
+            yield {
                 "pairs": sorted(fields),
                 "height": height,
                 "width": width,
@@ -126,10 +107,6 @@ def _compute_videos(
                 "skipped": skipped,
                 "marks": [mark for pair, mark in task.marks.items() if pair in fields],
             }
-            done()
-            write_json(task.target.with_suffix(".json"), row)
-            rows.append(row)
-    return rows
 
 
 def _estimate(
@@ -225,12 +202,12 @@ def _index(
         "quantum": QUANTUM,
         "videos": {
             video: {key: value for key, value in row.items() if key not in ("marks", "skipped")}
-            for video, row in cache.rows.items()
+            for video, row in cache.finished.items()
         },
         "skipped": [
             {"file": task.video, "pair": pair, "why": why}
             for task in cache.tasks
-            for pair, why in cache.rows[task.video]["skipped"]
+            for pair, why in cache.finished[task.video]["skipped"]
         ],
     }
     # With one neighbour the index is that of earlier releases, whose trainings depend on it.

@@ -9,8 +9,9 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -21,9 +22,9 @@ from losh.core.media.resizing import InputSize
 from losh.core.media.stores import FrameStore
 from losh.core.media.tiles import Tiling
 from losh.core.params import BackboneParams, Params, ZeroShotParams
-from losh.core.reuse.cache_key import cache_key, say_reused
+from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import imported_code
-from losh.core.reuse.video_cache import AddedFiles, gather_output, link_item, shared_items
+from losh.core.reuse.video_cache import VideoCache, gather_output, shared_items
 from losh.core.runtime.files import (
     atomic_write,
     fingerprint,
@@ -35,9 +36,8 @@ from losh.core.runtime.files import (
 from losh.core.runtime.layout import PACKAGE, SCRATCH
 from losh.core.runtime.locks import keep_newest
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.parallel import WorkerRequirements, map_items, map_parts
+from losh.core.runtime.parallel import WorkerRequirements
 from losh.core.runtime.precision import pick_precision
-from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import fold_text, read_expressions
 from losh.data.clips.scale import video_scales
 from losh.errors import UserError, full_disk_error
@@ -67,8 +67,19 @@ BATCH = 16
 MOST_BYTES = 3e9
 """Of a video in tiles that is cached: its file is written at once. A larger one is encoded when it
 is read."""
-Task = tuple[str, Wanted, Path]
-"""A video, its frames, and its file in scratch."""
+
+
+@dataclass(frozen=True)
+class _Video:
+    name: str
+    wanted: Wanted
+    target: Path
+
+
+@dataclass(frozen=True)
+class _Sentence:
+    text: str
+    target: Path
 
 
 def compute_features(
@@ -154,12 +165,11 @@ def _scales(frames: FrameStore, params: Params) -> dict[str, float]:
 
 def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[str, str]:
     """Encode the videos that `items` lacks and link all into `out`; return their digests."""
-    from losh.networks.pretrained.frozen.store import video_file
+    from losh.networks.pretrained.frozen.store import VIDEOS
 
     size, recipe = input_size(params), VisionRecipe(params.model.backbone)
-    added = AddedFiles(out, items)
-    finished, needed = set(items.iterdir()), 0
-    targets, missing, scales = {}, list[Task](), _scales(frames, params)
+    cache, needed = VideoCache("compute_features", out.name, out, items), 0
+    targets, missing, scales = {}, list[_Video](), _scales(frames, params)
     for video, wanted in wanted_frames(frames.index, params).items():
         row, scale = frames.videos[video], scales.get(video)
         if scale and row["split"] == "train" and not params.train.losses.consistency:
@@ -172,11 +182,9 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
         images = (_tiles(frames, video, t, size, scale) for t in wanted)
         pixels = [(image.shape, hashlib.sha256(image.tobytes()).hexdigest()) for image in images]
         targets[video] = items / f"{fingerprint(wanted, pixels)}.safetensors"
-        if not (targets[video] in finished and is_whole(targets[video])):
-            missing.append((video, wanted, targets[video]))
+        if not (targets[video] in cache.files and is_whole(targets[video])):
+            missing.append(_Video(video, wanted, targets[video]))
             needed += cached
-    if reused := len(targets) - len(missing):
-        say_reused(f"compute_features@{out.name}", f"{reused} of {len(targets)} videos")
     if needed > (free := shutil.disk_usage(items).free):
         raise UserError(
             f"the features of {out.name} need {needed / 1e9:.1f} GB more, and the disk has "
@@ -184,14 +192,9 @@ def _videos(frames: FrameStore, params: Params, items: Path, out: Path) -> dict[
             "Make room, or set train.cache_features to false; finished videos are kept",
         )
     backbone, precision = params.model.backbone.model_dump_json(), params.train.cache_precision
-    work = partial(
-        _encode_videos, frames.root.absolute(), backbone, precision, size, scales, added.after_item
-    )
-    with map_parts(work, missing, REQUIREMENTS) as done:
-        list(Progress(done, f"features {out.name}", len(missing), unit="video"))
-    added.note()
-    for video, target in targets.items():
-        link_item(target, video_file(out, video))
+    work = partial(_encode_videos, frames.root.absolute(), backbone, precision, size, scales)
+    cache.compute(work, missing, len(targets), REQUIREMENTS)
+    cache.link(targets, ".safetensors", VIDEOS)
     return {video: sha256_of(target) for video, target in targets.items()}
 
 
@@ -209,22 +212,21 @@ def _encode_videos(
     precision: str,
     size: InputSize,
     scales: dict[str, float],
-    done: Callable[[], object],
-    tasks: Sequence[Task],
-) -> list[None]:
+    tasks: Sequence[_Video],
+) -> Iterator[None]:
     from losh.networks.pretrained.frozen.vision import normalised
 
     frames, device = FrameStore(root), pick_device()
-    for video, wanted, target in tasks:
+    for task in tasks:
+        video, target = task.name, task.target
         encoders, tensors = _frame_encoders(backbone, precision, target.parent), dict[str, Any]()
-        for annotated, batch in _batches(wanted, 1 if video in scales else BATCH):
+        for annotated, batch in _batches(task.wanted, 1 if video in scales else BATCH):
             images = np.stack([_tiles(frames, video, t, size, scales.get(video)) for t in batch])
             for i, part in enumerate(encoders.encode(normalised(images, device), annotated)):
                 sheets = zip(batch, part.cpu().flatten(1, 2), strict=True)
                 tensors |= {f"{i}/{t}": x.clone() for t, x in sheets}
         _save(target, tensors)
-        done()
-    return [None] * len(tasks)
+        yield
 
 
 def _batches(wanted: Wanted, most: int) -> Iterator[tuple[bool, list[int]]]:
@@ -241,19 +243,21 @@ def _sentences(sentences: list[str], weights: Weights, items: Path, out: Path) -
 
     from losh.networks.pretrained.frozen.store import SENTENCES
 
-    tasks = [(text, items / f"{fingerprint(text)}.safetensors") for text in sentences]
-    added = AddedFiles(out, items)
-    missing = [task for task in tasks if not is_whole(task[1])]
-    with map_items(partial(_encode_sentence, weights), missing, REQUIREMENTS) as done:
-        list(Progress(done, f"features {out.name}", len(missing), unit="sentence"))
-    added.note()
-    _save(out / SENTENCES, {str(i): load_file(task[1])["text"] for i, task in enumerate(tasks)})
+    tasks = [_Sentence(text, items / f"{fingerprint(text)}.safetensors") for text in sentences]
+    cache = VideoCache("compute_features", out.name, out, items)
+    missing = [task for task in tasks if not is_whole(task.target)]
+    cache.compute(
+        partial(_encode_sentences, weights), missing, len(tasks), REQUIREMENTS, "sentence"
+    )
+    _save(out / SENTENCES, {str(i): load_file(one.target)["text"] for i, one in enumerate(tasks)})
     return sha256_of(out / SENTENCES)
 
 
-def _encode_sentence(weights: Weights, task: tuple[str, Path]) -> None:
-    text, target = task
-    _save(target, {"text": _text_tower(weights, target.parent).encode(text, pick_device())})
+def _encode_sentences(weights: Weights, tasks: Sequence[_Sentence]) -> Iterator[None]:
+    for task in tasks:
+        tower = _text_tower(weights, task.target.parent)
+        _save(task.target, {"text": tower.encode(task.text, pick_device())})
+        yield
 
 
 # Once per process. `items` stands for the weights: a cluster's worker may outlive their files.

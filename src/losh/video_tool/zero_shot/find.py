@@ -12,13 +12,12 @@ from typing import TYPE_CHECKING, Any
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
-from losh.core.reuse.cache_key import cache_key, say_reused
-from losh.core.reuse.video_cache import prune_items, shared_items
-from losh.core.runtime.files import fingerprint, link, quoted, read_json, write_json
+from losh.core.reuse.cache_key import cache_key
+from losh.core.reuse.video_cache import VideoCache, gather_output, shared_items
+from losh.core.runtime.files import fingerprint, quoted, read_json, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
-from losh.core.runtime.parallel import WorkerRequirements, map_items
-from losh.core.runtime.progress import Progress
+from losh.core.runtime.parallel import WorkerRequirements
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
@@ -108,20 +107,18 @@ def find_candidates(
             mark = fingerprint(store.frames_digest(video), frames, expressions, is_fallback)
             target = items / f"{quoted(video)}.{recipe}.{mark}.json.gz"
             tasks.append(Task(video, expressions, target, frames))
-        missing = [task for task in tasks if not task.target.exists()]
-        if reused := len(tasks) - len(missing):
-            say_reused(f"find_candidates@{name}", f"{reused} of {len(tasks)} videos")
-        work = partial(find_in_stored_video, store.root.absolute(), model, params, is_fallback)
-        with map_items(work, missing, REQUIREMENTS) as done:
-            for _ in Progress(done, f"candidates {name}", len(missing), unit="video"):
-                pass
-        out.mkdir(parents=True, exist_ok=True)
-        for task in tasks:
-            link(task.target, out / f"{quoted(task.video)}.json.gz")
+        cache = VideoCache("find_candidates", name, out, items, recipe)
+        missing = [task for task in tasks if task.target not in cache.files]
+        search_one = partial(
+            find_in_stored_video, store.root.absolute(), model, params, is_fallback
+        )
+        cache.compute(partial(map, search_one), missing, len(tasks), REQUIREMENTS)
+        cache.link({task.video: task.target for task in tasks}, ".json.gz")
         # Not only this run's: another seed holds out other videos.
-        prune_items(items, {path.name for path in items.glob(f"*.{recipe}.*")})
-    index = {"model": None, "fallback": model} if is_fallback else {"model": model}
-    write_json(out / "index.json", index | {"weights": weights} | finder.index)
+        cache.prune(items.glob(f"*.{recipe}.*"))
+        index = {"model": None, "fallback": model} if is_fallback else {"model": model}
+        write_json(out / "index.json", index | {"weights": weights} | finder.index)
+        gather_output(out, items)
 
 
 def make_model(

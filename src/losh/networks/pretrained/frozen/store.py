@@ -12,6 +12,7 @@ from torch import Tensor
 from losh.core.runtime.files import quoted, read_json
 from losh.errors import UserError, first_line
 
+VIDEOS = "videos"
 SENTENCES = "sentences.safetensors"
 SCENES = "scenes.json.gz"
 """Only a dataset of pictures that is cached for the chooser has this file."""
@@ -19,7 +20,7 @@ SCENES = "scenes.json.gz"
 
 def video_file(root: Path, video: str) -> Path:
     """Return the file of a video in data/features/<name>."""
-    return root / "videos" / f"{quoted(video)}.safetensors"
+    return root / VIDEOS / f"{quoted(video)}.safetensors"
 
 
 def _tile(file: Any, key: str, index: int, count: int) -> Tensor:
