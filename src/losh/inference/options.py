@@ -39,7 +39,7 @@ class Options:
     zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
     """Returns the section `zero_shot`; called only if the model needs it."""
     scale: float | Literal["whole"] | None = None
-    """Of a model of `train.fallback`: see `WholeVideoTracker.scale`."""
+    """Of a model of `train.fallback`: the scale of its tiles. None lets the model choose."""
     short_side: int | None = None
     long_side: int | None = None
 

@@ -81,12 +81,6 @@ class Predictor:
     """A batch holds one video's samples, and each sentence is encoded alone. Neither padding nor
     rounding then depends on other videos."""
 
-    def likely_scales(self, frame: tuple[int, int]) -> list[float | None]:
-        """See `losh.core.media.tiles.likely_scales`."""
-        from losh.core.media.tiles import likely_scales  # only own clips are tiled
-
-        return likely_scales(self.scales, self.input_size, frame)
-
     @torch.no_grad()
     def run(
         self, clips: Clips, long: list[str], short: list[str], video: VideoFeats | None = None

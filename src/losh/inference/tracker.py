@@ -6,16 +6,15 @@ that carries a state from frame to frame, becomes a class with the same `start`.
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import lru_cache, partial
 from itertools import accumulate, islice
-from typing import Any, Literal, cast
+from typing import Any, cast
 
 import numpy as np
 import torch
 from torch import Tensor
 
-from losh.core.media.tiles import Tiling
 from losh.core.media.videos import F, Size, StoredVideo, Video
 from losh.core.media.windows import chunks
 from losh.core.runtime.files import read_ahead
@@ -30,8 +29,6 @@ from losh.networks.pretrained.frozen.store import FeatureStore
 
 AHEAD = 8
 """Frames that are decoded while the network works."""
-TILES = 4
-"""Tiles that the network reads at once."""
 
 
 @dataclass(frozen=True)
@@ -81,30 +78,20 @@ class WholeVideoTracker:
     """Frames at once; None: the whole video, as published."""
     features: FeatureStore | None = None
     """Holds the frozen encoders' features of a stored dataset's videos, with all their frames."""
-    scale: float | Literal["whole"] | None = None
-    """A number reads frames in tiles (`losh.core.media.tiles`), which only a dense head can. None
-    reads them whole, unless `losh.video_tool.trained_head.scaling` chooses."""
-    noted: set[str] = field(default_factory=set, compare=False, repr=False)
-    """The notes on scales that were printed, so that a folder of pictures gets each once."""
-
-    @property
-    def tile_scale(self) -> float | None:
-        """The scale of the tiles; None where frames are read whole."""
-        return None if isinstance(self.scale, str) else self.scale
 
     def cache_of(self, video: Video) -> FeatureStore | None:
-        """Return `features`, if they are of this video at this scale."""
-        is_stored = self.features and isinstance(video, StoredVideo)
-        has = is_stored and cast(Any, self.features).has(cast(Any, video).name, self.tile_scale)
-        return self.features if has else None
+        """Return `features`, if they hold this video as it is read."""
+        features = self.features
+        has = features and isinstance(video, StoredVideo) and self._is_cached(features, video.name)
+        return features if has else None
+
+    def _is_cached(self, features: FeatureStore, video: str) -> bool:
+        return features.has(video)
 
     def start(
         self, video: Video[F], sentences: Sequence[tuple[str, str]]
     ) -> Generator[tuple[F, Sequence[TrackedObject]]]:
         """See Tracker. The visual encoder runs once per chunk and pass, for all sentences."""
-        if self.tile_scale:
-            yield from self._in_tiles(video, sentences)
-            return
         lengths = [len(piece) for piece in chunks(video.count, self.chunk or video.count)]
         pairs = list(dict.fromkeys((long, short) for long, short in sentences))
         queries: Sequence[int | None] = [None] * len(pairs)
@@ -130,31 +117,6 @@ class WholeVideoTracker:
                             for scores, found in ordered
                         ],
                     )
-
-    def _in_tiles(
-        self, video: Video[F], sentences: Sequence[tuple[str, str]]
-    ) -> Iterator[tuple[F, Sequence[TrackedObject]]]:
-        """Read each tile as a picture, and blend their logits into one map for the frame."""
-        usual, cache = self.predictor.input_size, self.cache_of(video)
-        tiling, stored = Tiling.of(video.size, usual, self.tile_scale), cast(Any, video)
-        common = self.predictor, self.protocol, tiling.size, tiling.size
-        for t, frame in enumerate(video.frames()):
-            tiles, cached = tiling.cut(frame.image, usual), list[Tensor]()
-            if cache:
-                sheets = cache.window(stored.name, [stored.indices[t]])
-                cached = [x[0].unflatten(0, (len(tiling), -1)) for x in sheets]
-            found: list[list[tuple[list[float], Prediction]]] = [[] for _ in sentences]
-            for some in (slice(start, start + TILES) for start in range(0, len(tiling), TILES)):
-                clips, features = self._encode(tiles[some], tuple(x[some] for x in cached))
-                for parts, pair in zip(found, sentences, strict=True):
-                    parts.append(self._predict(clips, features, pair, None))
-            stride, objects = clips.frames.shape[-1] // found[0][0][1].logits[0].shape[-1], []
-            for parts in found:
-                streams = zip(*(one.logits for _, one in parts), strict=True)
-                maps = (tiling.blend(torch.cat(x)[:, 0].cpu().numpy(), stride) for x in streams)
-                logits = [torch.from_numpy(one)[None] for one in maps]
-                objects.append(PredictedObject(max(max(x) for x, _ in parts), logits, *common))
-            yield frame, objects
 
     def _choose(
         self,

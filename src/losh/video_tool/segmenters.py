@@ -12,7 +12,6 @@ from losh.inference.factory import load_segmenter
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options
 from losh.inference.segmenter import Segmenter
-from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.checkpoint import read_model_file
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, config_of, zero_shot_name
 
@@ -39,6 +38,7 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
     """Load a head with its fallback."""
     from losh.video_tool.trained_head.model import CHUNK, HeadWithFallback
     from losh.video_tool.trained_head.subjects import UNTRAINED
+    from losh.video_tool.trained_head.tiled_tracker import TiledTracker
 
     network = load_head(path, device, options)
     predictor, stored, features = network.predictor, options.stored, None
@@ -47,7 +47,7 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
         features = open_features(predictor.model, size, root, [stored.name]).get(stored.name)
     else:
         stored = None
-    tracker = WholeVideoTracker(predictor, options.protocol, CHUNK, features, options.scale)
+    tracker = TiledTracker(predictor, options.protocol, CHUNK, features, options.scale)
     record = network.config[FALLBACK]
     model = HeadWithFallback(
         options.zero_shot(), device, network=tracker, record=record, stored=stored

@@ -4,8 +4,7 @@ import numpy as np
 import pytest
 
 from losh.core.media.resizing import InputSize
-from losh.core.media.tiles import OVERLAP, Tiling
-from losh.inference.predictor import Predictor
+from losh.core.media.tiles import OVERLAP, Tiling, likely_scales
 
 USUAL = InputSize(320, 768)
 
@@ -42,4 +41,4 @@ def test_what_a_tile_says_at_its_edge_hardly_counts():
     ],
 )
 def test_only_a_frame_of_a_new_size_has_two_scales_to_try(trained, frame, scales):
-    assert Predictor(None, None, USUAL, None, scales=trained).likely_scales(frame) == scales
+    assert likely_scales(trained, USUAL, frame) == scales

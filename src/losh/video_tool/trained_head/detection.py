@@ -12,7 +12,6 @@ from losh.core.media.resizing import resize_frame
 from losh.core.media.tiles import whole_scale
 from losh.core.media.videos import Video
 from losh.core.runtime.progress import Progress
-from losh.inference.tracker import WholeVideoTracker
 from losh.video_tool.candidates.candidate import Candidate
 from losh.video_tool.trained_head.instances import (
     guided_filter,
@@ -23,6 +22,7 @@ from losh.video_tool.trained_head.instances import (
 from losh.video_tool.trained_head.requests import MaskQuery, Request
 from losh.video_tool.trained_head.scaling import at_scale
 from losh.video_tool.trained_head.subjects import CORES
+from losh.video_tool.trained_head.tiled_tracker import TiledTracker
 from losh.video_tool.trained_head.tracks import Flow, Tracks, add_mask, empty_track
 
 GAP = 0.02
@@ -31,7 +31,7 @@ that is read whole."""
 
 
 def detect(
-    network: WholeVideoTracker, record: dict[str, Any], video: Video, requests: Sequence[Request]
+    network: TiledTracker, record: dict[str, Any], video: Video, requests: Sequence[Request]
 ) -> tuple[dict[MaskQuery, Candidate], dict[MaskQuery, Tracks]]:
     """Return each query's mask as one object and, where a request needs that, as several."""
     likes = {one.query: one.like for one in requests if not one.is_whole}

@@ -8,7 +8,7 @@ import numpy as np
 import torch.nn.functional as F
 from torch import Tensor
 
-from losh.core.media.tiles import Tiling
+from losh.core.media.tiles import Tiling, likely_scales
 from losh.inference.predictor import Predictor
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.pretrained.frozen.vision import normalised
@@ -46,7 +46,7 @@ def frame_embedding(
     backbone, size = predictor.model.base.backbone, predictor.input_size
     assert isinstance(backbone, FrozenBackbone)
     if isinstance(frame, np.ndarray):
-        scale = scale or predictor.likely_scales((frame.shape[0], frame.shape[1]))[0]
+        scale = scale or likely_scales(predictor.scales, size, (frame.shape[0], frame.shape[1]))[0]
         tiling = Tiling.of(frame.shape, size, None if isinstance(scale, str) else scale)
         some = np.random.default_rng(0).permutation(len(tiling))[:SAMPLED].tolist()
         tiles = normalised(tiling.cut(frame, size, some), predictor.texts.device)

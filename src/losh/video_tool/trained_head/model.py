@@ -20,7 +20,6 @@ from losh.core.media.videos import StoredVideo, Video, unclipped_frames
 from losh.core.runtime.files import read_json
 from losh.core.runtime.limits import excerpt
 from losh.errors import UserError
-from losh.inference.tracker import WholeVideoTracker
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.words import READ
 from losh.video_tool.candidates.candidate import Candidate, Expressions, Ranking
@@ -33,6 +32,7 @@ from losh.video_tool.trained_head.instances import count_large_components
 from losh.video_tool.trained_head.requests import Request, Vocabulary
 from losh.video_tool.trained_head.scaling import is_in_domain
 from losh.video_tool.trained_head.subjects import Subject
+from losh.video_tool.trained_head.tiled_tracker import TiledTracker
 from losh.video_tool.trained_head.untrained import stored_answers
 from losh.video_tool.trained_head.words import Embed, kind_of, synonym_of, with_aliases
 from losh.video_tool.words.classes import class_of
@@ -60,7 +60,7 @@ class HeadWithFallback(LoshSam2):
         strict: raise a UserError where a note would tell of a guess, or of losh_sam2's answer.
     """
 
-    network: WholeVideoTracker | None = field(default=None, kw_only=True)
+    network: TiledTracker | None = field(default=None, kw_only=True)
     record: dict[str, Any] = field(default_factory=dict, kw_only=True)
     stored: Path | None = field(default=None, kw_only=True)
     is_scored: bool = field(default=False, kw_only=True)

@@ -13,14 +13,14 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.tiles import Tiling, whole_scale
+from losh.core.media.tiles import Tiling, likely_scales, whole_scale
 from losh.core.media.videos import Size, StoredVideo, Video, frames_from, measures_of
-from losh.inference.tracker import WholeVideoTracker
 from losh.video_tool.trained_head.domain_shift import (
     TrainingDomain,
     frame_embedding,
     max_similarity,
 )
+from losh.video_tool.trained_head.tiled_tracker import TiledTracker
 
 FAR = 0.5
 """A model that does not know its training's scale has a note for frames that shrink below this."""
@@ -32,14 +32,14 @@ CLEARLY = 0.85
 class _Choice:
     """What is kept with a video, so that it is tried once for a network."""
 
-    asked: WholeVideoTracker
-    scaled: WholeVideoTracker
+    asked: TiledTracker
+    scaled: TiledTracker
     note: str
     is_in_domain: bool = False
     """True if the frame that was tried has shown that already."""
 
 
-def at_scale(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> WholeVideoTracker:
+def at_scale(network: TiledTracker, record: dict[str, Any], video: Video) -> TiledTracker:
     """Return the network at the scale for a video; say so, once, if the choice may be wrong."""
     choice = _choice(network, record, video)
     if choice.note and not isinstance(video, StoredVideo) and choice.note not in network.noted:
@@ -48,22 +48,22 @@ def at_scale(network: WholeVideoTracker, record: dict[str, Any], video: Video) -
     return choice.scaled
 
 
-def is_in_domain(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> bool:
+def is_in_domain(network: TiledTracker, record: dict[str, Any], video: Video) -> bool:
     """Whether any of three frames resembles a training frame; True while that is not known."""
     if "footage" not in record:
         return True
     choice, domain = _choice(network, record, video), TrainingDomain(**record["footage"])
-    return choice.in_domain or any(map(domain.contains, _embeddings(choice.scaled, video)))
+    return choice.is_in_domain or any(map(domain.contains, _embeddings(choice.scaled, video)))
 
 
-def _choice(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> _Choice:
+def _choice(network: TiledTracker, record: dict[str, Any], video: Video) -> _Choice:
     measures = measures_of(video)
     if _Choice not in measures or measures[_Choice].asked is not network:
         measures[_Choice] = _choose(network, record, video)
     return measures[_Choice]
 
 
-def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) -> _Choice:
+def _choose(network: TiledTracker, record: dict[str, Any], video: Video) -> _Choice:
     if network.scale is not None:
         return _Choice(network, network, "")
     predictor, size = network.predictor, video.size
@@ -75,7 +75,8 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
             "read them in tiles, or train it again"
         )
         return _Choice(network, network, note if whole < FAR else "")
-    options = [replace(network, scale=scale or "whole") for scale in predictor.likely_scales(size)]
+    scales = likely_scales(predictor.scales, predictor.input_size, size)
+    options = [replace(network, scale=scale or "whole") for scale in scales]
     if len(options) == 1 or "footage" not in record:
         return _Choice(network, options[0], "")
     domain = TrainingDomain(**record["footage"])
@@ -97,7 +98,7 @@ def _choose(network: WholeVideoTracker, record: dict[str, Any], video: Video) ->
     return _Choice(network, best, note, bool(similarity[int(best is options[1])] >= domain.least))
 
 
-def _embeddings(network: WholeVideoTracker, video: Video) -> Iterator[np.ndarray]:
+def _embeddings(network: TiledTracker, video: Video) -> Iterator[np.ndarray]:
     """Yield the `frame_embedding` of up to three frames."""
     cache = network.cache_of(video)
     for t in dict.fromkeys(video.count * part // 6 for part in (1, 3, 5)):

@@ -23,7 +23,6 @@ from losh.data.clips.samples import Sample, build_samples, protocol_of, read_exp
 from losh.data.validation import held_out_videos
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
-from losh.inference.tracker import WholeVideoTracker
 from losh.migrations.fallback import scores_by_clip
 from losh.video_tool.trained_head.domain_shift import (
     MIN_SIMILARITY,
@@ -35,6 +34,7 @@ from losh.video_tool.trained_head.model import CHUNK, HeadWithFallback
 from losh.video_tool.trained_head.selection import ASSUMED, Evidence, select
 from losh.video_tool.trained_head.subjects import MARGIN, Baseline, Subject
 from losh.video_tool.trained_head.targets import TrainingTargets
+from losh.video_tool.trained_head.tiled_tracker import TiledTracker
 from losh.video_tool.trained_head.untrained import compared_masks
 from losh.video_tool.trained_head.words import describe
 
@@ -137,7 +137,7 @@ class Validation:
             model = HeadWithFallback(
                 ZeroShotParams(**self.baselines[name].zero_shot),
                 predictor.texts.device,
-                network=WholeVideoTracker(predictor, protocol, CHUNK, features),
+                network=TiledTracker(predictor, protocol, CHUNK, features),
                 record=_record(subjects),
                 stored=self.root / "candidates" / name,
             )
