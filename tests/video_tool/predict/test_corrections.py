@@ -48,7 +48,7 @@ def test_without_a_model_it_takes_losh_sam2_and_names_the_download_first(run):
 def test_a_trained_model_is_the_default_except_for_corrections(run, place, capsys):
     DEFAULT_MODEL.parent.mkdir(parents=True)
     DEFAULT_MODEL.symlink_to(place / "model.safetensors")
-    assert "MovingShapes" in run("--masks m")
+    assert "MovingShapes" in run("--masks m", ["a square"])
     assert "candidate 2 of 2" in run("--masks m --pick 2")
     with pytest.raises(SystemExit) as stop:
         run(f"--masks m --pick 1 --model {DEFAULT_MODEL}")
