@@ -64,7 +64,7 @@ class ConsistencyParams(Section):
 
 
 class ColourParams(Section):
-    """Photometric distortion (losh.data.clips.transform)."""
+    """Photometric distortion."""
 
     probability: Fraction = 0.0
     """Probability of each change: brightness, contrast, saturation and hue. Published: 0.5"""
@@ -95,7 +95,7 @@ class ColourParams(Section):
 
 
 class CropParams(Section):
-    """A resize, a crop and another resize, drawn for each clip (losh.data.clips.augmentation)."""
+    """A resize, a crop and another resize, drawn for each clip."""
 
     probability: Fraction = 0.0
     """Probability that a clip is cropped. Published: 0.5"""
@@ -130,7 +130,7 @@ class CropParams(Section):
 
 
 class PairingParams(Section):
-    """Two clips of JHMDB-Sentences, joined as they are loaded (losh.data.clips.pairs)."""
+    """Two clips of JHMDB-Sentences, joined as they are loaded."""
 
     probability: Fraction = 0.0
     """Probability that a clip gets a second one beside it."""
