@@ -138,7 +138,9 @@ class DeformablePipeline(RVOSPipeline):
 
         M = B * K rows of S = sum of h * w tokens.
         """
-        maps = self.fused([x.flatten(0, 1) for x in video.maps], text)
+        return self._tokens(self.fused([x.flatten(0, 1) for x in video.maps], text), video)
+
+    def _tokens(self, maps: list[Tensor], video: VideoFeats) -> Tokens:
         pads = [resize_pad(video.pad, x.shape[-2:]).flatten(0, 1) for x in maps]
         positions = [
             sine_position(pad, self.d_model, CENTRE) + level[:, None, None]
