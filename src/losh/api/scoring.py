@@ -32,7 +32,6 @@ from losh.inference.factory import network_segmenter
 from losh.inference.network import NetworkSegmenter
 from losh.inference.options import Options
 from losh.inference.predictor import Predictor
-from losh.networks.losh.structures import FrameSizes, size_of
 from losh.train.clip_training import validate
 
 
@@ -130,9 +129,7 @@ def _masks(predictor: Predictor, item: Item) -> np.ndarray:
     assert item.size is not None
     clip = with_short_texts(item) if predictor.model.reads_short(predictor.rule) else item
     batch, predictions = predictor.predict([clip], best_only=True)
-    padded = size_of(batch.clips.frames.shape[-2:])
-    sizes = FrameSizes(padded, size_of(item.frames.shape[1:3]), item.size)
-    frames = range(item.masks.shape[1])
+    sizes, frames = batch.sizes(clip, item.size), range(item.masks.shape[1])
     return np.array(
         [[predictor.masks(one, k, sizes, item.protocol)[0] for k in frames] for one in predictions]
     )

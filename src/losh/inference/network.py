@@ -12,7 +12,6 @@ from losh.inference.predictor import Predictor, Rule
 from losh.inference.segmenter import Predictions, SamplePrediction, SampleSet, Segmenter
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.header import CHOOSES_FOR, TEXT_CONFIG
-from losh.networks.losh.structures import FrameSizes, size_of
 from losh.networks.pretrained.frozen.store import FeatureStore
 
 JOINT: Rule = "mean"
@@ -59,9 +58,8 @@ class NetworkSegmenter(Segmenter):
             wanted.samples, wanted.root, False, wanted.skipped, wanted.share, wanted.halved
         )
         for batch, predictions in batches:
-            padded = size_of(batch.clips.frames.shape[-2:])
             for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
-                sizes = FrameSizes(padded, size_of(clip.frames.shape[1:3]), wanted.size(sample))
+                sizes = batch.sizes(clip, wanted.size(sample))
                 masks, best = predictor.masks(prediction, 0, sizes, self.protocol), prediction.best
                 streams = masks[best : best + 1]
                 if len(prediction.logits) > 1:

@@ -23,7 +23,7 @@ from losh.inference.text_cache import TextCache
 from losh.networks.losh.checkpoint import load_model, save_model
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.own_encoders import OwnBackbone, OwnTextEncoder
-from losh.networks.losh.structures import FrameSizes, InputFormat, VideoFeats, size_of
+from losh.networks.losh.structures import InputFormat, VideoFeats, size_of
 
 _MULTIPLE = "let the base's `input_format` return InputFormat(multiple=N), which pads the frames"
 
@@ -157,7 +157,7 @@ def _predict(
         clips = replace(clips, annotated=torch.arange(len(clip.frames), device=device)[None])
     torch.manual_seed(0)  # for a network that draws random numbers at inference
     output = predictor.run(clips, batch.long, batch.short)
-    found, sizes = predictor.predictions(output)[-1], FrameSizes(output.video.size, size, size)
+    found, sizes = predictor.predictions(output)[-1], batch.sizes(clip, size)
     predictor.masks(found, clips.annotated.shape[1] - 1, sizes, "a2d")
     return [found.scores, *found.logits], output.video
 

@@ -31,9 +31,11 @@ from losh.networks.losh.structures import (
     IMAGENET,
     ClipFlow,
     Clips,
+    FrameSizes,
     InputFormat,
     Targets,
     copy_to,
+    size_of,
     stack_padded,
 )
 
@@ -239,6 +241,11 @@ class Batch:
     def samples(self) -> list[tuple[LoadedClip, Sample]]:
         """Return each expression's clip and sample, in the order of `long`."""
         return [(clip, sample) for clip in self.loaded for sample in clip.samples]
+
+    def sizes(self, clip: LoadedClip, original: tuple[int, int]) -> FrameSizes:
+        """Return what `Predictor.masks` needs for a clip's masks of the `original` size."""
+        padded = size_of(self.clips.frames.shape[-2:])
+        return FrameSizes(padded, size_of(clip.frames.shape[1:3]), original)
 
 
 def make_batch(
