@@ -8,6 +8,7 @@ import torch
 from fixtures.small_models import (
     consistency_params,
     loss_params,
+    match,
     random_targets,
     run,
     small_clips,
@@ -121,7 +122,7 @@ def test_the_streams_meet_only_where_the_object_is_visible(
     target = Targets(many.masks, 1, torch.tensor(visible))
     criterion = Criterion(network.base, loss_params(intersection_form="soft"), consistency_params())
     loss = criterion(output, [target])["intersection"]
-    [(query, _)] = criterion.match(output, [target])
+    [(query, _)] = match(criterion, output, [target])
     grid = criterion.objective.comparison_size(size)
     rows = torch.zeros_like(query)
     long, short = (

@@ -1,9 +1,13 @@
 """On a user's folder a network learns to give no mask where the sentence's object is absent."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
+import torch
 from fixtures import tiny_training
 from fixtures.drawn_clip import SHORT, draw_clip
+from fixtures.small_models import criterion_of, random_targets, run, small_model
 from fixtures.study import write_folder
 from fixtures.tiny_training import TINY_FRAMES, constant_flow, store_dataset, tiny_raw
 
@@ -11,6 +15,8 @@ import losh
 from losh.core.configuration import check_params
 from losh.core.params import FolderParams
 from losh.data.train_data import describe_train_data
+from losh.train.run_folder import planned_run
+from losh.train.saved_runs import STATE, Run, note_start
 from losh.train.training import train
 
 LABELLED = (1, 6)
@@ -21,10 +27,11 @@ def clip_of(number):
     return draw_clip(number, 8, absent={1 + number % 2: {4, 5, 6, 7}})
 
 
-def trained(root, monkeypatch, steps=200, **changes):
+def prepared(root, monkeypatch, steps=200, labelled=LABELLED, **changes):
+    """Store a folder in root/data; return the parameters."""
     clips = {f"v{n}": ((clip := clip_of(n)).frames, clip.objects) for n in range(0, 40, 5)}
     rows = [f"{name},{text},train,{one}" for name in clips for one, text in SHORT.items()]
-    write_folder(root / "source", clips, rows, lambda _, t: t in LABELLED)
+    write_folder(root / "source", clips, rows, lambda _, t: t in labelled)
     monkeypatch.setenv("LOSH_D", str(root / "source"))
     monkeypatch.setenv("LOSH_WORKERS", "0")
     monkeypatch.setattr(tiny_training, "TINY_FRAMES", TINY_FRAMES.model_copy(update={"window": 1}))
@@ -48,8 +55,12 @@ def trained(root, monkeypatch, steps=200, **changes):
         "train__losses__intersection": 0,
         "model__short_stream": False,
     }
-    params = check_params(tiny_raw({"d": {"kind": "folder"}}, **values | changes))
-    train(params, root / "model", root / "metrics", data, root / "scratch")
+    return check_params(tiny_raw({"d": {"kind": "folder"}}, **values | changes))
+
+
+def trained(root, monkeypatch, steps=200, **changes):
+    params = prepared(root, monkeypatch, steps, **changes)
+    train(params, root / "model", root / "metrics", root / "data", root / "scratch")
     return losh.load(str(root / "model/model.safetensors"))
 
 
@@ -70,3 +81,34 @@ def scores(model):
 def test_a_network_learns_to_mask_nothing_where_the_object_is_absent(tmp_path, monkeypatch):
     iou, false_pixels = scores(trained(tmp_path, monkeypatch))
     assert iou > 0.7 and false_pixels == [0] * 8
+
+
+@pytest.mark.parametrize("absence", [True, False])
+def test_mttr_learns_no_other_object_where_its_best_mask_must_be_empty(absence):
+    model, (target, shown) = small_model(), random_targets((2, 2))
+    target.masks[target.referred] = False
+    absent = replace(target, visible=torch.zeros(2, dtype=torch.bool))
+    alone = replace(absent, masks=absent.masks[-1:], referred=0)
+    criterion, output = criterion_of(model), run(model)
+    criterion.absence = absence  # off on published datasets, whose losses stay
+
+    def total(*targets):
+        return criterion(output, [*targets])["total"].item()
+
+    assert (total(absent, shown) == total(alone, shown)) == absence
+    assert total(absent, shown) != total(absent, replace(shown, masks=shown.masks[-1:], referred=0))
+
+
+@pytest.mark.parametrize(("labelled", "resumes"), [((1, 2), True), (LABELLED, False)])
+def test_a_checkpoint_of_0_17_resumes_only_on_the_same_samples(
+    labelled, resumes, tmp_path, monkeypatch, capsys
+):
+    params = prepared(tmp_path, monkeypatch, labelled=labelled)
+    new = planned_run(params, tmp_path / "data", tmp_path / "scratch")
+    parts = "parameters", "data", "weights to start from", "versions of libraries"
+    old = Run(new.folder.with_name("old"), {k: new.inputs[k] for k in parts} | {"code": "0.17.0"})
+    old.write()
+    (old.folder / STATE).touch()
+    assert bool(new.similar()) == resumes
+    note_start(new.folder, new.inputs)
+    assert ("frames without the object changed" in capsys.readouterr().out) != resumes

@@ -7,6 +7,7 @@ import pytest
 import torch
 from fixtures.small_models import criterion_of as criterion
 from fixtures.small_models import (
+    match,
     opened,
     random_flow,
     random_targets,
@@ -182,8 +183,8 @@ def test_one_assignment_serves_both_streams() -> None:
     frames = torch.zeros(1, 1, dtype=torch.long)
     both = LoShOutput(layers["long"], layers["short"], video, frames, video, [(), ()])
     alone = dataclasses.replace(both, short=None)
-    assert criterion().match(alone, [target])[0][0].tolist() == [0]
-    assert criterion().match(both, [target])[0][0].tolist() == [1]
+    assert match(criterion(), alone, [target])[0][0].tolist() == [0]
+    assert match(criterion(), both, [target])[0][0].tolist() == [1]
 
 
 def test_the_intersection_alone_can_decide_between_two_queries() -> None:
@@ -192,7 +193,7 @@ def test_the_intersection_alone_can_decide_between_two_queries() -> None:
     layers = ([LayerPred(torch.zeros(1, 1, 2, 2), x)] for x in masks)
     video = VideoFeats([], [], [], torch.zeros(1, 1, 1, 1, dtype=torch.bool))
     output = LoShOutput(*layers, video, torch.tensor([[0]]), video, [(), ()])
-    assert criterion().match(output, [one_pixel_target(0, [True])])[0][0].tolist() == [1]
+    assert match(criterion(), output, [one_pixel_target(0, [True])])[0][0].tolist() == [1]
 
 
 @pytest.mark.parametrize(("width", "is_kept"), [(1024, True), (1025, False)])
@@ -235,8 +236,8 @@ def test_what_the_short_stream_learns_where_its_text_fits_two_objects() -> None:
     assert union[1] and union[0] != released[0]
     assert not short_losses("skip", target)[1] and short_losses("skip", clear)[1]
     output = run(model)
-    alone = criterion(model).match(dataclasses.replace(output, short=None), [clear] * 2)
-    skipped = criterion(model, ambiguous_short="skip").match(output, [target] * 2)
+    alone = match(criterion(model), dataclasses.replace(output, short=None), [clear] * 2)
+    skipped = match(criterion(model, ambiguous_short="skip"), output, [target] * 2)
     assert [query.tolist() for query, _ in skipped] == [query.tolist() for query, _ in alone]
 
 

@@ -14,7 +14,7 @@ import torch
 import torch.nn.functional as F
 from fixtures.formulas import consistency, inside, with_gradients
 from fixtures.pretend_gpu import pretend_gpu
-from fixtures.small_models import consistency_params, loss_params, small_model
+from fixtures.small_models import consistency_params, loss_params, match, small_model
 
 from losh.networks.losh.losses import Loss, encoder_loss, frame_chunks, intersection_loss
 from losh.networks.losh.structures import ClipFlow, LayerPred, LoShOutput, Targets, VideoFeats
@@ -288,7 +288,7 @@ def test_costs_and_matching_follow_the_formula(name):
     for layer in range(LAYERS):
         costs = criterion.joint_costs(output, criterion.prepare(targets, SIZE), layer)
         assert_close(costs, step.costs[layer])
-    for e, (queries, instances) in enumerate(criterion.match(output, targets)):
+    for e, (queries, instances) in enumerate(match(criterion, output, targets)):
         assert tuple(queries[instances.argsort()].tolist()) == step.match(LAYERS - 1, e)
 
 

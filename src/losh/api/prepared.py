@@ -16,7 +16,7 @@ from losh.data.clips.dataset import ClipDataset, ClipRequest, LoadedClip, readab
 from losh.data.clips.samples import Sample, build_samples, group_samples, read_expressions
 from losh.errors import UserError
 from losh.inference.cached_features import UncachedSize, open_features
-from losh.train.building import clips_class, read_samples
+from losh.train.building import clips_maker, read_samples
 from losh.train.inputs import folds_text
 
 
@@ -59,7 +59,7 @@ class TrainingClips(ClipSource, Dataset):
         if split == "train":
             kinds = {one: params.datasets[one].kind for one in self.names}
             record_training_data(params, network, kinds)
-            self._clips = clips_class(options)(
+            self._clips = clips_maker(options)(
                 root, groups, size, options.flip, options.augmentation, self._has_flow, cached
             )
         else:

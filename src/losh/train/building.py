@@ -4,7 +4,9 @@ The stage `train` and the public interface, `losh.api`, both use these.
 """
 
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -55,32 +57,10 @@ def input_size(params: TrainParams) -> InputSize:
     return InputSize(params.short_side, params.long_side, params.resize_filter)
 
 
-# Classes, since programs subclass what `clips_class` returns; named, since loaders pickle them.
-class _SkipClips(AugmentedClips):
-    _ambiguous_short = "skip"
-
-
-class _SkipPairs(_SkipClips, PairedClips):
-    pass
-
-
-class _UnionClips(AugmentedClips):
-    _ambiguous_short = "union"
-
-
-class _UnionPairs(_UnionClips, PairedClips):
-    pass
-
-
-def clips_class(params: TrainParams) -> type[AugmentedClips]:
-    """Return the dataset that loads and augments the clips."""
-    ambiguous = params.losses.ambiguous_short if params.augmentation.short_text else "released"
-    single, paired = {
-        "released": (AugmentedClips, PairedClips),
-        "skip": (_SkipClips, _SkipPairs),
-        "union": (_UnionClips, _UnionPairs),
-    }[ambiguous]
-    return paired if params.augmentation.pairs.probability else single
+def clips_maker(params: TrainParams) -> Callable[..., AugmentedClips]:
+    """Return what makes the dataset that loads and augments the clips."""
+    kind = PairedClips if params.augmentation.pairs.probability else AugmentedClips
+    return partial(kind, ambiguous_short=params.losses.ambiguous_short)
 
 
 def initial_network(params: Params, keeps_fitting: bool = False) -> tuple[LoSh, list[str]]:

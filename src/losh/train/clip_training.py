@@ -15,7 +15,8 @@ from losh.core.params import Params
 from losh.core.runtime.distributed import Processes, stall_limit
 from losh.core.runtime.precision import pick_precision
 from losh.data.clips.augmentation import AugmentedClips
-from losh.data.clips.dataset import ClipDataset, readable
+from losh.data.clips.batches import Batch, make_batch, micro_batches
+from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples, protocol_of, read_expressions
 from losh.data.validation import valid_videos
 from losh.errors import NotFinite
@@ -24,30 +25,29 @@ from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import FrameSizes, size_of
-from losh.train.building import clips_class, initial_network, input_size, model_config, read_samples
-from losh.train.clip_task import ClipTask
-from losh.train.criterion import learns_absence
-from losh.train.inputs import (
-    read_sentences,
-    text_cache,
-)
+from losh.train.building import clips_maker, initial_network, input_size, model_config, read_samples
+from losh.train.criterion import Counts, Criterion, learns_absence
+from losh.train.inputs import read_sentences, text_cache
 from losh.train.own_base import try_saved_model
 from losh.train.short_texts import FEW, few_short_texts, shortened_share
+from losh.train.step import TrainingBatch, TrainingStep
 
 NAMED = 10
 """Held-out videos of a dataset that are printed; train.json has all of them."""
 _Result = TypeVar("_Result")
 
 
-class ClipTraining(ClipTask, TrainingTask):
+class ClipTraining(TrainingTask):
     """See TrainingTask. An item is a window of frames with its expressions."""
 
     model: LoSh
+    micro_batch: int | None = None
+    """The most clips of a micro-batch; None: see `micro_batches`."""
 
     def __init__(self, params: Params, root: Path) -> None:
         self.params, self.root, options = params, root, params.train
         self.size = input_size(options)
-        self.make_clips: Callable[..., AugmentedClips] = clips_class(options)
+        self.make_clips = clips_maker(options)
         samples = read_samples(params, root)
         self.samples, self.trained, self.held_out = samples.every, samples.trained, samples.held_out
         self.held_out_videos = _by_split({(s.dataset, s.video) for s in self.held_out}, root)
@@ -57,12 +57,11 @@ class ClipTraining(ClipTask, TrainingTask):
         self.model, of_weights = initial_network(params)
         self.notes = [*(f"train: {note}" for note in notes), *of_weights]
         self.config = model_config(params, len(self.trained[0].window))
-        self.sources = [group[0].dataset for group in self._windows()]
-        super().__init__(self.model, text_cache(self.model, params, root), options)
-        self.criterion.absence = learns_absence(params)
-
-    def _windows(self) -> list[list[Sample]]:
-        return group_samples(self.trained, self.params.train.expressions_per_window)
+        self.texts, base = text_cache(self.model, params, root), self.model.base
+        self.input_format = base.padded(base.input_format(training=True))
+        absence = learns_absence(params)
+        self.criterion = Criterion(base, options.losses, options.consistency, absence)
+        self.step = TrainingStep(self.model, self.criterion)
 
     @property
     def predictor(self) -> Predictor:
@@ -72,8 +71,8 @@ class ClipTraining(ClipTask, TrainingTask):
 
     def prepare_items(self, work: Path, processes: Processes) -> AugmentedClips:
         params, options, root, model = self.params, self.params.train, self.root, self.model
-        groups = self._windows()
-        self.sources = [group[0].dataset for group in groups]  # a subclass may have other samples
+        groups = group_samples(self.trained, options.expressions_per_window)
+        self.sources = [group[0].dataset for group in groups]
         if options.batch_size > len(groups):
             self.notes.append(
                 f"train.batch_size is {options.batch_size}, but there are only {len(groups)} "
@@ -100,6 +99,19 @@ class ClipTraining(ClipTask, TrainingTask):
         return self.make_clips(
             root, groups, self.size, options.flip, options.augmentation, has_flow, cached
         )
+
+    def parts(self, loaded: list[LoadedClip], device: torch.device) -> list[Batch]:
+        parts = micro_batches(loaded, self.micro_batch)
+        return [make_batch(part, device, self.input_format) for part in parts]
+
+    def count(self, part: Batch) -> Counts:
+        return self.criterion.count(part.targets, part.flow)
+
+    def arguments(self, part: Batch) -> tuple[TrainingBatch]:
+        return (TrainingBatch.of(part, self.texts),)
+
+    def describe(self, loaded: list[LoadedClip]) -> str:
+        return "clips: " + ", ".join(one.sample_id for clip in loaded for one in clip.samples)
 
     def validate(self, processes: Processes) -> dict[str, float]:
         try:

@@ -1,7 +1,7 @@
 """All losses of a step: one matching for both streams, their losses, LoSh's own losses."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Self, TypeVar
 
 import torch
@@ -92,7 +92,8 @@ class Criterion:
         """Count what the losses of one (micro-)batch are divided by."""
         pairs = float(flow.valid.sum()) if flow is not None else 0.0
         frames = {"all_frames": float(sum(len(t.visible) for t in targets))} if self.absence else {}
-        return {**self.objective.count(targets), "flow_pairs": pairs, **frames}
+        matched = [self._to_match(target) for target in targets]
+        return {**self.objective.count(matched), "flow_pairs": pairs, **frames}
 
     def __call__(
         self,
@@ -136,18 +137,18 @@ class Criterion:
         size, last = output.video.size, len(output.long) - 1
         layers = [last, *range(last)] if self.weights.auxiliary else [last]
         with torch.autocast(output.long[-1].masks.device.type, enabled=False):
-            asked = self.prepare(targets, size)
-            costs = [cost for layer in layers for cost in self.joint_costs(output, asked, layer)]
+            prepared = self.prepare(targets, size)
+            costs = [cost for layer in layers for cost in self.joint_costs(output, prepared, layer)]
             matches = assign(costs)  # one transfer to the CPU for all layers
             losses: dict[tuple[str, str], Loss] = {}
             for i, layer in enumerate(layers):
                 suffix = "" if layer == last else f"_{layer}"
                 indices = matches[i * len(targets) : (i + 1) * len(targets)]
-                of_layer = self._layer(output, layer, asked, indices)
+                of_layer = self._layer(output, layer, prepared, indices)
                 losses |= {(part, name + suffix): loss for (part, name), loss in of_layer.items()}
             cells = output.encoder
-            if len(cells) > 1 and not all(asked.counted):
-                skipped = asked.skipped(output.long[-1].masks.device)
+            if len(cells) > 1 and not all(prepared.counted):
+                skipped = prepared.skipped(output.long[-1].masks.device)
                 cells = [cells[0], tuple(_without_gradient(x, skipped) for x in cells[1])]
             encoder = self.objective.encoder_losses(cells, targets, output.video.strides)
             losses |= {("encoder", name): loss for name, loss in encoder.items()}
@@ -194,20 +195,29 @@ class Criterion:
 
     def prepare(self, targets: list[Targets], size: tuple[int, int]) -> StreamTargets:
         """Prepare the targets of each stream; `size` is that of the padded network input."""
-        long = short = self.objective.prepare_targets(targets, size)
+        long = short = self.objective.prepare_targets([*map(self._to_match, targets)], size)
         policy = self.weights.ambiguous_short
         if policy == "union" and any(target.alike for target in targets):
-            short = self.objective.prepare_targets([target.widened() for target in targets], size)
+            widened = [self._to_match(target, widens=True) for target in targets]
+            short = self.objective.prepare_targets(widened, size)
         return StreamTargets(
             long, short, [not (policy == "skip" and target.alike) for target in targets]
         )
 
-    def match(self, output: LoShOutput, targets: list[Targets], layer: int = -1) -> list[Indices]:
-        """Match one decoder layer: (query, instance) of each expression."""
-        return assign(self.joint_costs(output, self.prepare(targets, output.video.size), layer))
+    def _to_match(self, target: Targets, widens: bool = False) -> Targets:
+        """Return the target, `widened` or not; with the loss `absent`, maybe without other objects.
+
+        MTTR and `light` teach their queries all objects of a clip. Where the referred one is
+        absent, the best query would then have to mask another object, and also to be empty.
+        """
+        drops_others = self.absence and target.referred >= 0 and not target.visible.any()
+        target, row = target.widened() if widens else target, target.referred
+        if not drops_others:
+            return target
+        return replace(target, masks=target.masks[row : row + 1], referred=0, alike=())
 
     @torch.no_grad()
-    def joint_costs(self, output: LoShOutput, asked: StreamTargets, layer: int) -> list[Tensor]:
+    def joint_costs(self, output: LoShOutput, prepared: StreamTargets, layer: int) -> list[Tensor]:
         """Compute the matching cost of both streams together -> [N, n] per expression.
 
         One assignment of queries to instances serves both streams (LoSh, overview figure). The
@@ -216,22 +226,24 @@ class Criterion:
         behaviour).
         """
         size, weight = output.video.size, self.weights.intersection
-        costs = self.objective.match_cost(output.long[layer], asked.long, size)
+        costs = self.objective.match_cost(output.long[layer], prepared.long, size)
         if output.short is None:
             return costs
-        of_short = self.objective.match_cost(output.short[layer], asked.short, size)
+        of_short = self.objective.match_cost(output.short[layer], prepared.short, size)
         joint = [long + short for long, short in zip(costs, of_short, strict=True)]
         if weight and any(cost.numel() > 1 for cost in costs):  # else there is no choice
-            inside = self._inside(output.long[layer].masks, output.short[layer].masks, asked, size)
+            inside = self._inside(
+                output.long[layer].masks, output.short[layer].masks, prepared, size
+            )
             joint = [cost - x for cost, x in zip(joint, weight * inside[..., None], strict=True)]
-        return [joint[e] if counted else costs[e] for e, counted in enumerate(asked.counted)]
+        return [joint[e] if counted else costs[e] for e, counted in enumerate(prepared.counted)]
 
     def _inside(
-        self, long: Tensor, short: Tensor, asked: StreamTargets, size: tuple[int, int]
+        self, long: Tensor, short: Tensor, prepared: StreamTargets, size: tuple[int, int]
     ) -> Tensor:
         """Average the intersection coefficient over frames: logits [E, K, N, h, w] -> [E, N]."""
         grid, form = self.objective.comparison_size(size), self.weights.intersection_form
-        frames = torch.stack([self.objective.intersects(target) for target in asked.long])
+        frames = torch.stack([self.objective.intersects(target) for target in prepared.long])
         frames = frames.to(long.device, non_blocking=True)[..., None]  # [E, K, 1]
         long, short = long.flatten(0, 1), short.flatten(0, 1)
         chunks = [
@@ -242,7 +254,7 @@ class Criterion:
         return (inside * frames).sum(1) / frames.sum(1).clamp(min=1)
 
     def _layer(
-        self, output: LoShOutput, layer: int, asked: StreamTargets, indices: list[Indices]
+        self, output: LoShOutput, layer: int, prepared: StreamTargets, indices: list[Indices]
     ) -> dict[tuple[str, str], Loss]:
         size, long = output.video.size, output.long[layer]
         rows, queries = matched_pairs(indices, long.masks.device)
@@ -251,22 +263,22 @@ class Criterion:
         grid = self.objective.comparison_size(size)
         pixels = max(long_masks.numel(), long_masks.shape[:2].numel() * grid[0] * grid[1])
         run = _recomputed if pixels > _LARGE else _kept
-        of_long = run(lambda: self.objective.losses(long, long_masks, asked.long, indices, size))
+        of_long = run(lambda: self.objective.losses(long, long_masks, prepared.long, indices, size))
         losses = {("long", name): loss for name, loss in of_long.items()}
         if output.short is None:
             return losses
         short = output.short[layer]
         short_masks = pipeline.refine(short, rows, queries, output.selected)
-        if not all(asked.counted):
-            skipped = asked.skipped(rows.device)
+        if not all(prepared.counted):
+            skipped = prepared.skipped(rows.device)
             short = short.each(lambda x: _without_gradient(x, skipped))
             short_masks = _without_gradient(short_masks, skipped[rows])
         of_short = run(
-            lambda: self.objective.losses(short, short_masks, asked.short, indices, size)
+            lambda: self.objective.losses(short, short_masks, prepared.short, indices, size)
         )
         losses |= {("short", name): loss for name, loss in of_short.items()}
         if self.weights.intersection:
-            of_each = zip(asked.long, asked.counted, strict=True)
+            of_each = zip(prepared.long, prepared.counted, strict=True)
             frames = torch.stack([self.objective.intersects(t) & counted for t, counted in of_each])
             frames = frames.to(rows.device, non_blocking=True)[rows].flatten()  # [E, K] -> [P * K]
 

@@ -28,7 +28,7 @@ from losh.data.clips.augmentation import AugmentedClips
 from losh.data.clips.dataset import ClipRequest, LoadedClip, readable
 from losh.data.clips.samples import Sample
 from losh.errors import UserError, is_out_of_memory
-from losh.train.clip_task import ClipTask
+from losh.train.clip_training import ClipTraining
 
 _VARIABLE = "LOSH_CLIPS_PER_DEVICE"
 _PEAK = 1.5
@@ -59,13 +59,13 @@ class MicroBatching:
 
     def __init__(
         self,
-        task: ClipTask,
+        task: ClipTraining,
         dataset: AugmentedClips,
         share: int,
         params: TrainParams,
         processes: Processes,
         record: Path,
-        resumes: bool = True,
+        resumes: bool,
     ) -> None:
         self.task, self.dataset, self.share = task, dataset, share
         self.params, self.processes, self.record = params, processes, record

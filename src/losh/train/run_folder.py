@@ -18,8 +18,10 @@ from losh.core.runtime.files import content_digest, fingerprint, link, read_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.locks import keep_newest, locked, prune
 from losh.data.clips.batches import GlobalBatches
+from losh.data.train_data import TrainingPart
 from losh.errors import UserError
 from losh.train.continuation import continue_earlier
+from losh.train.criterion import learns_absence
 from losh.train.saved_runs import BEST, LAST, MICRO_BATCH, STATE, Run, refuse_unattended_start
 from losh.train.start_weights import start_file
 from losh.train.trainer import Trainer, TrainingState
@@ -95,14 +97,12 @@ class RunFolder:
     ) -> Trainer:
         """Make the trainer, at the step of a checkpoint that fits, or at the first."""
         if processes.is_main:
-            self.find_checkpoint(batches.steps)
-        trainer = Trainer.for_task(
-            task, dataset, batches, self._options, processes, checkpoint=self.checkpoint, live=live
-        )
-        self.accept(trainer.progress, processes)
+            self._find_checkpoint(batches.steps)
+        trainer = Trainer(task, dataset, batches, self._options, processes, self.checkpoint, live)
+        self._accept(trainer.progress, processes)
         return trainer
 
-    def find_checkpoint(self, steps_per_epoch: int) -> None:
+    def _find_checkpoint(self, steps_per_epoch: int) -> None:
         """Take the checkpoint of a shorter training, or of one before an accepted edit, if any."""
         if may_reuse():
             continue_earlier(self._run, self._options, steps_per_epoch)
@@ -110,7 +110,7 @@ class RunFolder:
             files = ", ".join(change["files"])
             print(f"train: up to step {change['step']} it ran before an edit of {files}")
 
-    def accept(self, state: TrainingState, processes: Processes) -> None:
+    def _accept(self, state: TrainingState, processes: Processes) -> None:
         """Check the state of the loaded checkpoint, and report a reuse.
 
         Raises:
@@ -175,7 +175,17 @@ def run_inputs(params: Params, root: Path, key: CacheKey) -> dict[str, Any]:
     return {
         "parameters": key.params | ours,
         "data": read_json(root / "train_data.json", "dvc repro train_data"),
+        # Checkpoints up to 0.17.0 count their steps without such samples, and must not resume.
+        **({"use of frames without the object": True} if _reads_absent(params, root) else {}),
         "weights to start from": sorted(set(files)),
         "code": fingerprint(key.files),
         "versions of libraries": key.libraries,
     }
+
+
+def _reads_absent(params: Params, root: Path) -> bool:
+    """Whether the training or its validation reads frames of a folder that lack their object."""
+    validates = params.train.validation_fraction > 0
+    own = (name for name in params.train.datasets if params.datasets[name].kind == "folder")
+    parts = (TrainingPart.of(name, root, validates) for name in own)
+    return learns_absence(params) and any(part.has_absent_objects() for part in parts)

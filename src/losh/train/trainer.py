@@ -33,13 +33,12 @@ from losh.data.clips.batches import GlobalBatches, load_batches
 from losh.data.clips.dataset import ClipRequest, readable
 from losh.errors import UserError, first_line, is_out_of_memory
 from losh.networks.backbones.weights import few_of
-from losh.train.clip_task import ClipTask
+from losh.train.clip_training import ClipTraining
 from losh.train.criterion import Counts
 from losh.train.micro_batch import MicroBatching
 from losh.train.monitor import Monitor, log_folder
 from losh.train.optimizers import make_optimizer
 from losh.train.saved_runs import MICRO_BATCH
-from losh.train.step import TrainingStep
 from losh.train.unsaved_state import ADVICE, ChangedAttributes, saved_weights
 
 SAVE_EVERY = 180.0
@@ -116,7 +115,7 @@ class Trainer:
     Args:
         state_path: the checkpoint file, from which the training resumes if the file exists.
         task: how the dataset's items become losses.
-        live: the folder of the curves by step, see `Monitor`; None: no files.
+        live: the folder of the curves by step, see `Monitor`.
 
     Attributes:
         saved_too: more objects with a `state_dict`, by name, which the checkpoint holds.
@@ -131,7 +130,7 @@ class Trainer:
         params: TrainParams,
         processes: Processes,
         state_path: Path,
-        live: Path | None,
+        live: Path,
     ) -> None:
         self.params, self.processes, self.state_path = params, processes, state_path
         self.dataset, self.batches = dataset, batches
@@ -139,18 +138,16 @@ class Trainer:
         self.model = task.model.to(self.device)
         self.optimizer = make_optimizer(self.model, params)
         self.saved_too: dict[str, Any] = {}
-        if isinstance(task, ClipTask):
+        if isinstance(task, ClipTraining):
             self.criterion = task.criterion
         self.task = task
         self.dtype = pick_precision(params.precision, self.device)
         self.scaled = self.dtype == torch.float16
         self.scaler = torch.amp.GradScaler(self.device.type, INITIAL_SCALE if self.scaled else 1.0)
-        self.wrapped: nn.Module = (
-            task.step if isinstance(task.step, TrainingStep) else _Unpacked(task.step)
-        )
+        self.wrapped: nn.Module = task.step
         state = load_state(state_path) if processes.main_sees(state_path) else None
         self.micro_batching = None
-        if isinstance(task, ClipTask) and isinstance(dataset, AugmentedClips):
+        if isinstance(task, ClipTraining) and isinstance(dataset, AugmentedClips):
             share = math.ceil(batches.batch_size / processes.world)
             record = state_path.with_name(MICRO_BATCH)
             self.micro_batching = MicroBatching(
@@ -183,24 +180,8 @@ class Trainer:
         self._first_step = self._global_step + 1
         self._attributes: ChangedAttributes | None = None
         self._stored_attributes = state.get("attributes", []) if state else []
-
-    @classmethod
-    def for_task(
-        cls,
-        task: TrainingTask,
-        dataset: Dataset,
-        batches: GlobalBatches,
-        params: TrainParams,
-        processes: Processes,
-        *,
-        checkpoint: Path,
-        live: Path,
-    ) -> "Trainer":
-        """Make the trainer of a task's model and losses, ready for the next epoch."""
-        trainer = cls(task, dataset, batches, params, processes, checkpoint, live)
-        if trainer.progress.epoch < params.epochs:
-            trainer.progress.drop_final_validation(params.validation_every, batches.steps)
-        return trainer
+        if self.progress.epoch < params.epochs:
+            self.progress.drop_final_validation(params.validation_every, batches.steps)
 
     def exported_weights(self) -> dict[str, Tensor]:
         """Return the weights that are validated and written to the model files."""
@@ -405,7 +386,7 @@ class Trainer:
         return [value for value in values if hasattr(value, "__dict__")]
 
     @contextlib.contextmanager
-    def _validating(self) -> Iterator[None]:
+    def validating(self) -> Iterator[None]:
         """Take objects that the block alone makes in the network for a cache."""
         with self._watched().caching():
             yield
@@ -529,7 +510,7 @@ class Trainer:
     def _forward(self, batch: Any, counts: Counts) -> dict[str, Tensor]:
         """Compute a batch's losses; for clips, `wrapped` is a `TrainingStep`, or DDP around one."""
         with torch.autocast(self.device.type, self.dtype, enabled=self.dtype != torch.float32):
-            return self.wrapped(self.task.arguments(batch), counts)
+            return self.wrapped(*self.task.arguments(batch), counts)
 
     def _global_counts(self, parts: list[Any]) -> Counts:
         """Return what the losses of the whole global batch are divided by."""
@@ -537,17 +518,6 @@ class Trainer:
         sums = [sum(count[name] for count in local) for name in local[0]]
         values = self.processes.sum(torch.tensor(sums, dtype=torch.float64)).tolist()
         return dict(zip(local[0], values, strict=True))
-
-
-class _Unpacked(nn.Module):
-    """Calls the step of another task, which takes its `arguments` one by one."""
-
-    def __init__(self, step: nn.Module) -> None:
-        super().__init__()
-        self.step = step
-
-    def forward(self, arguments: tuple[Any, ...], counts: Counts) -> dict[str, Tensor]:
-        return self.step(*arguments, counts)
 
 
 def update_weights(

@@ -147,7 +147,7 @@ def _validate_and_save(
     validates = task.held_out and (is_due or state.epoch == options.epochs)
     scores: dict[str, float] = {}
     if validates:
-        with trainer._validating():
+        with trainer.validating():
             scores = task.validate(trainer.processes)
     _log_epoch(trainer, losses, scores, bar)
     score = scores.get("mean_iou", -1.0)
@@ -225,9 +225,6 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
         start = f"{name}/"
         return {k.removeprefix(start): round(v, 4) for k, v in row.items() if k.startswith(start)}
 
-    # A loss of weight 0 has no key, but programs read this one in the default's summary, which
-    # had that loss up to 0.11.0.
-    kept_key = {"encoder_reference": 0.0} if params.train.start.is_embedded else {}
     return {
         "best_epoch": progress.best_epoch,
         "epochs": progress.epoch,
@@ -240,7 +237,7 @@ def _summary(trainer: Trainer, task: TrainingTask, params: Params, root: Path) -
             "all" if is_whole else "in_model_file": sum(one.numel() for one in weights),
             "trained": sum(one.numel() for one in weights if one.requires_grad),
         },
-        "loss": kept_key | section(history[-1], "loss"),
+        "loss": section(history[-1], "loss"),
         "validation": section(history[progress.best_epoch - 1], "validation"),
         "training_data": {
             name: name_training_data(name, root, held_out.get(name, {}).get(VALID, ()))

@@ -16,7 +16,7 @@ from losh.data.clips.dataset import ClipRequest, readable
 from losh.data.clips.pairs import PairedClips
 from losh.data.clips.samples import group_samples
 from losh.evaluate.evaluation import evaluate
-from losh.train.building import clips_class, input_size, read_samples
+from losh.train.building import clips_maker, input_size, read_samples
 from losh.train.training import train
 
 KEY, POLICY = "train.augmentation.short_text", "train.losses.ambiguous_short"
@@ -36,7 +36,7 @@ def drawn(data, count=8, alike=False, **changes):
     first, second = next(one for one in groups if len({s.instance for s in one}) == 2)
     first = replace(first, long=LONG, short=SHORT, alike=(second.instance,) if alike else ())
     second, options = replace(second, long="a cat sits", short="a cat", alike=()), params.train
-    clips = clips_class(options)(
+    clips = clips_maker(options)(
         data, [[first, second]], input_size(options), options.flip, options.augmentation
     )
     return readable([clips[ClipRequest(0, (0, 0, p))] for p in range(count)])
@@ -86,7 +86,7 @@ def test_validation_and_evaluation_read_the_long_sentences(copied_data, tmp_path
 
         return making
 
-    monkeypatch.setattr("losh.train.clip_task.make_batch", watched(trained))
+    monkeypatch.setattr("losh.train.clip_training.make_batch", watched(trained))
     monkeypatch.setattr("losh.inference.predictor.make_batch", watched(scored))
     train(params, tmp_path / "model", tmp_path / "metrics", copied_data, tmp_path / "scratch")
     validated = len(scored)
@@ -122,15 +122,10 @@ def test_the_random_streams_keep_their_numbers():
 
 @pytest.mark.parametrize("policy", ["released", "skip", "union"])
 @pytest.mark.parametrize("paired", [0.0, 0.5])
-def test_the_class_of_the_clips_can_be_subclassed_and_pickled(policy, paired):
+def test_the_clips_follow_the_policy_and_can_be_pickled(policy, paired):
     train = tiny_params(**ALONE, **{KEY: 0.5, POLICY: policy}).train
     pairs = train.augmentation.pairs.model_copy(update={"probability": paired})
     changes = train.augmentation.model_copy(update={"pairs": pairs})
-    kind = clips_class(train.model_copy(update={"augmentation": changes}))
-    assert pickle.loads(pickle.dumps(kind)) is kind
-
-    class Own(kind):
-        pass
-
-    clips = Own(None, [], input_size(train), 0, changes)
+    kind = clips_maker(train.model_copy(update={"augmentation": changes}))
+    clips = pickle.loads(pickle.dumps(kind(None, [], input_size(train), 0, changes)))
     assert clips._ambiguous_short == policy and isinstance(clips, PairedClips) == bool(paired)

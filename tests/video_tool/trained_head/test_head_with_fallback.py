@@ -249,8 +249,11 @@ def test_void_pixels_and_padding_get_no_gradient(study):
 def test_a_foreign_sentence_counts_only_on_the_objects_that_are_named(study):
     samples = load_train_samples([NAME], study[0] / "data", dense=True)[0]
     square = next(one for one in samples if one.instance == "1")
-    lesson = PhraseTarget(Ids(), elsewhere=0, full_weight=Ids([square.instance]))
-    group = [square, replace(square, instance="", long="the bird", alike=(), lesson=lesson)]
+    target = PhraseTarget(Ids(), elsewhere=0, full_weight=Ids([square.instance]))
+    group = [
+        square,
+        replace(square, instance="", long="the bird", alike=(), make_target=target),
+    ]
     clip = ClipDataset(study[0] / "data", [group], InputSize(*SIZE))[0]
     own, foreign = make_batch([clip], torch.device("cpu")).targets
     assert own.void is None and not foreign.masks[foreign.referred].any()

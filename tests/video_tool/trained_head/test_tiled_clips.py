@@ -77,7 +77,7 @@ def every(masks):
     return mask, np.ones(mask.shape, np.float32)
 
 
-SAMPLE = Sample("", "d", "a", "", "", "all", "", "", (0,), (0,), dense=True, lesson=every)
+SAMPLE = Sample("", "d", "a", "", "", "all", "", "", (0,), (0,), dense=True, make_target=every)
 
 
 @pytest.mark.parametrize("scale", [0.6, 1.5, None])

@@ -45,7 +45,7 @@ def taught(*clips):
     targets = {}
     for one in targets_of(*clips).samples():
         if one.video == "a":
-            mask, weights = one.lesson(masks_of(clips[0][0]))
+            mask, weights = one.make_target(masks_of(clips[0][0]))
             targets[one.long] = [
                 (mask[15, x], pytest.approx(weights[15, x])) for x in PLACES.values()
             ]

@@ -67,11 +67,8 @@ class AugmentedClips(ClipDataset):
     Args:
         flip: probability of a horizontal flip, if the clip's sentences can be mirrored.
         params: all other augmentation.
-        ambiguous_short: `train.losses.ambiguous_short`, for `params.short_text`; None: that of the
-            class.
+        ambiguous_short: `train.losses.ambiguous_short`, for `params.short_text`.
     """
-
-    _ambiguous_short = "released"
 
     def __init__(
         self,
@@ -83,11 +80,11 @@ class AugmentedClips(ClipDataset):
         with_flow: bool = False,
         features: Mapping[str, FeatureStore] | None = None,
         *,
-        ambiguous_short: str | None = None,
+        ambiguous_short: str = "released",
     ) -> None:
         super().__init__(root, groups, input_size, with_flow, features)
         self.flip, self.params = flip, params
-        self._ambiguous_short = ambiguous_short or self._ambiguous_short
+        self._ambiguous_short = ambiguous_short
         self._of_dataset: dict[str, list[int]] = {}
         for index, group in enumerate(groups):
             self._of_dataset.setdefault(group[0].dataset, []).append(index)
@@ -150,8 +147,8 @@ class AugmentedClips(ClipDataset):
         if params.colour.is_on:
             transform = replace(transform, colour=params.colour, seed=(*seed, RandomStream.COLOUR))
         with_boxes = params.boxes == "transformed" and not group[0].dense
-        may_be_absent = transform.crop is not None or params.clips == "sparse" or with_boxes
-        return self._load(group, frames, targets, transform, may_be_absent, with_boxes)
+        drops_invisible = transform.crop is not None or params.clips == "sparse" or with_boxes
+        return self._load(group, frames, targets, transform, drops_invisible, with_boxes)
 
     def _draw_window(
         self, sample: Sample, rng: np.random.Generator

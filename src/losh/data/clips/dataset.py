@@ -138,14 +138,14 @@ class ClipDataset(Dataset):
         frames: list[np.ndarray],
         targets: list[dict[str, np.ndarray]],
         transform: Transform,
-        may_be_absent: bool = False,
+        drops_invisible: bool = False,
         with_boxes: bool = False,
     ) -> LoadedClip | None:
         """Make the clip of a group of samples from what `_read_window` returned.
 
         Args:
-            may_be_absent: leave out expressions whose instance is not visible, and return None if
-                none is left; otherwise that is an error.
+            drops_invisible: leave out expressions whose instance is not visible, and return None
+                if none is left; otherwise that is an error.
             with_boxes: transform the referred instances' boxes too. Such an instance is visible
                 where its box has an area (published).
 
@@ -164,12 +164,12 @@ class ClipDataset(Dataset):
             masks[name] = np.zeros((len(targets), *transform.size), bool)
             visible[name] = [False] * len(targets)
         voids = [_void(sample, masks, void) for sample in group]
-        visible |= {one.instance: [bool(masks[one.instance].any())] for one in group if one.lesson}
-        if all(sample.lesson for sample in group):  # no loss reads the single objects
+        visible |= {s.instance: [bool(masks[s.instance].any())] for s in group if s.make_target}
+        if all(sample.make_target for sample in group):  # no loss reads the single objects
             masks = {name: masks[name] for name in wanted}
         names = sorted(name for name in masks if any(visible[name]) or name in wanted)
         samples = [sample for sample in group if sample.instance in names]
-        if len(samples) < len(group) and not may_be_absent:
+        if len(samples) < len(group) and not drops_invisible:
             absent = next(sample for sample in group if sample.instance not in names)
             raise UserError(
                 f"{absent.dataset}: {absent.sample_id} refers to instance {absent.instance!r}, "
@@ -268,8 +268,8 @@ def _void(
     sample: Sample, masks: dict[str, np.ndarray], void: np.ndarray | None
 ) -> torch.Tensor | None:
     """Return the annotation's `void`, with the weights of a made target, which joins `masks`."""
-    if sample.lesson is not None:
-        mask, weights = sample.lesson({name: x[0] for name, x in masks.items()})
+    if sample.make_target is not None:
+        mask, weights = sample.make_target({name: x[0] for name, x in masks.items()})
         masks[sample.instance] = mask[None]
         void = 1 - weights[None] * (True if void is None else ~void)
     return None if void is None else torch.from_numpy(void)

@@ -43,7 +43,7 @@ class Sample:
     """The recordings that its video was cut from, where videos share them."""
     dense: bool = False
     """Whether its frame may lack the instance, and void pixels count neither way."""
-    lesson: Callable[[Mapping[str, np.ndarray]], tuple[np.ndarray, np.ndarray]] | None = None
+    make_target: Callable[[Mapping[str, np.ndarray]], tuple[np.ndarray, np.ndarray]] | None = None
     """Of a dense sample whose target is no stored instance: makes it from a frame's masks by
     instance, together with each pixel's weight."""
     tile: int = 0

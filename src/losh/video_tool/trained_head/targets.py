@@ -36,7 +36,7 @@ Ids = frozenset[str]
 
 @dataclass(frozen=True)
 class PhraseTarget:
-    """A `Sample.lesson`: the objects that a phrase describes."""
+    """A `Sample.make_target`: the objects that a phrase describes."""
 
     shown: Ids
     down_weighted: Ids = frozenset()
@@ -58,7 +58,7 @@ class PhraseTarget:
 
 @dataclass(frozen=True)
 class CoreTarget:
-    """A `Sample.lesson`: the objects less their rims, so that two that touch lie apart."""
+    """A `Sample.make_target`: the objects less their rims, so that two that touch lie apart."""
 
     objects: Ids
 
@@ -161,7 +161,9 @@ class TrainingTargets:
                 )
             targets[CORES] = CoreTarget(clip.objects)
             samples += [
-                replace(first, instance=long, long=long, short=short, alike=(short,), lesson=target)
+                replace(
+                    first, instance=long, long=long, short=short, alike=(short,), make_target=target
+                )
                 for (long, short), target in targets.items()
             ]
         return samples
