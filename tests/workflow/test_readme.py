@@ -139,13 +139,16 @@ def install(root: Path) -> None:
     (there / ".installed").touch()
 
 
-def type_in(root: Path, command: str, fails: bool = False, forked: bool = False) -> str:
+def type_in(
+    root: Path, command: str, fails: bool = False, forked: bool = False, whole: bool = False
+) -> str:
+    """Run a command of a page, and return its output; `whole` leaves out SHORTENED."""
     variables = environment(forked) | {"PYTHONPATH": str(root / "src"), "TQDM_MININTERVAL": "60"}
     for role in ("AUTHOR", "COMMITTER"):
         variables |= {f"GIT_{role}_NAME": "t", f"GIT_{role}_EMAIL": "t@example.invalid"}
     if command == "make run":
         del variables["LOSH_PROCESSES"], variables["LOSH_WORKERS"]  # as many as a user gets
-    for pattern, shorter in SHORTENED.items():
+    for pattern, shorter in () if whole else SHORTENED.items():
         command = re.sub(pattern, shorter, command)
     done = subprocess.run(
         ["bash", "-c", command if forked else f"source .venv/bin/activate\n{command}"],
