@@ -115,8 +115,7 @@ def build(
     import torch
     from fixtures.small_models import random_flow, random_targets, roberta_config
 
-    from losh.bases import pipeline_class
-    from losh.networks.losh.checkpoint import build_model
+    from losh.networks.losh.checkpoint import build_model, pipeline_class
     from losh.networks.losh.structures import Clips, TextFeats, TextIds
     from losh.train.criterion import Criterion
     from losh.train.step import TrainingBatch, TrainingStep

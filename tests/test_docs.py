@@ -16,6 +16,7 @@ import pytest
 import yaml
 from fixtures.repository import WHOLE_PARAMS, git, tracked
 
+from losh.core.params.datasets import published_kinds
 from losh.data.datasets import published
 
 ROOT = Path(__file__).parents[1]
@@ -226,7 +227,7 @@ def test_the_reference_lists_every_environment_variable():
     assert read - set(listed) == {"LOSH_NAME", "LOSH_RENDEZVOUS"}  # a pattern; set by LoSh itself
 
 
-@pytest.mark.parametrize("kind", published.kinds())
+@pytest.mark.parametrize("kind", published_kinds())
 def test_a_published_dataset_has_the_section_that_its_errors_name(kind):
     reader = import_module(f"{published.__name__}.{kind}").Reader
     sections = anchors((REFERENCE / "datasets.md").read_text(encoding="utf-8"))

@@ -27,10 +27,6 @@ LAYERS = [
 ]
 """From the ground up, as in docs/design.md."""
 LEVELS = {name: level for level, name in enumerate(LAYERS)}
-NAMES_ONLY = {"bases/__init__.py", "data/datasets/published/__init__.py"}
-"""They list what parameters may name and import no network, so any layer may read them."""
-TOOLS_BASE = "bases/objects/task.py"
-"""It registers the tool's chooser as a base, and is imported by that name alone."""
 IN_STAGES = ("video_tool/evaluate/", "video_tool/features/", "video_tool/stages/")
 """The tool's parts of the stages. Its other files need neither `train` nor `evaluate`."""
 FILES = {path.relative_to(PACKAGE).as_posix(): path for path in PACKAGE.rglob("*.py")}
@@ -81,11 +77,20 @@ def test_no_import_runs_upwards():
         (file, other)
         for file in FILES
         for _, other in imports(file)
-        if other and other not in NAMES_ONLY
-        if file != TOOLS_BASE
-        if LEVELS.get(room(other), 0) > LEVELS.get(room(file), len(LAYERS))
+        if other and LEVELS.get(room(other), 0) > LEVELS.get(room(file), len(LAYERS))
     }
     assert not upward
+
+
+def test_only_the_hook_and_the_exports_name_the_tool():
+    workflow = (path for end in ("py", "toml") for path in PACKAGE.rglob(f"*.{end}"))
+    naming = {
+        path.relative_to(PACKAGE).as_posix()
+        for path in workflow
+        if "video_tool" in path.read_text().replace("docs/video_tool/", "")
+    }
+    outside = {file for file in naming if room(file) != "video_tool"}
+    assert outside == {"core/runtime/plugin.py", "__init__.py"}
 
 
 def test_each_part_of_a_kind_exists_and_its_stage_watches_it():
@@ -97,6 +102,7 @@ def test_each_part_of_a_kind_exists_and_its_stage_watches_it():
         return Imports().follow_stage(PACKAGE.parents[1] / f"stages/{stage}.py", bases).in_package()
 
     stages = {"candidates": "find_candidates", "subjects": "train", "training": "train"}
+    stages |= {"subject_table": "report"}
     stages |= dict.fromkeys(("recipes", "features"), "compute_features")
     stages |= dict.fromkeys(("segmenter", "scorer"), "evaluate")
     for kind in KINDS.values():

@@ -2,7 +2,6 @@
 
 import ast
 import re
-import tomllib
 from functools import cache
 from pathlib import Path
 from pkgutil import resolve_name
@@ -11,6 +10,7 @@ import pytest
 
 from losh.core.reuse import code, loaded_files
 from losh.core.reuse.cache_key import ONLY_REPORTING
+from losh.core.reuse.exemptions import _checked_mentions
 from losh.video_tool.stages.compute_features import SCENE_ITEMS
 
 ROOT = Path(__file__).parents[1]
@@ -97,9 +97,9 @@ def test_the_code_of_cached_features():
 
 
 def test_the_tables_of_change_tracking():
-    exemptions = tomllib.loads((PACKAGE / "core/reuse/exemptions.toml").read_text())
+    exemptions = _checked_mentions()
     paths = {file for keys in exemptions.values() for files in keys.values() for file in files}
-    paths |= {*code.HARMLESS, *code.OF_THE_TOOL, code.READER}
+    paths |= {*code.HARMLESS, code.READER}
     paths |= {file for files in ONLY_REPORTING.values() for file in files}
     paths |= {one[len("src/losh/") :] for one in loaded_files._NEVER_WATCHED if "src/" in one}
     assert not [path for path in paths if not any(PACKAGE.glob(path))]

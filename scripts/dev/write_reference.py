@@ -18,6 +18,7 @@ from typing import Any
 import typer
 
 from losh.cli import app
+from losh.core.params.datasets import published_kinds
 from losh.core.params.write import PARAMS, generated
 from losh.core.recipes import TEMPLATE, TEMPLATE_SUMMARY, recipe_files
 from losh.data.datasets import published
@@ -114,7 +115,7 @@ def recipes() -> str:
 def files() -> str:
     """List what to download for each published dataset."""
     rows = []
-    for kind in published.kinds():
+    for kind in published_kinds():
         sources: dict[tuple[str, bool], list[str]] = {}
         for file in import_module(f"{published.__name__}.{kind}").Reader.files:
             page = re.sub(r"^\S+", r"<\g<0>>", file.page)

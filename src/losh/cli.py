@@ -10,6 +10,7 @@ import sys
 import threading
 from collections.abc import Callable
 from functools import partial
+from pkgutil import resolve_name
 from typing import Annotated, Any, NoReturn
 
 import typer
@@ -17,7 +18,7 @@ import typer
 from losh.commands import repeat_options, warn_of_other_code
 from losh.commands.ablation_app import app as ablation
 from losh.commands.app import app as workflow_commands
-from losh.core.runtime.layout import PACKAGE
+from losh.core.runtime.plugin import has_tool, plugin
 from losh.core.stage.startup import tune_process
 from losh.errors import UserError, friendly, reason
 
@@ -28,10 +29,8 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
-if (PACKAGE / "video_tool" / "__init__.py").is_file():  # the workflow also runs without it
-    from losh.video_tool.commands.app import app as tool_commands
-
-    app.add_typer(tool_commands)
+if has_tool():
+    app.add_typer(resolve_name(plugin().commands))
 app.add_typer(workflow_commands)
 app.add_typer(ablation, name="ablation")
 

@@ -1,4 +1,4 @@
-"""The kinds of models, and the workflow's one entry to the video tool.
+"""The kinds of models: the workflow's two, and those that the video tool adds.
 
 The stages are written for a trained network. Another kind replaces some of their parts. A part is
 imported when it is asked for, so that no stage loads or watches the code of another stage.
@@ -7,11 +7,13 @@ imported when it is asked for, so that no stage loads or watches the code of ano
 from dataclasses import dataclass, field
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Literal, Protocol, TypeVar
+from typing import Literal, Protocol, TypeVar, cast
 
 from losh.core.params import Params
 from losh.core.params.zero_shot_models import MODELS
 from losh.core.runtime.files import read_json
+from losh.core.runtime.plugin import TOOL_FOLDER, plugin
+from losh.errors import UserError
 from losh.networks.losh.header import CHOOSES_FOR, FALLBACK, GIVEN_MASKS, config_of, zero_shot_name
 
 Part = Literal[
@@ -23,9 +25,9 @@ Part = Literal[
     "training",  # train: the task
     "segmenter",  # evaluate, and all other prediction
     "scorer",  # evaluate
+    "subject_table",  # report, and `losh summary`
 ]
 _T = TypeVar("_T")
-_TOOL = "losh.video_tool"
 
 
 @dataclass(frozen=True)
@@ -41,11 +43,7 @@ class ModelKind:
     @property
     def runs_tool(self) -> bool:
         """Whether the video tool's code and the section `zero_shot` can change the masks."""
-        return self.parts.get("segmenter", "").startswith(_TOOL)
-
-
-def _of_the_tool(parts: dict[Part, str]) -> ModelKind:
-    return ModelKind({"checks": f"{_TOOL}.stages.check:ToolChecks", **parts})
+        return self.parts.get("segmenter", "").startswith(f"losh.{TOOL_FOLDER.name}.")
 
 
 KINDS = {
@@ -56,35 +54,7 @@ KINDS = {
             "scorer": "losh.evaluate.evaluation:score_given_masks",
         }
     ),
-    # A network with an option of the tool, such as evaluate.refine.
-    "refined": _of_the_tool({"segmenter": f"{_TOOL}.segmenters:load_refined"}),
-    "zero_shot": _of_the_tool(
-        {
-            "candidates": f"{_TOOL}.stages.find_candidates:find_for",
-            "segmenter": f"{_TOOL}.segmenters:load_zero_shot",
-        }
-    ),
-    # A zero-shot model after the stage find_candidates.
-    "stored_candidates": _of_the_tool({"segmenter": f"{_TOOL}.stages.evaluate:load_stored"}),
-    "chooser": _of_the_tool(
-        {
-            "recipes": f"{_TOOL}.features.plan:scene_recipes",
-            "features": f"{_TOOL}.stages.compute_features:cache_scenes",
-            "training": "losh.bases:own_training",
-            "segmenter": f"{_TOOL}.segmenters:load_zero_shot",
-            "scorer": f"{_TOOL}.stages.evaluate:score_chooser",
-        }
-    ),
-    # A head that is trained with train.fallback.
-    "own_clips": _of_the_tool(
-        {
-            "candidates": f"{_TOOL}.stages.find_candidates:find_for",
-            "subjects": f"{_TOOL}.stages.train:read_subjects",
-            "training": f"{_TOOL}.stages.train:OwnClipsTraining",
-            "segmenter": f"{_TOOL}.segmenters:load_own_clips",
-            "scorer": f"{_TOOL}.stages.evaluate:score_own_clips",
-        }
-    ),
+    **{name: ModelKind(cast(dict[Part, str], parts)) for name, parts in plugin().kinds.items()},
 }
 
 
@@ -105,12 +75,19 @@ def kind_of(model: Params | Path, options: _Masking | None = None) -> ModelKind:
 
     Args:
         options: how masks are made. The stages before `evaluate` must not depend on them.
+
+    Raises:
+        UserError: the kind is the video tool's, which is not installed.
     """
     if _has_candidates(getattr(options, "stored", None)):
-        return KINDS["stored_candidates"]
-    name = _of_params(model) if isinstance(model, Params) else _of_file(model)
+        name = "stored_candidates"
+    else:
+        name = _of_params(model) if isinstance(model, Params) else _of_file(model)
     if name == "network" and options and _asks_for_the_tool(model, options):
         name = "refined"
+    if name not in KINDS:
+        what = f"a model of the kind {name} needs the video tool"
+        raise UserError(what, f"Restore the folder {TOOL_FOLDER}")
     return KINDS[name]
 
 

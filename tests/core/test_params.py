@@ -6,8 +6,8 @@ from fixtures.dataset_fixtures import one_line_error
 from fixtures.repository import WHOLE_PARAMS, default_params, git
 from fixtures.tiny_training import ROOT, shipped
 
-from losh import bases
 from losh.core.configuration import (
+    base_names,
     check_params,
     load_params,
     parameters_class,
@@ -117,7 +117,7 @@ def test_a_milestone_after_the_last_epoch_gets_a_note(capsys):
     assert "train.milestones [9]" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("base", bases.names())
+@pytest.mark.parametrize("base", base_names())
 def test_a_training_has_its_base_pipelines_epochs_where_it_names_none(base):
     for in_train, in_base, epochs in ((None, 5, 5), (7, 5, 7)):
         raw = changed("train.epochs", in_train, base)

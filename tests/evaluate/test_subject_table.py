@@ -1,7 +1,7 @@
 """What the summary and the report say of each subject's choice of a model."""
 
 from losh.core.runtime.files import write_json
-from losh.report.subjects import subject_table
+from losh.report.scores import subject_table
 
 
 def table_of(folder, **choices):

@@ -7,8 +7,7 @@ from functools import cache
 from fixtures.repository import default_params, recipe_text
 from fixtures.tiny_training import BASES, MODEL
 
-from losh import bases
-from losh.core.configuration import check_params, parse_yaml
+from losh.core.configuration import base_names, check_params, parse_yaml
 from losh.core.dotted import value_at, with_values
 from losh.core.params import Section
 
@@ -31,7 +30,7 @@ LEFT_OUT = ("light", "objects", "zero_shot", "trial", "kind", "source")
 """The video tool's sections; `trial`, which has its own tests; and a dataset's `kind` and `source`,
 which need other files: the stage download lists those."""
 NAMES = {
-    "model.base": bases.names(),
+    "model.base": base_names(),
     "model.backbone.name": [
         *("video_swin", "video_swin_t", "resnet50", "dinov2", "siglip", "timm/resnet18"),
         *("timm/convnext_atto", "timm/efficientnet_b0", "timm/mobilenetv3_small_100"),

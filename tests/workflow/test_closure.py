@@ -10,7 +10,7 @@ import yaml
 from fixtures import fork_server
 from fixtures.tiny_training import shipped
 
-from losh import bases
+from losh.core.configuration import base_names
 from losh.core.params import Params
 from losh.core.reuse import cache_key, code
 from losh.core.runtime.files import fingerprint
@@ -54,7 +54,7 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
     scripts = [str(ROOT / "stages" / f"{name}.py") for name in PIPELINE if name != "check"]
     found = json.loads(subprocess.check_output([fork_server.python(), "-c", IMPORTS, *scripts]))
     # All stages read the whole of params.yaml.
-    shared = ("core/params/", "data/datasets/published/__init__.py")
+    shared = ("core/params/", "core/runtime/layout.py")
     shared += ("migrations/parameters.py", *code.HARMLESS)
     for script, files in found.items():
         names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}
@@ -96,14 +96,14 @@ def test_every_form_of_import_is_followed(text, expected, tmp_path, monkeypatch)
         ("video_tool/words/noun_phrases.py", {"objects"}),
         ("bases/deformable/heads.py", {"referformer", "sgmg"}),
         ("core/params/zero_shot.py", set()),
-        ("networks/losh/embedded_text_encoder/tokenizer.json", set(bases.names())),
+        ("networks/losh/embedded_text_encoder/tokenizer.json", set(base_names())),
     ],
 )
 def test_an_edit_keeps_the_trainings_of_bases_that_do_not_run_it(file, readers, monkeypatch):
     """A finished one is reused, and a stopped one resumes."""
 
     def digests():
-        keys = {n: cache_key.cache_key("train", "", {"model": {"base": n}}) for n in bases.names()}
+        keys = {n: cache_key.cache_key("train", "", {"model": {"base": n}}) for n in base_names()}
         return {(name, fingerprint(key.files)) for name, key in keys.items()}
 
     monkeypatch.setattr(cache_key, "code_digest", str)
@@ -117,7 +117,7 @@ def test_an_edit_keeps_the_trainings_of_bases_that_do_not_run_it(file, readers, 
 def test_params_are_sections_of_the_schema(name):
     for key in stage(name).get("params", []):
         section, *rest = filled(key).split(".")
-        assert section in {*Params.model_fields, *bases.names()}
+        assert section in {*Params.model_fields, *base_names()}
         if rest and section != "datasets":
             assert rest[0] in Params.model_fields[section].annotation.model_fields
 

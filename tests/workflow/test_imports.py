@@ -54,9 +54,7 @@ def test_training_and_evaluating_a_network_import_no_tool(copied_data, tmp_path)
     files = [Path(file) for file in files if code.has_code(Path(file))]
     loaded = {file.relative_to(code.PACKAGE).as_posix() for file in files}
     assert {f"bases/{base}/network.py" for base in BASES} <= loaded
-    tiles = "core/media/tiles.py"  # evaluation's tracker imports it, so that stage watches it
-    assert tiles in code.Imports().follow_stage(ROOT / "stages/evaluate.py", BASES).in_package()
-    assert {name for name in loaded if name.startswith(TOOL + code.OF_THE_TOOL)} == {*SCHEMA, tiles}
+    assert {name for name in loaded if name.startswith((*TOOL, "core/media/tiles"))} == SCHEMA
 
 
 @pytest.mark.parametrize("name", ["train", "evaluate"])
@@ -64,6 +62,27 @@ def test_their_stages_depend_on_no_tool(name):
     metrics = cache_key.ONLY_REPORTING["compute_flow"]  # their edits cost no flow
     watched = code.Imports(metrics).follow_stage(ROOT / "stages" / f"{name}.py", BASES).in_package()
     assert not [file for file in watched if file.startswith(TOOL)]
+
+
+@pytest.mark.parametrize(
+    ("changes", "stages"),
+    [
+        ({}, set()),
+        (
+            {"train__start_from": "sam3", "train__epochs": 0},
+            {"find_candidates", "evaluate", "report"},
+        ),
+        (
+            {"model__base": "objects", "datasets__tiny__kind": "refcoco"},
+            {"compute_features", "train", "evaluate", "report"},
+        ),
+    ],
+)
+def test_only_the_stages_that_can_run_the_tool_watch_it(changes, stages):
+    codes = check.code_of_stages(tiny_params(**changes))
+    watched = {name: one.imports.in_package() for name, one in codes.items()}
+    assert {name for name in watched if "video_tool/" in " ".join(watched[name])} == stages
+    assert all("video_tool/plugin.toml" in watched[name] for name in stages)
 
 
 def edit(monkeypatch, name):
@@ -161,17 +180,18 @@ def test_an_edit_of_the_base_scores_the_start_again(copied_data, untrained, tmp_
 WORKFLOW = (
     *(f"core/media/{name}.py" for name in ("images", "masks", "resizing", "stores", "windows")),
     *("core/params/", "core/runtime/", "core/configuration.py", "migrations/", "__init__.py"),
+    *("core/stage/entry.py", "core/stage/startup.py"),
 )
 ALLOWED = {
     "compute_flow": ("data/flow/",),
     "train": (
         *(f"bases/{name}/" for name in (*BASES, "deformable")),
-        "bases/__init__.py",
         "model_kinds.py",
         *("bases/task.py", "data/clips/", "data/sample_digest.py", "data/validation.py", "train/"),
         "core/media/overlap.py",  # the validation's scores
         "data/sampling.py",  # chooses the held-out videos
-        *(f"inference/{n}.py" for n in ("cached", "finite", "predictor", "text_cache")),
+        "data/train_data.py",  # the digests that name a training
+        *(f"inference/{n}.py" for n in ("cached_features", "finite", "predictor", "text_cache")),
         *("networks/backbones/", "networks/losh/", "nn.py"),
         *("networks/pretrained/frozen/", "networks/pretrained/weights.py"),
         *(f"short_text/{name}.py" for name in ("colours", "matching", "sides", "words")),

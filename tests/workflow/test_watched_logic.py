@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 from fixtures.tiny_training import shipped
 
-from losh.bases import pipeline_class
 from losh.core import params
 from losh.core.configuration import check_params
 from losh.core.reuse.cache_key import StageCode
@@ -17,6 +16,7 @@ from losh.core.runtime.precision import pick_precision
 from losh.core.runtime.tagger import fetch_tagger
 from losh.core.stage.startup import tune_process
 from losh.data.sampling import draw
+from losh.networks.losh.checkpoint import pipeline_class
 
 ROOT = Path(__file__).parents[2]
 DECIDES = {

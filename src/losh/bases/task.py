@@ -6,6 +6,7 @@ brings its own, as the class `Training` of its module `task.py`.
 
 from abc import ABC, abstractmethod
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any
 
 import torch
@@ -14,6 +15,7 @@ from torch.utils.data import Dataset
 
 from losh.core.params import Params
 from losh.core.runtime.distributed import Processes
+from losh.core.runtime.plugin import plugin
 from losh.networks.losh.streams import TwoStreams
 
 HeldOut = dict[str, dict[str, list[str]]]
@@ -81,3 +83,10 @@ class TrainingTask(Task, Dataset):
     @abstractmethod
     def save(self, path: Path) -> None:
         """Write the model file."""
+
+
+def own_training(params: Params, root: Path) -> TrainingTask:
+    """Make the training of `model.base`, which reads no frames."""
+    base = params.model.base
+    place = plugin().trainings.get(base, f"losh.bases.{base}.task:Training")
+    return resolve_name(place)(params, root)

@@ -116,15 +116,17 @@ def scored_files(params: Params) -> dict[str, dict[str, Any]]:
     return {key: config for key, path in paths.items() if "model" in (config := config_of(path))}
 
 
-def scored_bases(params: Params) -> list[str]:
-    """Return the bases of `scored_files`, and `TOOL` if evaluate may run the video tool."""
-    bases = [config["model"].get("base", "") for config in scored_files(params).values()]
-    return [*bases, TOOL] if kind_of(params, params.evaluate).runs_tool else bases
-
-
 def code_of_stages(params: Params) -> dict[str, StageCode]:
     """Return the code that each stage after check runs with these parameters and model files."""
-    sections, others = params.by_section(), {"evaluate": scored_bases(params)}
+    parts, scored = kind_of(params).parts, kind_of(params, params.evaluate)
+    bases = [config["model"].get("base", "") for config in scored_files(params).values()]
+    others = {
+        "compute_features": [TOOL] * ("features" in parts),
+        "find_candidates": [TOOL] * ("candidates" in parts),
+        "evaluate": bases + [TOOL] * scored.runs_tool,
+        "report": [TOOL] * scored.runs_tool,
+    }
+    sections = params.by_section()
     return {name: StageCode(name, sections, others.get(name, ())) for name in STAGES[1:]}
 
 

@@ -26,8 +26,8 @@ from losh.report.scores import (
     predictor_name,
     skipped_steps,
     splits_of,
+    subject_table,
 )
-from losh.report.subjects import subject_table
 
 SHOWN = (
     "mean_iou",

@@ -10,11 +10,11 @@ from typing import Any
 import yaml
 from ruamel.yaml import YAMLError
 
-from losh import bases
 from losh.commands.init import update_files
 from losh.commands.project import RECORD
 from losh.core.configuration import (
     add_defaults,
+    base_names,
     check_params,
     load_params,
     parse_yaml,
@@ -141,7 +141,7 @@ def upgrade_params(path: Path = PARAMS) -> None:
     default = RECIPES / f"{TEMPLATE}.yaml"
     if isinstance(values, dict) and default.is_file():
         shipped = read_yaml(default)
-        for name in bases.names():
+        for name in base_names():
             if name in shipped:
                 values.setdefault(name, shipped[name])
     params = check_params(values, str(path))

@@ -9,8 +9,7 @@ from dataclasses import dataclass
 from statistics import fmean
 from typing import Any
 
-from losh import bases
-from losh.core.configuration import parse_yaml
+from losh.core.configuration import base_names, parse_yaml
 from losh.core.dotted import flat
 from losh.core.params.training import usual_text_rate
 from losh.core.runtime.files import fingerprint
@@ -99,7 +98,7 @@ def recorded_control(
 
 def params_digest(text: str | bytes, base: str) -> str:
     """Digest a params.yaml without what the ablation's rows set, and without other bases."""
-    others = {*bases.names(), "zero_shot"} - {base}
+    others = {*base_names(), "zero_shot"} - {base}
     sections = parse_yaml(text if isinstance(text, str) else text.decode())
     params = flat({key: part for key, part in sections.items() if key not in others})
     if params.get(rate := "train.text_encoder_learning_rate", 0) is None:

@@ -25,6 +25,7 @@ from losh.report.scores import (
     UNTRAINED,
     Intervals,
     ScoreRow,
+    SubjectTable,
     changed_params,
     code_changes,
     dropped_start,
@@ -36,9 +37,9 @@ from losh.report.scores import (
     partial_start,
     score_rows,
     splits_of,
+    subject_table,
     trivial_scores,
 )
-from losh.report.subjects import SubjectTable, subject_table
 
 HEADLINES = ("davis_unsupervised.mean.j_and_f", "j_and_f", "val.overall_iou", "mean_iou")
 """The score of a dataset that is published, by protocol; of several splits, the first one's."""

@@ -3,8 +3,10 @@
 import json
 from copy import deepcopy
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
+from losh import model_kinds
 from losh.core.configuration import add_defaults
 from losh.core.dotted import flat
 from losh.evaluate.main_scores import ABSENT_SAMPLES
@@ -298,3 +300,20 @@ def changed_params(before: dict[str, Any], now: dict[str, Any]) -> list[tuple[st
 def as_text(value: Any) -> str:
     """Write a parameter's value as `dvc exp run -S` takes it."""
     return value if isinstance(value, str) else json.dumps(value).replace(" ", "")
+
+
+@dataclass(frozen=True)
+class SubjectTable:
+    """J&F by subject before and after training, and the conclusions in words."""
+
+    header: list[str]
+    rows: list[list[str]]
+    notes: list[str]
+
+
+def subject_table(evaluated: Path) -> SubjectTable | None:
+    """Read a folder data/evaluate/D; None unless its model has a fallback."""
+    kind = model_kinds.KINDS.get("own_clips")
+    if not (kind and (evaluated / "subjects.json").is_file()):
+        return None
+    return kind.part("subject_table", lambda _: None)(evaluated)

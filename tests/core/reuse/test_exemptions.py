@@ -9,8 +9,8 @@ import pytest
 from fixtures.launched_training import stopped_at
 from fixtures.tiny_training import ROOT, shipped, tiny_params
 
-from losh import bases
 from losh.checks.check import check_inputs
+from losh.core.configuration import base_names
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import TOOL
 from losh.core.reuse.video_cache import settings_mark
@@ -37,7 +37,7 @@ def add_code(tmp_path, monkeypatch):
 @pytest.mark.parametrize("stage", ["extract_frames", "compute_flow", "train", "evaluate"])
 def test_the_table_knows_every_mention_in_our_code(stage):
     """If this fails after your edit, read exemptions.toml."""
-    readers = cache_key(stage, "", shipped(), [*bases.names(), TOOL]).readers
+    readers = cache_key(stage, "", shipped(), [*base_names(), TOOL]).readers
     assert readers and not {key: files for key, files in readers.items() if files}
 
 

@@ -16,10 +16,9 @@ from fixtures.small_models import (
 from safetensors import safe_open
 from safetensors.torch import load_file, save_file
 
-from losh.bases import pipeline_class
 from losh.core.configuration import load_params
 from losh.errors import UserError
-from losh.networks.losh.checkpoint import build_model, load_model, save_model
+from losh.networks.losh.checkpoint import build_model, load_model, pipeline_class, save_model
 from losh.train.criterion import Criterion
 
 CONFIG = {"model": MODEL, "pipeline": MTTR, "window": 4, "classes": ["a"]}

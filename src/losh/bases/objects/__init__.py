@@ -1,1 +1,1 @@
-"""The base that trains the video tool's chooser. Its code is `losh.video_tool.chooser`."""
+"""The base that trains the video tool's chooser. The tool brings its training."""

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import pkgutil
 import re
 from typing import Annotated, Literal
 
 from pydantic import Field, model_validator
 
 from losh.core.params.section import Conflict, Fraction, Section, Seed
-from losh.data.datasets import published
+from losh.core.runtime.layout import PACKAGE
 
 DATASET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
 """A dataset's name becomes that of DVC's stages and of folders, and a word of shell commands."""
 Clips = Annotated[int, Field(ge=1, le=1_000_000)]
 _Colour = Literal["red", "green", "blue", "yellow", "purple", "orange"]
+
+
+def published_kinds() -> list[str]:
+    """Return the values that `kind` takes for a published dataset: the names of their readers."""
+    folder = PACKAGE / "data" / "datasets" / "published"
+    return sorted(module.name for module in pkgutil.iter_modules([str(folder)]))
 
 
 class MovingShapesParams(Section):
@@ -70,7 +77,7 @@ class MovingShapesParams(Section):
 class PublishedParams(Section):
     """A published dataset that the user has, as archives or as an unpacked folder."""
 
-    kind: Literal[tuple(published.kinds())]  # type: ignore[valid-type]
+    kind: Literal[tuple(published_kinds())]  # type: ignore[valid-type]
     """Which published dataset this is."""
     source: str | None = None
     """Folder, archive or folder of archives, or hf://datasets/OWNER/NAME; null: $LOSH_NAME, else

@@ -6,8 +6,7 @@ These rules only make notes. They spare no stage a run, since edited code may re
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from losh import bases
-from losh.core.configuration import check_params
+from losh.core.configuration import base_names, check_params
 from losh.core.dotted import flat
 from losh.core.params import Params
 from losh.core.params.flow import FLOW_CHECKPOINTS
@@ -33,7 +32,7 @@ def unread_keys(values: dict[str, Any]) -> dict[str, str]:
         values: of a params.yaml; if they are not valid, nothing is returned.
     """
     current, model = translate(values)[0], values.get("model")
-    others = {*bases.names()} - {str(model.get("base")) if isinstance(model, dict) else ""}
+    others = {*base_names()} - {str(model.get("base")) if isinstance(model, dict) else ""}
     try:  # DVC does not rerun the report for other bases' sections, so they must not count
         params = check_params({name: part for name, part in current.items() if name not in others})
     except UserError:

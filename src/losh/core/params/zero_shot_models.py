@@ -1,4 +1,4 @@
-"""The names of the zero-shot models, which `losh.video_tool.zero_shot` runs."""
+"""The names of the zero-shot models, which the video tool runs."""
 
 MODELS = {
     "clipseg": ("clipseg",),

@@ -37,9 +37,8 @@ class Summary(NamedTuple):
     digest: str
     """Of its `program_text`."""
     has_code: bool
-    imports: list[tuple[str, str, str, bool]]
-    """The module (relative ones with their dots), the member or "", its new name, and whether a
-    function imports it."""
+    imports: list[tuple[str, str, str]]
+    """The module (relative ones with their dots), the member or "", and its new name."""
     paths: list[str]
     """The strings that could be relative paths."""
     mentions: dict[str, int]
@@ -80,7 +79,7 @@ def _summary(source: bytes) -> Summary:
         return Summary(*json.loads(kept.read_bytes()))
     text, imports = program_text(source), []
     with suppress(SyntaxError, ValueError):  # importing it says so
-        imports = list(_imports(ast.parse(source), is_lazy=False))
+        imports = list(_imports(ast.parse(source)))
     paths = sorted(set(_PATH.findall(text)))
     digest = hashlib.sha256(text.encode()).hexdigest()
     summary = Summary(digest, bool(text), imports, paths, Counter(_MENTION.findall(text)))
@@ -89,21 +88,21 @@ def _summary(source: bytes) -> Summary:
     return summary
 
 
-def _imports(node: ast.AST, is_lazy: bool) -> Iterator[tuple[str, str, str, bool]]:
+def _imports(node: ast.AST) -> Iterator[tuple[str, str, str]]:
     children = list(ast.iter_child_nodes(node))
     match node:
         case ast.Import(names):
-            yield from ((one.name, "", one.asname or one.name, is_lazy) for one in names)
+            yield from ((one.name, "", one.asname or one.name) for one in names)
         case ast.ImportFrom(module, names, level):
             module = "." * level + (module or "")
-            yield from ((module, one.name, one.asname or one.name, is_lazy) for one in names)
+            yield from ((module, one.name, one.asname or one.name) for one in names)
         case ast.Call(function, [ast.Constant(str(module)), *_]):
             if ast.unparse(function).endswith(("import_module", "__import__")):
-                yield module, "", module, is_lazy
+                yield module, "", module
         case ast.If(test) if ast.unparse(test).endswith("TYPE_CHECKING"):
             children = [*node.orelse]
     for child in children:
-        yield from _imports(child, is_lazy or isinstance(node, ast.FunctionDef))
+        yield from _imports(child)
 
 
 @cache

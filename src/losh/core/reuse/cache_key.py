@@ -126,6 +126,8 @@ def cache_key(
         UserError: dvc.yaml is missing, or DVC cannot read it.
     """
     values = project_params() | (sections or {})
+    if stage == "find_candidates" or only:  # only the tool keeps candidates, and `only` may name it
+        other_bases = [*other_bases, TOOL]
     code = StageCode(stage, values, other_bases)
     caller, _, item = os.environ.get("DVC_STAGE", "").partition("@")
     if caller in STAGES or caller not in stage_definitions():  # else a user's stage does this work

@@ -19,6 +19,7 @@ from losh.core.params import Params
 from losh.core.reuse.ast_digest import code_digest, summary_of
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.layout import PACKAGE, SOURCE
+from losh.core.runtime.plugin import MANIFEST, TOOL_FOLDER, plugin
 
 _SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/section.py")
 """They gather all sections. The data stages get only checked values from them, and must not depend
@@ -27,17 +28,15 @@ HARMLESS = {
     *(f"core/reuse/{name}" for name in os.listdir(dirname(__file__))),
     *(f"core/runtime/{name}.py" for name in ("git", "locks", "progress", "timing")),
     *("core/runtime/limits.py", "core/runtime/user_files.py", "core/stage/recovery_hints.py"),
-    *("errors.py", "core/dotted.py", "data/datasets/published/__init__.py"),
+    *("errors.py", "core/dotted.py"),
     *_SCHEMA,
 }
-"""They track, lock, report or list names. What one only passes on counts where it is defined."""
+"""They track, lock or report. What one only passes on counts where it is defined."""
 OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
 _OF_EACH_BASE = ("__init__.py", "parameters.py", "network.py", "task.py")
 TOOL = "tool"
-"""Among the bases, this name says that those stages may run `OF_THE_TOOL`."""
-OF_THE_TOOL = ("video_tool/", "core/media/tiles.py")
-"""Imports of these inside functions are not followed for a network that reads frames."""
+"""Among the bases, this name says that a stage may run the video tool."""
 READER = "data/datasets/reader.py"
 """It imports the other readers by their names."""
 _STRAY = re.compile(
@@ -67,15 +66,20 @@ class Imports:
     def follow_stage(self, script: Path, base_names: Collection[str]) -> "Imports":
         """Add the code that a stage's script runs with these base pipelines."""
         self.follow([PACKAGE / "__init__.py"])
-        if TOOL in base_names or script.stem not in OF_A_BASE:  # `model_kinds` imports it by name
-            self.follow([PACKAGE / "video_tool" / "stages" / script.name])
+        if TOOL in base_names and (of_tool := TOOL_FOLDER / "stages" / script.name).is_file():
+            self._follow_tool(of_tool)
         if script.stem not in OF_A_BASE:
             return self.follow([script])
         for name in filter(None, base_names):
             self.follow(PACKAGE / "bases" / name / file for file in _OF_EACH_BASE)
+            if place := plugin().trainings.get(name):
+                self._follow_tool(*map(Path, self._files(place.partition(":")[0], "")))
         self.found |= {f"{PACKAGE}/{name}" for name in _SCHEMA}
-        files = [script, *self._helpers_of_schema()]
-        return self.follow(files, () if TOOL in base_names else OF_THE_TOOL)
+        return self.follow([script, *self._helpers_of_schema()])
+
+    def _follow_tool(self, *files: Path) -> None:
+        """Add modules that the workflow imports by the names in the tool's `MANIFEST`."""
+        self.follow(files).found.add(str(MANIFEST))
 
     def follow_sections(self, keys: Iterable[str]) -> "Imports":
         """Add the modules that define the sections of these dotted keys.
@@ -97,17 +101,13 @@ class Imports:
         files = {
             other
             for file in filter(isfile, (f"{PACKAGE}/{name}" for name in _SCHEMA))
-            for module, member, _, _ in self._summary(file).imports
+            for module, member, _ in self._summary(file).imports
             for other in self._imported_by(file, module, member)
         }
         return [Path(file) for file in files - _modules_of(Params)]
 
-    def follow(self, files: Iterable[Path], unless_lazy: tuple[str, ...] = ()) -> "Imports":
-        """Add these modules and all that their imports reach.
-
-        Args:
-            unless_lazy: beginnings of paths that do not count where a function imports them.
-        """
+    def follow(self, files: Iterable[Path]) -> "Imports":
+        """Add these modules and all that their imports reach."""
         waiting = [(os.path.abspath(file), "") for file in files if file.is_file()]
         seen = set[tuple[str, str]]()
         while waiting:
@@ -119,11 +119,9 @@ class Imports:
             seen.add(step)
             if name.startswith(self._without):
                 continue
-            for module, member, alias, is_lazy in self._summary(file).imports:
+            for module, member, alias in self._summary(file).imports:
                 if not is_harmless or alias == wanted:
-                    for other in self._imported_by(file, module, member):
-                        if not (is_lazy and other[len(self._package) :].startswith(unless_lazy)):
-                            waiting.append((other, member))
+                    waiting += [(one, member) for one in self._imported_by(file, module, member)]
             if name == READER:
                 folders = Path(file).parent, Path(file).with_name("published")
                 readers = (one for folder in folders for one in folder.glob("*.py"))

@@ -10,11 +10,19 @@ from pathlib import Path
 
 from losh.core.reuse.ast_digest import summary_of
 from losh.core.runtime.layout import SOURCE
+from losh.core.runtime.plugin import TOOL_FOLDER
 
 
 @cache
 def _checked_mentions() -> dict[str, dict[str, dict[str, int]]]:
-    return tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+    ours, of_tool = (
+        tomllib.loads(path.read_text(encoding="utf-8")) if path.is_file() else {}
+        for path in (Path(__file__).with_suffix(".toml"), TOOL_FOLDER / "exemptions.toml")
+    )
+    for stage, keys in of_tool.items():
+        for key, counts in keys.items():
+            ours[stage][key] |= counts
+    return ours
 
 
 def new_readers(stage: str, modules: dict[str, Path]) -> dict[str, list[str]]:

@@ -5,6 +5,7 @@ from typing import Any
 
 import pandas as pd
 
+from losh.core.runtime.plugin import has_tool
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.comparison import HEADINGS, row_names, summarise
 from losh.experiments.ablation.results import GROUP
@@ -48,7 +49,7 @@ def _sentence(
     if others:
         numbers += f"; the next, `{others[0]['name']}`, has {others[0]['mean']:.3f}"
     own = runs[(runs[GROUP] == best[GROUP]).all(axis=1)]
-    use = _way_to_use(own, params) if pretrained.is_installed() else ""
+    use = _way_to_use(own, params) if has_tool() else ""
     return f"On {dataset}, the row `{best['name']}` gives the best masks ({numbers}){use}."
 
 

@@ -11,7 +11,6 @@ from pydantic import ValidationError
 from losh.core.dotted import flat, with_values
 from losh.core.params import ZeroShotParams
 from losh.core.runtime.files import fingerprint
-from losh.core.runtime.layout import PACKAGE
 from losh.experiments.identity import normalised
 
 ROW, MODEL = "pretrained", "losh_sam2"
@@ -20,11 +19,6 @@ READ = ("datasets.", "frames.", "short_text.", "zero_shot.", "evaluate.candidate
 """Beginnings of the keys that can change its scores."""
 _START = "train.start_from"
 _OF_A_NETWORK = ("train.start_without", "evaluate.epoch", "evaluate.refine", "evaluate.chooser")
-
-
-def is_installed() -> bool:
-    """Whether the video tool is there, which has that model and `losh predict`."""
-    return (PACKAGE / "video_tool" / "__init__.py").is_file()
 
 
 def is_row(name: str, values: dict[str, Any]) -> bool:

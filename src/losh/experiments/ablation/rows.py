@@ -14,14 +14,14 @@ from typing import Any, NamedTuple
 
 import psutil
 
-from losh import bases
-from losh.core.configuration import check_params, load_params, parse_yaml
+from losh.core.configuration import base_names, check_params, load_params, parse_yaml
 from losh.core.dotted import ABSENT, as_options, flat, value_at, with_values
 from losh.core.params import Params
 from losh.core.params.start import Start
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import fingerprint
 from losh.core.runtime.git import git, prepare_collection
+from losh.core.runtime.plugin import has_tool
 from losh.errors import UserError
 from losh.experiments.ablation import pretrained
 from losh.experiments.ablation.settings import OF_LOSH, settings_of_losh
@@ -286,8 +286,8 @@ def plan(
     if wanted and {*wanted} == {pretrained.ROW}:
         return experiments
     base = base or str(given.pop(BASE, params.model.base))
-    if base not in bases.names():
-        raise UserError(f"there is no base pipeline {base}", f"Use {' or '.join(bases.names())}")
+    if base not in base_names():
+        raise UserError(f"there is no base pipeline {base}", f"Use {' or '.join(base_names())}")
     recipe, settings = settings_of_losh(params, base)
     if taken := [key for key in settings if key not in given]:
         print(
@@ -336,7 +336,7 @@ def plan(
 
 def _pretrained(params: Params, given: dict[str, Any]) -> dict[str, dict[str, Any]]:
     """Plan that row with those of the `given` values that it needs; nothing without the tool."""
-    if not pretrained.is_installed():
+    if not has_tool():
         print(
             f"note: the row {pretrained.ROW} is left out: it needs the video tool", file=sys.stderr
         )

@@ -12,6 +12,7 @@ import pandas as pd
 from losh.core.params.no_effect import some_of
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, read_json, write_json
+from losh.core.runtime.plugin import has_tool
 from losh.errors import UserError
 from losh.evaluate import bootstrap
 from losh.experiments.ablation import pretrained, results
@@ -120,7 +121,7 @@ def _advice(
     params = {one.rev: one.params for one in experiments if one.rev and one.scores}
     scored = {score: part for score, part in by_score.items() if score}
     lines = [line for score, part in scored.items() for line in best_rows(part, score, params)]
-    if not (scored and pretrained.is_installed()):
+    if not (scored and has_tool()):
         return lines
     runs = pd.concat(scored.values())
     is_own = any(isinstance(one, dict) and one.get("kind") == "folder" for one in datasets.values())

@@ -11,13 +11,13 @@ A user's base is built by its own code, which may fetch more.
 
 import traceback
 from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 from pydantic import ValidationError
 from torch import Tensor, nn
 
-from losh.bases import pipeline_class
 from losh.core.dotted import value_at
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.runtime.files import resolve_in_repo
@@ -26,6 +26,7 @@ from losh.core.runtime.state_dicts import _uncompiled
 from losh.errors import UserError
 from losh.migrations.model_files import match_cross_blocks, translate_config
 from losh.networks.backbones.weights import few_of, misfits
+from losh.networks.losh.contract import RVOSPipeline
 from losh.networks.losh.files import (
     ADVICE,
     FROZEN,
@@ -51,6 +52,11 @@ from losh.networks.pretrained.frozen.named import identities
 
 COMPILED = "_orig_mod"
 """Where `torch.compile` keeps a module. Files of 0.11.0 may have it in their weights' names."""
+
+
+def pipeline_class(base: str) -> type[RVOSPipeline]:
+    """Import a base pipeline's class by the name of its folder."""
+    return import_module(f"losh.bases.{base}.network").Pipeline
 
 
 def build_model(

@@ -10,8 +10,7 @@ from safetensors import SafetensorError, safe_open
 from safetensors.torch import save_file
 from torch import Tensor, nn
 
-from losh.bases import names
-from losh.core.configuration import parameters_class
+from losh.core.configuration import base_names, parameters_class
 from losh.core.params import ModelParams, PipelineParams
 from losh.core.params.section import Section, explain
 from losh.core.runtime.files import atomic_write, note_read
@@ -98,8 +97,8 @@ def sections_of(config: dict[str, Any]) -> tuple[ModelParams, PipelineParams]:
     know are dropped, and those that the file lacks get their default, or 0.
     """
     params = ModelParams.model_validate(config["model"])
-    if params.base not in names():
-        raise KeyError(f"unknown base pipeline {params.base}; known: {', '.join(names())}")
+    if params.base not in base_names():
+        raise KeyError(f"unknown base pipeline {params.base}; known: {', '.join(base_names())}")
     schema, pipeline = parameters_class(params.base), config["pipeline"]
     losses = field.annotation if (field := schema.model_fields.get("losses")) else None
     if isinstance(losses, type) and issubclass(losses, Section) and isinstance(pipeline, dict):

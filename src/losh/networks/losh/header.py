@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, Field, StrictInt, ValidationError, field_validator
 from safetensors import SafetensorError, safe_open
 
-from losh.bases import names
+from losh.core.configuration import base_names
 from losh.core.dotted import flat
 from losh.core.params.section import Scale, Side, explain
 from losh.core.runtime.user_files import parse_json
@@ -123,7 +123,7 @@ def require_window(config: dict[str, Any], window: int) -> None:
 def require_base_code(path: Path | None, config: dict[str, Any]) -> None:
     """Refuse, by a UserError, a model file whose base is not in this package."""
     base = model.get("base") if isinstance(model := config.get("model"), dict) else None
-    if isinstance(base, str) and base not in names():
+    if isinstance(base, str) and base not in base_names():
         raise UserError(
             f"{path} is a model of the base {base}, whose code is missing",
             f"Use a clone that has the folder src/losh/bases/{base}",

@@ -1,28 +1,17 @@
 """What the summary and the report say of data/evaluate/D/subjects.json."""
 
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from losh.core.runtime.files import read_json
+from losh.report.scores import SubjectTable
 
 FEW, CLOSE = 3, 0.1
 """A choice is close if it rests on fewer paired clips, and on a smaller gain or loss in J&F."""
 
 
-@dataclass(frozen=True)
-class SubjectTable:
-    """J&F by subject before and after training, and the conclusions in words."""
-
-    header: list[str]
-    rows: list[list[str]]
-    notes: list[str]
-
-
-def subject_table(evaluated: Path) -> SubjectTable | None:
-    """Read a folder data/evaluate/D; None unless its model has a fallback."""
-    if not (evaluated / "subjects.json").is_file():
-        return None
+def read_subject_table(evaluated: Path) -> SubjectTable:
+    """Make the table of a folder data/evaluate/D."""
     record = read_json(evaluated / "subjects.json", f"dvc repro evaluate@{evaluated.name}")
     subjects = record["subjects"]
     for choice in (one["choice"] for one in subjects if one["choice"]):
