@@ -24,7 +24,7 @@ from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import save_model
 from losh.networks.losh.losh import LoSh
-from losh.networks.losh.structures import FrameSizes, size_of
+from losh.networks.losh.structures import size_of
 from losh.train.building import clips_maker, initial_network, input_size, model_config, read_samples
 from losh.train.criterion import Counts, Criterion, learns_absence
 from losh.train.inputs import read_sentences, text_cache
@@ -170,7 +170,6 @@ def _overlap(predictor: Predictor, samples: list[Sample], root: Path, share: sli
     stores = {name: FrameStore(root / "frames" / name) for name in {s.dataset for s in samples}}
     overlap = Overlap()
     for batch, predictions in predictor.windows(samples, root, best_only=True, share=share):
-        padded = size_of(batch.clips.frames.shape[-2:])
         for (clip, sample), prediction in zip(batch.samples(), predictions, strict=True):
             store = stores[sample.dataset]
             protocol = protocol_of(store.index, store.videos[sample.video]["split"])
@@ -182,7 +181,7 @@ def _overlap(predictor: Predictor, samples: list[Sample], root: Path, share: sli
                 truth = annotation.mask(sample.instance)
                 if not (sample.may_be_absent or truth.any()):
                     continue
-                sizes = FrameSizes(padded, size_of(clip.frames.shape[1:3]), size_of(truth.shape))
+                sizes = batch.sizes(clip, size_of(truth.shape))
                 mask = predictor.masks(prediction, k, sizes, protocol)[0]
                 overlap.add(f"{sample.dataset}/{name}/{k}", mask, truth)
     return overlap
