@@ -93,3 +93,15 @@ def test_an_interval_needs_two_clips(shown, tmp_path):
     assert "Other scores without one" not in page
     put(table, "video,split\na,test\n")
     assert "two clips, and only one was scored" in shown({"mean_iou": 0.5} | COUNTS)[1]
+
+
+@pytest.mark.parametrize("brief", [False, True])
+def test_each_split_has_its_baselines(brief, shown):
+    values = {
+        name: scores(value) | {"trivial": {"largest_object": scores(value / 2)}}
+        for name, value in {"test": 0.8, "valid": 0.6}.items()
+    }
+    lines, _ = shown(values | COUNTS, brief)
+    for start in ("test, largest object 0.400 0.400", "valid, largest object 0.300 0.300"):
+        assert any(line.startswith(start) for line in lines)
+    assert "trivial" not in str(lines)

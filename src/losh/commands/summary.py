@@ -140,9 +140,8 @@ def _print_effect(base: str, control: Control) -> None:
 
 def _print_main_scores(scores: dict[str, Any], model: str) -> None:
     """Print three scores each of the model, of its splits or sets, and of trivial predictors."""
-    trivial = {name: row for name, row in scores.get("trivial", {}).items() if name != ORACLE}
     rows = _with_untrained(parts_of(scores), parts_of(scores.get(UNTRAINED, {})), model)
-    rows |= {predictor_name(name): row for name, row in trivial.items()}
+    rows |= _baselines({"": scores} | splits_of(scores), oracle=False)
     keys = main_keys(rows.values())
     table = {"": keys} | {
         label: [f"{row[key]:.3f}" if key in row else "-" for key in keys]
@@ -151,6 +150,16 @@ def _print_main_scores(scores: dict[str, Any], model: str) -> None:
     }
     for label, cells in table.items():
         print(f"{label:>30}" + "".join(f"{cell:>16}" for cell in cells))
+
+
+def _baselines(parts: dict[str, dict[str, Any]], oracle: bool = True) -> dict[str, dict[str, Any]]:
+    """Label the scores of the trivial predictors in each part; "" is the whole dataset."""
+    return {
+        ", ".join(filter(None, map(predictor_name, (split, name)))): part["trivial"][name]
+        for split, part in parts.items()
+        for name in _last(part.get("trivial", {}))
+        if oracle or name != ORACLE
+    }
 
 
 def _with_untrained(
@@ -177,7 +186,8 @@ def _print_splits(scores: dict[str, Any]) -> None:
     rows = {label: numbers(part) for label, part in parts.items()}
     keys = list(dict.fromkeys(key for row in rows.values() for key in row))
     usual = [key for key in dict.fromkeys(("j_and_f", *BRIEF)) if key in keys]
-    table = [[label, *map(row.get, usual)] for label, row in rows.items()]
+    with_baselines = rows | _baselines(splits_of(scores))
+    table = [[label, *map(row.get, usual)] for label, row in with_baselines.items()]
     print(tabulate(table, ["", *usual], "plain", ".3f", missingval="-"))
     others = [[key, *(row.get(key) for row in rows.values())] for key in keys if key not in usual]
     if others:
@@ -189,10 +199,8 @@ def _print_scores(scores: dict[str, Any], model: str) -> None:
     before = scores.get(UNTRAINED, {})
     keys = [key for key in ("j_and_f", *SHOWN) if key in scores]
     if keys:
-        trivial = scores.get("trivial", {})
         _print_row("", keys)
-        rows = _with_untrained({"": scores}, {"": before}, model)
-        rows |= {predictor_name(name): trivial[name] for name in _last(trivial)}
+        rows = _with_untrained({"": scores}, {"": before}, model) | _baselines({"": scores})
         for label, row in rows.items():
             _print_row(label, [f"{row[key]:.3f}" if key in row else "-" for key in keys])
     earlier = numbers(before)
