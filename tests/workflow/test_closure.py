@@ -54,7 +54,7 @@ def test_python_imports_nothing_else_than_a_stage_watches_or_the_harmless_files_
     scripts = [str(ROOT / "stages" / f"{name}.py") for name in PIPELINE if name != "check"]
     found = json.loads(subprocess.check_output([fork_server.python(), "-c", IMPORTS, *scripts]))
     # All stages read the whole of params.yaml.
-    shared = ("core/params/", "core/runtime/layout.py")
+    shared = ("core/params/",)
     shared += ("migrations/parameters.py", *code.HARMLESS)
     for script, files in found.items():
         names = {str(Path(f).relative_to(code.PACKAGE)) for f in files if code.has_code(Path(f))}

@@ -26,12 +26,12 @@ _SCHEMA = ("core/configuration.py", "core/params/__init__.py", "core/params/sect
 on every section; for the stages `OF_A_BASE` their code counts."""
 HARMLESS = {
     *(f"core/reuse/{name}" for name in os.listdir(dirname(__file__))),
-    *(f"core/runtime/{name}.py" for name in ("git", "locks", "progress", "timing")),
+    *(f"core/runtime/{name}.py" for name in ("git", "locks", "plugin", "progress", "timing")),
     *("core/runtime/limits.py", "core/runtime/user_files.py", "core/stage/recovery_hints.py"),
     *("errors.py", "core/dotted.py"),
     *_SCHEMA,
 }
-"""They track, lock or report. What one only passes on counts where it is defined."""
+"""They track, lock, report or list names. What one only passes on counts where it is defined."""
 OF_A_BASE = ("train", "evaluate")
 """The stages that import a base pipeline by its name."""
 _OF_EACH_BASE = ("__init__.py", "parameters.py", "network.py", "task.py")
