@@ -12,9 +12,8 @@ from pydantic import BaseModel, ValidationError
 from losh.core.dotted import ABSENT, edits, value_at
 from losh.core.params import MovingShapesParams, Params
 from losh.core.params.no_effect import unread_keys
-from losh.core.reuse.dvc_files import locked_stages
+from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages
 from losh.core.runtime.files import read_json, sha256_of
-from losh.core.runtime.git import text_at
 from losh.data.download.versions import SEEN, version_of
 from losh.data.train_data import TrainingPart, artefact_files
 from losh.errors import UserError
@@ -37,8 +36,7 @@ def require_prepared(params: Params, root: Path, names: list[str], with_flow: bo
     for name in names:
         _refuse(_of_indices(params, root, name, with_flow), params, root)
         _require_same_source(params, root, name)
-    lock = text_at(None, "dvc.lock", root.absolute().parent)
-    stages = locked_stages(lock) if root.name == "data" else {}
+    stages = locked_stages(root=root.absolute().parent) if root.name == "data" else {}
     stage = stages.get("train_data")
     if stage is None:
         note = f"no dvc.lock records {root}, so we cannot compare all its parameters with yours"
@@ -52,7 +50,7 @@ def require_prepared(params: Params, root: Path, names: list[str], with_flow: bo
             f"{root} is not what dvc.lock records, so it may be of other parameters",
             f"Run `{_COMMAND}`",
         )
-    _refuse(_of_lock(stage.get("params", {}).get("params.yaml", {}), sections), params, root)
+    _refuse(_of_lock(locked_params(stage), sections), params, root)
 
 
 def _refuse(differences: Iterator[_Difference], params: Params, root: Path) -> None:
@@ -99,7 +97,7 @@ def _of_lock(recorded: dict[str, Any], sections: dict[str, BaseModel]) -> Iterat
 
 def _is_recorded(stages: dict[str, Any], root: Path, names: list[str]) -> bool:
     """Whether dvc.lock describes these data. `git checkout` changes only the lock."""
-    outs = {x.get("path"): x.get("md5") for one in stages.values() for x in one.get("outs", ())}
+    outs = {path: md5 for path, (_, md5) in locked_outs(stages).items()}
     stage, path = stages["train_data"], root / "train_data.json"
     if not path.is_file() or _md5(path) not in [out.get("md5") for out in stage["outs"]]:
         return False
@@ -111,7 +109,7 @@ def _is_recorded(stages: dict[str, Any], root: Path, names: list[str]) -> bool:
         read = {(dep["path"], dep.get("md5")) for run in runs for dep in run.get("deps", ())}
         if any(one == f"data/raw/{name}" and md5 != outs.get(one) for one, md5 in read):
             return False
-    fraction = stage.get("params", {}).get("params.yaml", {}).get("train.validation_fraction")
+    fraction = locked_params(stage).get("train.validation_fraction")
     described = read_json(path, _COMMAND)["datasets"].items()
     return all(_has_digests(name, root, known, fraction != 0) for name, known in described)
 

@@ -11,11 +11,16 @@ from typing import Any
 
 from losh.core.dotted import value_at
 from losh.core.params import Params, Section
-from losh.core.reuse.dvc_files import dvc_cache, locked_stages, project_params
+from losh.core.reuse.dvc_files import (
+    dvc_cache,
+    locked_outs,
+    locked_params,
+    locked_stages,
+    project_params,
+)
 from losh.core.reuse.video_cache import release_items, settings_mark
 from losh.core.runtime.files import resolve_in_repo
-from losh.core.runtime.git import text_at
-from losh.core.runtime.layout import PARAMS, SCRATCH
+from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import whole_number
 from losh.errors import DISKS, UserError, disk_of
 from losh.train.saved_runs import LAST
@@ -160,10 +165,8 @@ class _DueStages:
     """
 
     def __init__(self) -> None:
-        self.stages, self.values = locked_stages(text_at(None, "dvc.lock")), project_params()
-        self.makers = {
-            out["path"]: name for name, one in self.stages.items() for out in one.get("outs", ())
-        }
+        self.stages, self.values = locked_stages(), project_params()
+        self.makers = {path: name for path, (name, _) in locked_outs(self.stages).items()}
         self.known: dict[str, bool] = {}
 
     def __call__(self, name: str) -> bool:
@@ -172,7 +175,7 @@ class _DueStages:
         return self.known[name]
 
     def _has_changed(self, stage: dict[str, Any]) -> bool:
-        for key, value in stage.get("params", {}).get(PARAMS.name, {}).items():
+        for key, value in locked_params(stage).items():
             if value_at(self.values, key) != value:
                 return True
         for dep in stage.get("deps", ()):

@@ -7,7 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from losh.checks.dvc_add_restore import way_to_restore
-from losh.core.reuse.dvc_files import project_params
+from losh.core.reuse.dvc_files import locked_outs, locked_stages, project_params
+from losh.core.reuse.outdated import first_to_run
 from losh.core.runtime.files import resolve_in_repo
 from losh.data.datasets.discovery import Discovery
 from losh.data.datasets.sources import HUB, SOURCES, open_reader, unpacked_folder, variable_of
@@ -142,8 +143,7 @@ def _seen(path: Path, may_pull: bool) -> dict[str, Version]:
     """
     with suppress(OSError, ValueError):
         return json.loads(path.read_bytes())
-    lock = Path("dvc.lock")
-    if may_pull and lock.is_file() and f"{path.parent}\n" in lock.read_text(encoding="utf-8"):
+    if may_pull and str(path.parent) in locked_outs(locked_stages()):
         import dvc.api
 
         with suppress(Exception):  # each kind of remote has errors of its own
@@ -154,19 +154,9 @@ def _seen(path: Path, may_pull: bool) -> dict[str, Version]:
 def _about_to_run(name: str, data: Path) -> str | None:
     """Return a stage of READERS that has outputs, and that DVC will run again."""
     made = [f"{stage}@{name}" for stage, out in READERS.items() if (data / out / name).exists()]
-    if not made or not Path("dvc.lock").is_file():
-        return None
-    from dvc.repo import Repo  # takes a second
-
     version, raw = f"{data}/inputs/sources/{name}.json", data / "raw" / name
     own = {version} if raw.exists() else {version, str(raw)}  # `dvc repro --pull` brings it
-    with Repo() as repo:
-        for stage in (one for one in repo.index.stages if one.addressing in made):
-            # An output counts as changed too where DVC's cache lacks it.
-            files = [*(dep for dep in stage.deps if dep.def_path not in own), *stage.outs]
-            if not stage.frozen and (stage.changed_stage() or any(one.status() for one in files)):
-                return stage.addressing
-    return None
+    return first_to_run(made, own)
 
 
 def _place(name: str, params: WithFiles) -> Path:

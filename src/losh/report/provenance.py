@@ -16,6 +16,7 @@ from ruamel.yaml import YAMLError
 from losh.core.configuration import add_defaults, parse_yaml
 from losh.core.dotted import edits
 from losh.core.params.no_effect import unread_keys
+from losh.core.reuse.dvc_files import locked_outs, locked_params, locked_stages
 from losh.core.reuse.watching import OUTPUTS
 from losh.core.runtime.git import git, text_at
 
@@ -34,14 +35,10 @@ class Provenance:
 
     def __init__(self, commit: str | None = None, root: Path = Path()) -> None:
         self.commit, self.root = commit, root
-        self.stages: dict[str, Any] = self._read("dvc.lock").get("stages") or {}
+        self.stages = locked_stages(commit, root)
         self.params = self._read("params.yaml") if self.stages else {}
         add_defaults(self.params)
-        self.outs = {
-            out["path"]: (name, out.get("md5"))
-            for name, stage in self.stages.items()
-            for out in stage.get("outs", [])
-        }
+        self.outs = locked_outs(self.stages)
 
     def outdated(self, dataset: str) -> str:
         """Say why a dataset's scores are those of an earlier run; "" if they are not.
@@ -100,7 +97,7 @@ class Provenance:
 
     def _changed_params(self, stage: str, dataset: str) -> Iterator[str]:
         then = deepcopy(self.params)
-        for key, value in self.stages[stage].get("params", {}).get("params.yaml", {}).items():
+        for key, value in locked_params(self.stages[stage]).items():
             *parents, last = key.split(".")
             section = then
             for name in parents:

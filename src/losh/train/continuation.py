@@ -9,10 +9,9 @@ from typing import Any
 
 from losh.core.dotted import edits, value_at
 from losh.core.params import TrainParams
-from losh.core.reuse.dvc_files import locked_stages, project_params
+from losh.core.reuse.dvc_files import locked_params, locked_stages, project_params
 from losh.core.reuse.watching import RESUME
 from losh.core.runtime.files import UNREADABLE, link, load_tensors
-from losh.core.runtime.git import text_at
 from losh.errors import UserError
 from losh.networks.backbones.weights import few_of
 from losh.train.saved_runs import (
@@ -87,8 +86,7 @@ def _edit(run: Run, other: Run) -> str:
 
 def _note_missing_checkpoint(run: Run) -> None:
     """Say why the epochs of the model in dvc.lock are repeated, if only its length differs."""
-    recorded = locked_stages(text_at(None, "dvc.lock")).get("train", {})
-    then, now = recorded.get("params", {}).get("params.yaml", {}), project_params()
+    then, now = locked_params(locked_stages().get("train", {})), project_params()
     changed = [key for key, _, _ in edits("", then, {key: value_at(now, key) for key in then})]
     if changed and all(map(run.is_schedule, changed)):
         print(

@@ -17,7 +17,7 @@ from losh.core.configuration import parse_yaml, read_yaml
 from losh.core.media import tiffs
 from losh.core.media.decoding import image_size
 from losh.core.media.pictures import read_image, read_labels
-from losh.core.reuse.dvc_files import locked_stages
+from losh.core.reuse.dvc_files import quick_yaml
 from losh.core.runtime.limits import MAX_CHARACTERS, MAX_NESTING
 from losh.core.runtime.user_files import parse_json, read_limited, read_limited_json
 from losh.data.datasets import formats
@@ -85,7 +85,7 @@ def test_a_value_that_yaml_cannot_build_is_a_users_error(text):
 
 def test_the_lock_is_read_as_params_are():
     values = "{a: -1e-4, b: 1.0e-4, c: no, d: 010}"
-    assert locked_stages(f"stages: {{train: {values}}}")["train"] == parse_yaml(values)
+    assert quick_yaml(f"stages: {{train: {values}}}")["stages"]["train"] == parse_yaml(values)
 
 
 @pytest.mark.parametrize("read", [read_limited_json, read_runs, formats.read_json_object])

@@ -11,9 +11,9 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from losh.core.reuse.dvc_files import dvc_cache, locked_stages, project_params
+from losh.core.reuse.dvc_files import dvc_cache, locked_outs, locked_stages, project_params
 from losh.core.runtime.files import fingerprint, project_folder, quoted, write_json
-from losh.core.runtime.git import git, text_at
+from losh.core.runtime.git import git
 from losh.core.runtime.layout import PARAMS
 from losh.errors import UserError
 
@@ -42,8 +42,7 @@ def note_experiment(*trainings: str) -> None:
     kind = "temp" if "/.dvc/tmp/exps/standalone/" in os.getcwd() else "queued"
     blob = (git(Path(), "hash-object", str(PARAMS)) or "").strip()
     file = project / _EXPERIMENTS / f"{quoted(name)}-{blob[:8]}.json"
-    stages = locked_stages(text_at(None, "dvc.lock")).values()
-    used = {*trainings, *(out.get("md5", "") for one in stages for out in one.get("outs", ()))}
+    used = {*trainings, *(md5 or "" for _, md5 in locked_outs(locked_stages()).values())}
     used.update(earlier.used if (earlier := _read(file)) else ())
     params = json.loads(json.dumps(project_params(), default=str))
     now = Experiment(name, "workspace" if project == Path.cwd() else kind, params, blob, [*used])

@@ -13,6 +13,7 @@ from losh.core.configuration import read_text, read_yaml, shared_yaml
 from losh.core.dotted import ABSENT, value_at
 from losh.core.runtime import layout
 from losh.core.runtime.files import atomic_write
+from losh.core.runtime.git import text_at
 from losh.core.runtime.layout import PARAMS
 from losh.errors import UserError, first_line
 
@@ -109,9 +110,27 @@ def project_params() -> dict[str, Any]:
     return read_yaml(PARAMS) if PARAMS.is_file() else {}
 
 
-def locked_stages(text: str | None) -> dict[str, Any]:
-    """Return the stages of a dvc.lock's text, which callers must not change."""
-    return quick_yaml(text or "").get("stages") or {}
+def locked_stages(commit: str | None = None, root: Path = Path()) -> dict[str, Any]:
+    """Return the stages of the dvc.lock in `root`, which callers must not change; {} without it.
+
+    Args:
+        commit: that has the file; None: the workspace.
+    """
+    return quick_yaml(text_at(commit, "dvc.lock", root) or "").get("stages") or {}
+
+
+def locked_outs(stages: dict[str, Any]) -> dict[str, tuple[str, str | None]]:
+    """Return each output of `locked_stages` -> the stage that makes it, and its MD5."""
+    return {
+        out["path"]: (name, out.get("md5"))
+        for name, stage in stages.items()
+        for out in stage.get("outs", ())
+    }
+
+
+def locked_params(stage: dict[str, Any]) -> dict[str, Any]:
+    """Return dotted key -> the value in params.yaml with which one of `locked_stages` ran."""
+    return stage.get("params", {}).get(PARAMS.name, {})
 
 
 def quick_yaml(text: str) -> dict[str, Any]:

@@ -7,17 +7,15 @@ from pathlib import Path
 from typing import Any
 
 from losh.core.reuse.cache_key import CODE_DIGESTS, StageCode, held
-from losh.core.reuse.dvc_files import STAGES, locked_stages, project_params
+from losh.core.reuse.dvc_files import STAGES, locked_outs, locked_stages, project_params
 from losh.core.reuse.loaded_files import forgetting
 from losh.core.runtime.files import fingerprint, read_json
-from losh.core.runtime.git import text_at
 from losh.core.stage.recovery_hints import PERSISTENT
 
 
 def outdated_makers(files: Collection[str]) -> list[str]:
     """Return the stages that are out of date, of those that make these files or come before."""
-    runs = locked_stages(text_at(None, "dvc.lock")).items() if files else ()
-    outs = ((name, out["path"]) for name, run in runs for out in run.get("outs", ()))
+    outs = [(name, out) for out, (name, _) in locked_outs(locked_stages() if files else {}).items()]
     makers = {name for name, out in outs if held(out, files) or any(held(f, [out]) for f in files)}
     return _outdated(makers) if makers else []
 
@@ -25,6 +23,20 @@ def outdated_makers(files: Collection[str]) -> list[str]:
 def outdated_before(stage: str) -> list[str]:
     """Return the stages before this one that are out of date; `stage` is its name in DVC."""
     return _outdated([stage], but=stage) if Path("dvc.lock").is_file() else []
+
+
+def first_to_run(names: Collection[str], ignored: Collection[str]) -> str | None:
+    """Return the first of these stages that DVC will run, whatever becomes of `ignored` deps."""
+    if not names or not Path("dvc.lock").is_file():
+        return None
+    from dvc.repo import Repo  # takes a second
+
+    with Repo() as repo:
+        for stage in (one for one in repo.index.stages if one.addressing in names):
+            deps = [dep for dep in stage.deps if dep.def_path not in ignored]
+            if not stage.frozen and _differs(stage, [*deps, *stage.outs]):
+                return stage.addressing
+    return None
 
 
 @forgetting()  # DVC hashes files in threads
@@ -55,4 +67,9 @@ def _has_changed(stage: Any) -> bool:
         watched = [one for one in watched if str(one) not in code.code_deps()]
     if "SLURM_JOB_ID" in os.environ:  # DVC would hash all frames again on each node
         watched = [one for one in watched if str(one) == digest or not held(str(one), ["data"])]
-    return stage.always_changed or stage.changed_stage() or any(one.status() for one in watched)
+    return stage.always_changed or _differs(stage, watched)
+
+
+def _differs(stage: Any, watched: list[Any]) -> bool:
+    # An output counts as changed too where DVC's cache lacks it.
+    return stage.changed_stage() or any(one.status() for one in watched)

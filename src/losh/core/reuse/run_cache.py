@@ -35,7 +35,7 @@ def enter_equal_runs(stages: Iterable[StageCode]) -> None:
     """Enter the recorded runs that differ from today's only in comments or messages."""
     if not Path("dvc.lock").is_file() or not (dvc_cache() / "files").is_dir():
         return
-    locks = [locked_stages(text_at(commit, "dvc.lock")) for commit in (None, "HEAD")]
+    locks = [locked_stages(commit) for commit in (None, "HEAD")]
     cached, values = [one.read_text("utf-8", "replace") for one in cached_runs()], project_params()
     for code in stages:
         digest = f"{CODE_DIGESTS}/{code.stage}.json"
