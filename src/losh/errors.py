@@ -6,7 +6,7 @@ import re
 import shutil
 import sys
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
@@ -73,6 +73,13 @@ def first_line(error: BaseException) -> str:
 def reason(error: BaseException) -> str:
     """Return an error's text in one line, without the path that our message already has."""
     return getattr(error, "strerror", None) or first_line(error)
+
+
+def some_of(names: Sequence[str], most: int = 3, separator: str = ", ") -> str:
+    """List the first names for a message, and count the others: `a, b, c and 2 more`."""
+    more = len(names) - most
+    rest = f"{separator.strip(', ')} and {more:,} more" if more > 0 else ""
+    return separator.join(names[:most]) + rest
 
 
 def is_out_of_memory(error: BaseException) -> bool:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from losh.checks.dvc_add_versions import UNREAD, Added, Version
 from losh.core.runtime.files import project_folder
-from losh.errors import UserError, first_line
+from losh.errors import UserError, first_line, some_of
 
 BASELINE = "DVC_EXP_BASELINE_REV"
 """The variable in which DVC tells the stages of an experiment its commit."""
@@ -180,10 +180,9 @@ def _way_to_pull(added: Added, edits: list[str], instead_of: str | None = None) 
     steps += [f"mv {path} {_quoted(aside)}", f"dvc pull {file}"]
     if not edits:
         return f"Run `{' && '.join(steps)}`{_in_project()}"
-    more = f" and {len(edits) - NAMED} more" if len(edits) > NAMED else ""
     return (
         f"To keep both, run `{' && '.join(steps)} && dvc unprotect {path}`{_in_project()}, and "
-        f"carry your edits of {', '.join(edits[:NAMED])}{more} over from {aside}"
+        f"carry your edits of {some_of(edits, NAMED)} over from {aside}"
     )
 
 

@@ -16,7 +16,7 @@ from losh.core.configuration import parse_yaml
 from losh.core.recipes import RECIPES, SHIPPED_RECIPE, use_recipe
 from losh.core.runtime.files import atomic_write, sha256_of, write_json
 from losh.core.runtime.layout import ROOT, SOURCE
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 from losh.experiments.runs import COMMIT_BASELINE
 
 RESERVED = (".dvc", "dvc.lock", "scratch", SOURCE)
@@ -145,9 +145,8 @@ def _require_room(folder: Path, names: list[str]) -> None:
     paths |= {parent for path in paths for parent in path.parents if not parent.is_dir()}
     taken = sorted(str(path) for path in paths if os.path.lexists(path))
     if taken:
-        more = f" and {len(taken) - 3} more" if len(taken) > 3 else ""
         raise UserError(
-            f"in the way of a project: {', '.join(taken[:3])}{more}",
+            f"in the way of a project: {some_of(taken)}",
             "Name a new folder, or move what is there",
         )
 

@@ -14,7 +14,7 @@ import numpy as np
 import pandas as pd
 
 from losh.core.media.masks import iou
-from losh.core.runtime.spreadsheets import unescaped
+from losh.core.runtime.spreadsheets import read_cells
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.evaluate.metric_names import YIELDING, column_of
 from losh.evaluate.oracles import GROUPS, OUTCOMES
@@ -65,8 +65,7 @@ def percentile_interval(means: np.ndarray) -> Interval:
 def read_table(source: Path | bytes) -> pd.DataFrame:
     """Read data/evaluate/D/expressions.csv: numbers where it measures, text elsewhere."""
     file = io.BytesIO(source) if isinstance(source, bytes) else source
-    table = pd.read_csv(file, dtype=str, keep_default_na=False)  # a video may be called "nan"
-    table = table.map(unescaped)
+    table = read_cells(file)
     # The tables of earlier releases lack some columns.
     table[MEASURED] = table.reindex(columns=MEASURED).apply(pd.to_numeric)
     return table

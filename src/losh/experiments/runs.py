@@ -17,11 +17,11 @@ import pandas as pd
 from tabulate import tabulate
 
 from losh.core.dotted import flat, with_values
-from losh.core.params.no_effect import NAMED, some_of, unread_keys, unread_notes
+from losh.core.params.no_effect import NAMED, unread_keys, unread_notes
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.children import run_with_children
 from losh.core.runtime.git import git
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.main_scores import GIVEN, marks_of
 from losh.evaluate.mask_metrics import MASK_METRICS

@@ -1,5 +1,6 @@
 """Charts as SVG that stands inside a page: no file, no network, no script."""
 
+import base64
 import io
 import re
 from collections.abc import Collection, Sequence
@@ -32,6 +33,11 @@ STYLE = {
     "axes.axisbelow": True,
 }
 Points = Sequence[tuple[float, float]]
+
+
+def jpeg_uri(jpeg: bytes) -> str:
+    """Return the data URI by which a page holds a JPEG file."""
+    return f"data:image/jpeg;base64,{base64.b64encode(jpeg).decode()}"
 
 
 def line_chart(

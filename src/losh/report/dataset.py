@@ -1,6 +1,5 @@
 """What the page says of one dataset, read from what its stages wrote."""
 
-import base64
 from dataclasses import dataclass, field, replace
 from itertools import chain, groupby
 from pathlib import Path
@@ -11,10 +10,11 @@ from markupsafe import Markup
 
 from losh.core.params.no_effect import unread_keys, unread_notes
 from losh.core.runtime.files import read_json
+from losh.core.runtime.spreadsheets import read_cells
 from losh.evaluate.bootstrap import read_table
 from losh.evaluate.main_scores import GIVEN, SUBSET, main_keys, marks_of
 from losh.report.by_video import VideoTable, video_table
-from losh.report.charts import interval_chart, time_chart
+from losh.report.charts import interval_chart, jpeg_uri, time_chart
 from losh.report.comparability import OTHER_SAMPLES, RunData
 from losh.report.earlier import ComparedRun, Earlier, chosen_scores, earlier_scores
 from losh.report.precision import overlap_charts
@@ -342,7 +342,10 @@ def read_cases(folder: Path) -> dict[str, list[Case]]:
     if not (folder / "cases.json").is_file():
         return {}
     cases = [
-        Case(about, [(tile, _data_uri(folder / tile["file"])) for tile in about["tiles"]])
+        Case(
+            about,
+            [(tile, jpeg_uri((folder / tile["file"]).read_bytes())) for tile in about["tiles"]],
+        )
         for about in read_json(folder / "cases.json", f"dvc repro evaluate@{folder.parent.name}")
     ]
     by_group = groupby(cases, key=lambda case: case.about["group"])
@@ -359,7 +362,7 @@ def read_examples(path: Path) -> list[StepExamples]:
     """
     if not path.is_file():
         return []
-    table = pd.read_csv(path, dtype=str, keep_default_na=False)
+    table = read_cells(path)
     counts = table["step"].value_counts()
     order = sorted(counts.index, key=lambda step: (-counts[step], step))[:STEPS]
     sentences = table.drop_duplicates(["step", "text"])
@@ -384,7 +387,3 @@ def read_points(path: Path, separator: str = ",") -> list[tuple[float, float]]:
         return []
     table = pd.read_csv(path, sep=separator)
     return [(float(x), float(y)) for x, y in zip(table.iloc[:, 0], table.iloc[:, -1], strict=True)]
-
-
-def _data_uri(path: Path) -> str:
-    return f"data:image/jpeg;base64,{base64.b64encode(path.read_bytes()).decode()}"

@@ -1,6 +1,5 @@
 """A picture of the optical flow along which a training kept its features consistent."""
 
-import base64
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,6 +10,7 @@ from losh.core.media.drawing import flow_to_rgb
 from losh.core.media.resizing import resize_frame
 from losh.core.media.stores import FlowStore, FrameStore
 from losh.errors import UserError
+from losh.report.charts import jpeg_uri
 
 _HEIGHT = 160
 
@@ -33,4 +33,4 @@ def flow_pictures(data: Path, dataset: str) -> list[tuple[str, str]]:
 def _data_uri(image: np.ndarray) -> str:
     size = _HEIGHT, max(1, round(_HEIGHT * image.shape[1] / image.shape[0]))
     jpeg = cv2.imencode(".jpg", resize_frame(image, size)[..., ::-1])[1].tobytes()
-    return f"data:image/jpeg;base64,{base64.b64encode(jpeg).decode()}"
+    return jpeg_uri(jpeg)

@@ -1,6 +1,5 @@
 """The masks of two runs on the same samples, at the frames' full size, for `losh report`."""
 
-import base64
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -15,6 +14,7 @@ from losh.core.media.stores import FrameStore
 from losh.evaluate.bootstrap import SAMPLE
 from losh.evaluate.mask_files import MaskFiles, MaskNames
 from losh.evaluate.overlays import JPEG_FULL_COLOUR, TINT, draw_masks, enlarged, grey
+from losh.report.charts import jpeg_uri
 from losh.report.dataset import Case
 
 EXTREMES = 3
@@ -102,4 +102,4 @@ class SideBySide:
 def _data_uri(picture: np.ndarray) -> str:
     options = [cv2.IMWRITE_JPEG_QUALITY, 92, *JPEG_FULL_COLOUR]
     data = cv2.imencode(".jpg", picture[:, :, ::-1], options)[1]
-    return f"data:image/jpeg;base64,{base64.b64encode(data.tobytes()).decode()}"
+    return jpeg_uri(data.tobytes())

@@ -19,7 +19,7 @@ from losh.core.runtime.limits import excerpt
 from losh.core.runtime.spreadsheets import escaped, write_table
 from losh.core.runtime.tagger import NoTagger
 from losh.core.tables import Table, read_typed_table, tidy
-from losh.errors import UserError, reason
+from losh.errors import UserError, reason, some_of
 from losh.short_text.shorten import Short, folded, shorten
 
 COLUMNS = ["split", "video", "expression_id", "expression_set", "instance", "text", "short_text"]
@@ -206,9 +206,8 @@ def _matched(overrides: dict[str, str], texts: list[str]) -> dict[str, str]:
         return {}
     fitting = fitting_overrides(overrides, texts)
     if unused := sorted(overrides.keys() - fitting.values()):
-        more = f" and {len(unused) - SHOWN} more" if len(unused) > SHOWN else ""
-        names = ", ".join(map(excerpt, unused[:SHOWN]))
-        print(f"note: overrides that fit no sentence: {names}{more}", file=sys.stderr)
+        names = some_of([*map(excerpt, unused)], SHOWN)
+        print(f"note: overrides that fit no sentence: {names}", file=sys.stderr)
     return {text: overrides[long] for text, long in fitting.items()}
 
 

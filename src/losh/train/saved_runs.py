@@ -14,7 +14,7 @@ from losh.core.reuse.watching import RESUME, resume_value
 from losh.core.runtime.files import write_json
 from losh.core.runtime.locks import locked
 from losh.core.runtime.machine import is_restarted
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 
 STATE = "state.pt"
 BEST = "best.safetensors"
@@ -231,5 +231,4 @@ def note_start(work: Path, inputs: dict[str, Any]) -> None:
 
 
 def _listed(differences: list[str]) -> str:
-    more = f"; and {len(differences) - SHOWN} more" if len(differences) > SHOWN else ""
-    return "; ".join(differences[:SHOWN]) + more
+    return some_of(differences, SHOWN, "; ")

@@ -1,6 +1,7 @@
 """Parameters that have no effect in the shipped code, given the others.
 
-These rules only make notes. They spare no stage a run, since edited code may read any key.
+These rules spare no stage a run, since edited code may read any key. Besides making notes, they
+decide which changes leave prepared data, recorded scores and an ablation's rows valid.
 """
 
 from collections.abc import Iterable, Iterator
@@ -10,7 +11,7 @@ from losh.core.configuration import base_names, check_params
 from losh.core.dotted import flat
 from losh.core.params import Params
 from losh.core.params.flow import FLOW_CHECKPOINTS
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 from losh.migrations.parameters import translate
 
 NAMED = 3
@@ -64,12 +65,6 @@ def unread_notes(changed: Iterable[str], unread: dict[str, str]) -> list[str]:
         if short != unread:
             return unread_notes([key for keys in groups.values() for key in keys], short)
     return [f"no effect of {some_of(keys)} here: {why}" for why, keys in groups.items()]
-
-
-def some_of(keys: list[str]) -> str:
-    """List the first few keys, and count the others."""
-    more = len(keys) - NAMED
-    return ", ".join(keys[:NAMED]) + (f" and {more} more" if more > 0 else "")
 
 
 def _why(key: str, rules: list[_Rule]) -> str:

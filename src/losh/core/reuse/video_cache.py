@@ -25,6 +25,7 @@ from losh.core.runtime.files import (
 from losh.core.runtime.locks import locked, prune
 from losh.core.runtime.parallel import WorkerRequirements, map_parts
 from losh.core.runtime.progress import Progress
+from losh.errors import some_of
 
 _NAMED = 5
 """Edits that a line names."""
@@ -267,10 +268,9 @@ def note_settings(
         if then:
             edited = [as_edit(k, old) for k, old, _ in edits("", then["params"], values)]
             edited += changed_files(then["files"], key.files | others)
-        more = f" and {len(edited) - _NAMED} more" if len(edited) > _NAMED else ""
         print(
-            f"{stage}@{dataset}: starts over, because {', '.join(edited[:_NAMED]) or 'the videos'}"
-            f"{more} changed. To keep the {count} finished video(s), stop now and undo that",
+            f"{stage}@{dataset}: starts over, because {some_of(edited, _NAMED) or 'the videos'} "
+            f"changed. To keep the {count} finished video(s), stop now and undo that",
             flush=True,
         )
     if not then or project_folder() == Path.cwd():  # an experiment leaves the project's items

@@ -4,9 +4,12 @@ import csv
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import IO, TYPE_CHECKING, Any
 
 from losh.core.runtime.files import atomic_write
+
+if TYPE_CHECKING:
+    import pandas as pd
 
 # Apostrophes before a formula get one more, so that `unescaped` knows which one is ours.
 FORMULA = re.compile(r"'*([\t\r]|\s*[-=+@－＝＋＠])")
@@ -21,6 +24,13 @@ def escaped(cell: str) -> str:
 def unescaped(cell: str) -> str:
     """Undo `escaped`; any other cell stays as it is."""
     return cell[1:] if cell.startswith("'") and escaped(cell[1:]) == cell else cell
+
+
+def read_cells(file: Path | IO[bytes]) -> "pd.DataFrame":
+    """Read a CSV that a stage wrote: every cell is text, `unescaped`, also a video called nan."""
+    import pandas as pd  # 0.6 s that `losh predict` does not need
+
+    return pd.read_csv(file, dtype=str, keep_default_na=False).map(unescaped)
 
 
 def write_table(

@@ -13,7 +13,7 @@ from losh.core.configuration import parse_yaml
 from losh.core.dotted import as_edit, edits
 from losh.core.runtime.files import project_folder
 from losh.core.runtime.git import text_at, untracked_files
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 
 RESTORE = "`dvc checkout` restores the previous outputs, `git checkout FILE` one of metrics/"
 """DVC removes a stage's outputs before it runs the stage; its cache or git still has them."""
@@ -83,10 +83,9 @@ def _kept_values(fault: str) -> str:
     meant = meant or (changed if "params.yaml" in words else [])
     if not meant:
         return ""
-    listed = ", ".join(as_edit(key, old) for key, old, _ in meant[:NAMED])
-    more = f" and {len(meant) - NAMED} more" if len(meant) > NAMED else ""
+    listed = some_of([as_edit(key, old) for key, old, _ in meant], NAMED)
     undone = "it" if len(changed) == 1 else f"all {len(changed)} uncommitted changes"
     return (
-        f"The change of {listed}{more} stays in params.yaml, also one of `-S`: edit it there, or "
+        f"The change of {listed} stays in params.yaml, also one of `-S`: edit it there, or "
         f"undo {undone} with `git checkout params.yaml`"
     )

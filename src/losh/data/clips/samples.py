@@ -11,7 +11,7 @@ from urllib.parse import unquote
 
 from losh.core.media.stores import FrameStore
 from losh.core.media.windows import consecutive_windows, window_around
-from losh.core.runtime.spreadsheets import unescaped
+from losh.core.runtime.spreadsheets import read_cells
 from losh.errors import UserError
 
 if TYPE_CHECKING:
@@ -60,10 +60,8 @@ def fold_text(sentence: str) -> str:
 
 def read_expressions(path: Path) -> pd.DataFrame:
     """Read data/short_text/<name>.csv with every field as text."""
-    import pandas as pd  # 0.6 s that `losh predict` does not need
-
     try:
-        table = pd.read_csv(path, dtype=str, keep_default_na=False).map(unescaped)
+        table = read_cells(path)
         return table.assign(alike=table.get("alike", ""))  # formats 1 and 2 lack it
     except FileNotFoundError:
         raise UserError(

@@ -18,7 +18,7 @@ from typing import Any
 from losh.data.datasets.archives import ARCHIVES, LARGE, form_of, members, plain_name, unusable
 from losh.data.datasets.duplicate_parts import IGNORED, Candidate, require_copy
 from losh.data.datasets.reader import DatasetReader, reader_class
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 
 MARKS = ".unpacked"
 """In a copy from the hub: the folder that records which version of each archive was unpacked."""
@@ -536,9 +536,8 @@ def _contents(path: Path) -> str:
             return ""
     except (OSError, UserError):
         return ""
-    shown = [start + name for name in names[:_SHOWN]] or ([f"an empty {start}"] if start else [])
-    more = f" and {len(names) - _SHOWN:,} more" if len(names) > _SHOWN else ""
-    return f" (with {', '.join(shown)}{more})" if shown else " (empty)"
+    shown = [start + name for name in names] or ([f"an empty {start}"] if start else [])
+    return f" (with {some_of(shown, _SHOWN)})" if shown else " (empty)"
 
 
 def _is_filled(path: Path) -> bool:

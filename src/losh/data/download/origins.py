@@ -6,6 +6,7 @@ from pathlib import Path
 
 from losh.data.datasets.discovery import Discovery
 from losh.data.datasets.duplicate_parts import Candidate, require_agreeing, require_copy
+from losh.errors import some_of
 
 _SHOWN = 8
 """Places that a note names."""
@@ -52,8 +53,7 @@ def origins(
         unread = [one for one in unread if one.place.resolve() not in taken]
     unread = [one for one in unread if one.place not in archives.values()]
     if places := sorted({str(one) for one in unread if found.paths[one.path] in layout.parts}):
-        more = f" and {len(places) - _SHOWN:,} more" if len(places) > _SHOWN else ""
-        lines.append(f"note: also found, and not read: {', '.join(places[:_SHOWN])}{more}")
+        lines.append(f"note: also found, and not read: {some_of(places, _SHOWN)}")
     return lines
 
 

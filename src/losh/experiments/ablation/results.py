@@ -15,9 +15,8 @@ from ruamel.yaml import YAMLError
 
 from losh.core.configuration import parse_yaml
 from losh.core.dotted import flat
-from losh.core.params.no_effect import some_of
 from losh.core.runtime.git import text_at
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 from losh.evaluate.mask_metrics import MASK_METRICS
 from losh.experiments.ablation import earlier_lines, pretrained
 from losh.experiments.ablation.rows import _AMOUNTS, BASE, RULE, SEED, row_of, rows_among

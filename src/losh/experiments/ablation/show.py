@@ -9,11 +9,10 @@ from typing import Any
 
 import pandas as pd
 
-from losh.core.params.no_effect import some_of
 from losh.core.reuse.dvc_files import project_params
 from losh.core.runtime.files import atomic_write, read_json, write_json
 from losh.core.runtime.plugin import has_tool
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 from losh.evaluate import bootstrap
 from losh.experiments.ablation import pretrained, results
 from losh.experiments.ablation.best_row import best_rows

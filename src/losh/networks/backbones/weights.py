@@ -17,7 +17,7 @@ from torchvision.models.video import Swin3D_B_Weights, Swin3D_S_Weights, Swin3D_
 from losh.core.params import BackboneParams
 from losh.core.runtime.files import UNREADABLE, reason_of, resolve_in_repo, sha256_of
 from losh.core.runtime.state_dicts import CONVERSION, read_checkpoint, state_dict_in
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 from losh.networks.backbones.backbone import RESNETS, UNUSABLE, Backbone, ResNet, TimmBackbone
 from losh.networks.backbones.frozen import FrozenBackbone
 from losh.networks.backbones.video_swin import VideoSwin
@@ -253,5 +253,4 @@ def misfits(wanted: Weights, given: Weights) -> list[str]:
 
 def few_of(faults: list[str]) -> str:
     """Name the first of the `misfits`, and count the others."""
-    more = len(faults) - SHOWN
-    return "; ".join(faults[:SHOWN]) + (f"; and {more} more" if more > 0 else "")
+    return some_of(faults, SHOWN, "; ")
