@@ -198,7 +198,7 @@ QUERIES = [
     (b"id,query\n1,a cat\n2, \n", "line 3"),
     (b"id,query\n1,a cat\n2,a,b\n", "line 3"),
     (b"", ""),
-    ("query\nчеловек идёт\n".encode("cp1251"), "UTF-8"),
+    (b"query\na cat\x00\x81\x8d\x00\x9d\n", "UTF-8"),
     (None, ""),
 ]
 OVERRIDES = [

@@ -90,7 +90,13 @@ STAND_INS = {
     "losh.core.reuse.cache_key.StageCode.files_of": lambda *_: {},
     **{
         f"losh.report.{name}_chart": lambda *_, **__: ""
-        for name in ("page.line", "dataset.line", "dataset.bar", "dataset.interval")
+        for name in (
+            "page.line",
+            "precision.line",
+            "precision.bar",
+            "dataset.time",
+            "dataset.interval",
+        )
     },
 }
 

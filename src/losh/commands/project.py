@@ -117,7 +117,7 @@ def write_code_digests() -> None:
 
 def _require_imports(script: Path) -> None:
     """Refuse a user's script that imports a module which this version of the package lacks."""
-    for module, _, _, _ in summary_of(script).imports:
+    for module, *_ in summary_of(script).imports:
         if module.startswith("losh."):
             path = PACKAGE.joinpath(*module.split(".")[1:])
             if not (path.with_suffix(".py").is_file() or any(path.glob("*.py"))):

@@ -87,7 +87,7 @@ def _precision(samples: Sequence[Queries]) -> np.ndarray:
     with contextlib.redirect_stdout(io.StringIO()):
         coco = [_coco(len(samples), annotations) for annotations in (truths, detections)]
         evaluation = COCOeval(*coco, iouType="bbox")  # "segm" would look for the masks
-        ious = [[] if one.is_absent else one.ious[:MAX_DETECTIONS, None] for one in samples]
+        ious = [() if one.is_absent else one.ious[:MAX_DETECTIONS, None] for one in samples]
         evaluation.computeIoU = lambda image, _: ious[image - 1]
         evaluation.params.maxDets = [MAX_DETECTIONS]
         # The split by size is not part of the protocol.

@@ -8,7 +8,7 @@ from losh.core.dotted import ABSENT, as_options, edits, flat
 
 def overrides(present: dict[str, Any], wanted: dict[str, Any]) -> list[str]:
     """Return the arguments of `dvc exp run` that turn one params.yaml's values into another's."""
-    removed, values = [], {}
+    removed, values = list[str](), dict[str, Any]()
     for key, old, new in edits("", present, wanted):
         is_section = isinstance(new, dict)
         # Hydra cannot remove a null, which says as much as an absent key.

@@ -27,7 +27,7 @@ def run(arguments: list[str]) -> int:
         if "dvc exp apply" not in str(objects):  # that deletes edits of data under `dvc add`
             write(*objects, **options)
 
-    ui.write = write_but_advice  # type: ignore[method-assign]
+    ui.write = write_but_advice
     return main(arguments)
 
 

@@ -124,11 +124,15 @@ def test_the_library_gives_what_was_scored_and_leaves_an_absent_object_empty(stu
     assert not square[2].any() and score(disc, 2) > 0.9
 
 
-def test_another_wording_is_read_as_the_trained_one(model, capsys):
-    asked, trained = model.segment(TEST.frames, ["a shiny red square", "the red square"])
+def test_another_wording_is_read_as_the_trained_one(model):
+    asked, trained = model.segment(TEST.frames, ["a red square", "the red square"])
     assert (asked == trained).all() and trained.any()
-    assert '"a shiny red square" is read as "the red square"' in capsys.readouterr().err
     assert score(model.segment(TEST.frames, "a square that slides"), 1) > 0.8
+
+
+def test_a_word_that_the_head_would_ignore_is_refused_by_default(model):
+    with pytest.raises(UserError, match='"shiny"'):
+        model.segment(TEST.frames, "a shiny red square")
 
 
 @pytest.mark.parametrize("clip", ["clips/videos/t", "clips/videos"])
@@ -187,7 +191,7 @@ def test_summary_and_report_say_where_training_helped(study, capsys):
     assert "Training did not help for disc: the untrained answer stands" in said
     section = dataset_section(NAME, Workspace(study[0]), {})
     assert [row[-1] for row in section.subjects.rows] == ["untrained", "trained"]
-    assert [row[-2] for row in section.subjects.rows] == ["1 + 0"] * 2
+    assert [row[-2] for row in section.subjects.rows] == ["1 + 1"] * 2
     assert [len(case.tiles) for case in section.subject_cases] == [3, 3]
 
 
@@ -206,9 +210,13 @@ def test_training_frames_add_evidence_if_the_stage_has_time_to_spare(
     study, model, tmp_path, monkeypatch
 ):
     root = shutil.copytree(study[0], tmp_path / "copy")
-    monkeypatch.setattr(untrained, "SPARE", 0.2)
-    untrained.find_for(NAME, study[1], root / "data", root / "scratch")
-    before, after = (Baseline.read(one / "data", NAME) for one in (study[0], root))
+
+    def baseline(spare):
+        monkeypatch.setattr(untrained, "SPARE", spare)
+        untrained.find_for(NAME, study[1], root / "data", root / "scratch")
+        return Baseline.read(root / "data", NAME)
+
+    before, after = baseline(0), baseline(0.2)
     assert [*before.clips] == ["v"] and sorted(after.clips) == ["a", "b", "v"]
     assert after.scores == before.scores and after.clips["a"]["the green disc"] > 0.9
     record = Validation(study[1], root / "data").run(model.tracker.network.predictor)[0]

@@ -32,7 +32,7 @@ def parse_json(data: bytes | str, name: object, **options: Any) -> Any:
         value = json.loads(data, **options)
     except RecursionError:
         raise too_deep(name) from None
-    level = [[value]]
+    level: list[Any] = [[value]]
     for _ in range(MAX_NESTING + 1):
         inner = (one.values() if type(one) is dict else one for one in level)
         if not (level := [one for some in inner for one in some if type(one) in (dict, list)]):

@@ -222,7 +222,7 @@ def _read_rows(root: Path, checked: Checked) -> list[Row]:
     for line, cells in table.records():
         cells["split"] = SPLIT_NAMES.get(cells["split"].lower(), cells["split"])
         typed = {name: cells.get(name, "") for name in known}
-        row = Row(line, **typed, expression_set=sets.get(line, ""))
+        row = Row(line, **typed, expression_set=sets.get(line, ""), is_drawn=False)
         faults = [Fault(TABLE, line, what) for what in _faults_of(row)]
         checked.faults += faults
         rows += [] if faults else [row]

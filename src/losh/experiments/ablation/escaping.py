@@ -4,7 +4,7 @@ import re
 
 _MARKDOWN = re.compile(r"[|*`<\\$~&]|\](?=[(\[])|(?<![^\W_])_|_(?![^\W_])")
 """Within a word, an underscore means nothing; nor do brackets that no address follows."""
-_LATEX = {
+_LATEX: dict[str, str | int | None] = {
     **{sign: f"\\{sign}" for sign in "&%$#_{}"},
     # `\\` would take the first two for its options; the others form ligatures.
     **{sign: f"{{{sign}}}" for sign in "[*`'"},

@@ -244,7 +244,7 @@ def _add_part(part: Path, whole: Path, earlier: list[Row], job: Job) -> list[Row
     """
     assert job.source is not None
     new = json.loads(part.read_bytes())
-    frames = {key: {} for key in new} | _read_frames(whole, job.source)
+    frames = {key: dict[str, Any]() for key in new} | _read_frames(whole, job.source)
     objects = sorted({n for codes in frames.values() for n in codes} - {str(VOID)}, key=natural)
     rows = [(row, members_of(tidy(row.get("object", "")) or ALL, objects)) for row in earlier]
     free = (name for name in map(object_name, count(1)) if name not in objects)

@@ -257,7 +257,7 @@ def _write_coco(
     used = [*map(category_of, _classes_of(entries)), *{row["category_id"] for row in rows}]
     classes = _in_order(old.classes, used)
     known = {row["name"]: row for row in old.head.get("categories", ())}
-    head = {"info": {"description": MERGED}, "licenses": []} | old.head
+    head: Row = {"info": {"description": MERGED}, "licenses": [], **old.head}
     head["info"] = head["info"] | {"made_by": _models_of(entries)}
     head["categories"] = [
         known.get(row["name"], row) | {"id": row["id"]} for row in categories(classes)

@@ -42,9 +42,9 @@ def _stored_size(picture: Image.Image) -> tuple[int, int] | None:
     the pictures that are derived from it share its very bytes of EXIF.
     """
     tags = picture.getexif().get_ifd(ExifTags.IFD.Exif)
-    size = tags.get(ExifTags.Base.ExifImageWidth), tags.get(ExifTags.Base.ExifImageHeight)
-    if isinstance(size[0], int) and isinstance(size[1], int) and min(size) > 0:
-        return size[0], size[1]
+    width, height = tags.get(ExifTags.Base.ExifImageWidth), tags.get(ExifTags.Base.ExifImageHeight)
+    if isinstance(width, int) and isinstance(height, int) and min(width, height) > 0:
+        return width, height
     exif = picture.info.get("exif")
     opened = (one for one in gc.get_objects() if issubclass(type(one), ImageFile.ImageFile))
     return next((one.size for one in opened if exif and one.info.get("exif") is exif), None)
