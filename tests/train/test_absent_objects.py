@@ -78,8 +78,9 @@ def scores(model):
 
 
 @pytest.mark.slow
-def test_a_network_learns_to_mask_nothing_where_the_object_is_absent(tmp_path, monkeypatch):
-    iou, false_pixels = scores(trained(tmp_path, monkeypatch))
+@pytest.mark.parametrize("base", ["sgmg", "mttr"])
+def test_a_network_learns_to_mask_nothing_where_the_object_is_absent(base, tmp_path, monkeypatch):
+    iou, false_pixels = scores(trained(tmp_path, monkeypatch, model__base=base))
     assert iou > 0.7 and false_pixels == [0] * 8
 
 
