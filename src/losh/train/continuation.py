@@ -12,11 +12,12 @@ from losh.core.params import TrainParams
 from losh.core.reuse.dvc_files import locked_params, locked_stages, project_params
 from losh.core.reuse.watching import RESUME
 from losh.core.runtime.files import UNREADABLE, link, load_tensors
-from losh.errors import UserError
+from losh.errors import UserError, some_of
 from losh.networks.backbones.weights import few_of
 from losh.train.saved_runs import (
     BEST,
     MICRO_BATCH,
+    NAMED_EDITS,
     SCHEDULE,
     STATE,
     Run,
@@ -80,8 +81,8 @@ def continue_earlier(run: Run, params: TrainParams, steps: int) -> None:
 
 
 def _edit(run: Run, other: Run) -> str:
-    keys = ", ".join(run.new_keys(other))
-    return f"{', '.join(run.edited_since(other))} changed{f' (new: {keys})' if keys else ''}"
+    keys, edited = ", ".join(run.new_keys(other)), some_of(run.edited_since(other), NAMED_EDITS)
+    return f"{edited} changed{f' (new: {keys})' if keys else ''}"
 
 
 def _note_missing_checkpoint(run: Run) -> None:

@@ -27,6 +27,8 @@ _ABANDONED = "abandoned"
 """An empty file in a stopped training's folder, from the time when a similar one finished."""
 SHOWN = 5
 """Differences that a note names."""
+NAMED_EDITS = 12
+"""Edited files that a note names; an upgrade changes about a hundred."""
 _LIBRARIES = "versions of libraries"
 SCHEDULE = re.compile(r"train\.(epochs|milestones|gamma|keep_every)")
 """With the base's epochs, the parameters that may leave the first steps as they are."""
@@ -132,7 +134,7 @@ class Run:
         ]
         found += [f"the {part} changed" for part in self._changed_parts(other)]
         if edited := self.edited_since(other):
-            found.append(f"{', '.join(edited)} changed")
+            found.append(f"{some_of(edited, NAMED_EDITS)} changed")
         return found
 
     def _changed_values(self, other: "Run", part: str) -> list[tuple[str, Any, Any]]:
