@@ -29,6 +29,7 @@ SMALL = {
     **{"flow.model": "raft_small", "flow.short_side": 128, "flow.iterations": 4},
     **{"train.short_side": 64, "train.batch_size": 4, "train.epochs": 2, "train.milestones": [1]},
     **{"flow.checkpoint": str(RAFT) if RAFT.exists() else "embedded", "evaluate.pictures": 1},
+    "train.precision": "fp32",  # fp16 would drop all of so few steps, and no weight would change
 }
 REPRO = (sys.executable, "-m", "dvc", "repro")
 

@@ -145,9 +145,9 @@ def test_an_edit_reruns_the_training_of_the_base_that_runs_it(project):
     for key in MODELS["losh_sam2"]:
         project.set(f"zero_shot.{key}", "tmp/network")
     project.repro()
-    assert "train" in edit("video_tool/chooser/task.py") & set(project.repro())
-    for imported in ("video_tool/chooser/network.py", "video_tool/words/noun_phrases.py"):
-        edit(imported)
+    assert "train" in edit("bases/objects/parameters.py") & set(project.repro())
+    for imported in ("chooser/task.py", "chooser/network.py", "words/noun_phrases.py"):
+        edit(f"video_tool/{imported}")
         assert "train" in project.repro()
     project.run("git", "checkout", "-q", ".")
     project.run("git", "clean", "-fdxq", "data", "metrics")  # what the other dataset left

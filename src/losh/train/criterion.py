@@ -56,7 +56,7 @@ def learns_absence(params: Params) -> bool:
 
     A dense head has one query, whose own losses empty its mask.
     """
-    kinds = (params.datasets[name].kind for name in params.train.datasets)
+    kinds = (one.kind for name, one in params.datasets.items() if name in params.train.datasets)
     return "folder" in kinds and not params.pipeline.is_dense
 
 
