@@ -7,7 +7,6 @@ import pytest
 import torch
 from fixtures.tiny_training import tiny_params
 
-from losh.bases.sgmg.network import SgMg
 from losh.core.media.resizing import InputSize
 from losh.data.clips.batches import pad_frames
 from losh.errors import UserError
@@ -15,7 +14,6 @@ from losh.inference import first_pass
 from losh.inference.predictor import Predictor, TextCache
 from losh.inference.tracker import WholeVideoTracker
 from losh.networks.losh.checkpoint import build_model
-from losh.networks.losh.losh import LoSh
 from losh.networks.losh.structures import Clips, FrameSizes
 from losh.video_tool.predict.clips import ArrayClip
 
@@ -119,46 +117,3 @@ def test_a_video_that_becomes_shorter_is_an_error(parts):
     tracker = WholeVideoTracker(predictor_of(parts), "youtube_vos", 4)
     with pytest.raises(UserError, match="shorter"):
         list(tracker.start(clip, SENTENCES))
-
-
-@pytest.mark.parametrize("rule", ["long", "mean"])
-@pytest.mark.parametrize(
-    "changes",
-    [
-        {},
-        {"model__cross_attention_blocks": 2},
-        {"model__cross_attention_place": "after"},
-        {"model__cross_attention": False},
-    ],
-)
-def test_sgmg_shares_work_between_sentences_and_equal_streams(changes, rule):
-    torch.manual_seed(0)
-    params = tiny_params(model__base="sgmg", model__cross_attention_start="aligned", **changes)
-    model, calls = build_model(params.model, params.pipeline).eval(), []
-    parts, frames = (model, TextCache(model.text_encoder, torch.device("cpu"))), images(4)
-    wanted = [model_itself(parts, frames, pair, rule) for pair in SENTENCES]
-    for name in ("before_words", "after_words"):
-        getattr(model.base, name)[0].register_forward_hook(
-            lambda _, given, __, name=name: calls.extend([name] * (len(given[0]) // 4))
-        )
-    for t, (_, objects) in enumerate(tracked(parts, frames, None, rule)):
-        for found, one in zip(objects, wanted, strict=True):
-            expected = [x[t, one.best][None] for x in one.logits]
-            torch.testing.assert_close(found.logits, expected, rtol=1e-4, atol=1e-4)
-    assert calls.count("before_words") == 1
-    assert calls.count("after_words") == 3 or not model.one_batch
-
-
-def test_a_subclass_of_sgmg_keeps_its_own_fusion():
-    class Reversed(SgMg):
-        def fused(self, maps, text):
-            return super().fused([-x for x in maps], text)
-
-    params, frames = tiny_params(model__base="sgmg"), images(4)
-    model = LoSh(Reversed(params.pipeline, params.model), params.model).eval()
-    parts = model, TextCache(model.text_encoder, torch.device("cpu"))
-    wanted, (_, (found, _)) = (
-        model_itself(parts, frames, SENTENCES[0], "long"),
-        tracked(parts, frames, None)[0],
-    )
-    torch.testing.assert_close(found.logits[0][0], wanted.logits[0][0, wanted.best])

@@ -190,5 +190,4 @@ class WholeVideoTracker:
         model.eval()
         with self.predictor.autocast(device):
             features = tuple(x[None].to(device) for x in cached)
-            video = model.base.encode_video(clips.frames, clips.pad, features)
-            return clips, model.base.precompute(video)
+            return clips, model.base.encode_video(clips.frames, clips.pad, features)

@@ -138,9 +138,7 @@ class DeformablePipeline(RVOSPipeline):
 
         M = B * K rows of S = sum of h * w tokens.
         """
-        return self._tokens(self.fused([x.flatten(0, 1) for x in video.maps], text), video)
-
-    def _tokens(self, maps: list[Tensor], video: VideoFeats) -> Tokens:
+        maps = self.fused([x.flatten(0, 1) for x in video.maps], text)
         pads = [resize_pad(video.pad, x.shape[-2:]).flatten(0, 1) for x in maps]
         positions = [
             sine_position(pad, self.d_model, CENTRE) + level[:, None, None]

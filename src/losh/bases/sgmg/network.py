@@ -11,7 +11,6 @@ of a cell.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 import torch
 import torch.nn.functional as F
@@ -30,7 +29,6 @@ from losh.networks.losh.structures import (
     LayerPred,
     Targets,
     TextFeats,
-    Tokens,
     VideoFeats,
 )
 from losh.networks.losh.text_encoder import TextEncoder
@@ -75,23 +73,7 @@ class SgMg(DeformablePipeline):
 
     def fused(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
         """See DeformablePipeline: attention to the words between two modulations."""
-        return self._with_words(_modulated(self.before_words, maps), text)
-
-    def precompute(self, video: VideoFeats) -> VideoFeats:
-        """See RVOSPipeline: the first half of `fused`, the modulation before the words."""
-        if type(self) is not SgMg:  # a subclass may change the maps on their way to it
-            return video
-        video = self.project(video)
-        maps = _modulated(self.before_words, [x.flatten(0, 1) for x in video.maps])
-        return replace(video, precomputed=[x.unflatten(0, video.pad.shape[:2]) for x in maps])
-
-    def fuse(self, video: VideoFeats, text: TextFeats) -> Tokens:
-        """See DeformablePipeline; after `precompute` only the second half of `fused` is left."""
-        if maps := [x.flatten(0, 1) for x in video.precomputed]:
-            return self._tokens(self._with_words(maps, text), video)
-        return super().fuse(video, text)
-
-    def _with_words(self, maps: list[Tensor], text: TextFeats) -> list[Tensor]:
+        maps = _modulated(self.before_words, maps)
         return _modulated(self.after_words, [self.fusion(x, text) for x in maps])
 
     def mask_features(self, memory: list[Tensor], video: VideoFeats, text: TextFeats) -> Tensor:

@@ -195,15 +195,6 @@ class RVOSPipeline(nn.Module, ABC):
         """Do what is done once per frame [B, K, ...], not per expression; nothing by default."""
         return video
 
-    def precompute(self, video: VideoFeats) -> VideoFeats:
-        """At inference, do once what all sentences share in all T frames; nothing by default.
-
-        With `precomputed` in the result, that replaces the result of `select_frames`. LoSh then
-        runs each stream alone until they cross, and only one of them if the two texts are equal.
-        The number of tokens must not depend on the text.
-        """
-        return video
-
     def encode_text(self, text: TextFeats) -> TextFeats:
         """Project the text encoder's features to the width d_model; nothing by default."""
         return text

@@ -1,11 +1,9 @@
 """LoSh: a base pipeline run on the long and the short expression at once (arXiv 2306.08736)."""
 
-from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
-import torch
 from torch import Tensor, nn
 
 from losh.core.params import ModelParams
@@ -84,8 +82,7 @@ class LoSh(TwoStreams):
             long: B sentences (E with `clips.rows`), as tokens or as the text encoder's features.
             short: as many short ones. Without the short stream they are ignored, and may be None.
                 Without cross-attention too, outside of training: the long stream then runs alone.
-            video: `base.encode_video` of these clips, if it is known already. If all frames are
-                annotated, it may have been through `base.precompute`.
+            video: `base.encode_video` of these clips, if it is known already.
             joint: False: the short stream runs only as far as the long one depends on it.
             last_only: only the last decoder layer's predictions.
         """
@@ -126,9 +123,8 @@ class LoSh(TwoStreams):
         self, video: VideoFeats, texts: list[TextFeats], joint: bool, last_only: bool
     ) -> list[_Stream]:
         """Run both streams as one doubled batch, long rows first."""
-        apart, text = bool(video.precomputed), TextFeats.join(*texts)
-        doubled = video if apart and not joint else video.repeat_batch(2)  # unused: not copied
-        memory, tokens = self._encode_apart(video, *texts) if apart else self._encode(doubled, text)
+        doubled, text = video.repeat_batch(2), TextFeats.join(*texts)
+        memory, tokens = self._encode(doubled, text)
         if not joint:
             return [
                 self._decode(memory.chunk(2)[0], tokens.halves()[0], video, texts[0], last_only)
@@ -144,8 +140,6 @@ class LoSh(TwoStreams):
     def _video(self, clips: Clips, video: VideoFeats | None) -> tuple[VideoFeats, VideoFeats]:
         """Return the features of all frames, and those of each expression's annotated frames."""
         video = video or self.base.encode_video(clips.frames, clips.pad, clips.features)
-        if video.precomputed:
-            return video, video
         return video, self.base.select_frames(video, clips.annotated, clips.rows)
 
     def _text(self, text: Text, clips: Clips) -> TextFeats:
@@ -158,24 +152,8 @@ class LoSh(TwoStreams):
     def _encode(self, video: VideoFeats, text: TextFeats) -> tuple[Tensor, Tokens]:
         """Encode one stream, or both as a doubled batch -> memory [M, S, D], encoder input."""
         tokens = self.base.fuse(video, text)
-        return self.encode(self._layers(), tokens), tokens
-
-    def _encode_apart(
-        self, video: VideoFeats, long: TextFeats, short: TextFeats
-    ) -> tuple[Tensor, Tokens]:
-        """As `_encode` of a doubled batch, but each text runs alone until the streams cross."""
-        layers, inputs, outputs = self._layers(), [], []
-        apart = 1 if self.cross_blocks else len(layers)
-        for text in [long] if torch.equal(long.words, short.words) else [long, short]:
-            inputs.append(tokens := self.base.fuse(video, text))
-            outputs.append(tokens.x)
-            for layer in layers[:apart]:
-                outputs[-1] = layer(outputs[-1], tokens)
-        tokens, x = Tokens.join(inputs[0], inputs[-1]), torch.cat([outputs[0], outputs[-1]])
-        return self.encode([lambda *_: x, *layers[apart:]], tokens), tokens
-
-    def _layers(self) -> list[Callable[..., Tensor]]:
-        return [partial(self.base.call_encoder_layer, one) for one in self.base.encoder_layers]
+        layers = [partial(self.base.call_encoder_layer, one) for one in self.base.encoder_layers]
+        return self.encode(layers, tokens), tokens
 
     def _decode(
         self, memory: Tensor, tokens: Tokens, video: VideoFeats, text: TextFeats, last_only: bool

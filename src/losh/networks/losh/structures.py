@@ -112,8 +112,6 @@ class VideoFeats(Tensors):
     """
     extra: list[Tensor] = field(default_factory=list)
     """More results of a pipeline's `project`, each [B, T, ...]."""
-    precomputed: list[Tensor] = field(default_factory=list)
-    """The results of a pipeline's `precompute`, each [B, T, ...]."""
 
     @property
     def size(self) -> tuple[int, int]:
@@ -214,13 +212,6 @@ class Tokens(Tensors):
             part.transpose(1, 2).unflatten(2, shape)
             for part, shape in zip(parts, self.shapes, strict=True)
         ]
-
-    @staticmethod
-    def join(first: Tokens, second: Tokens) -> Tokens:
-        """Join the tokens of two streams to a doubled batch; the inverse of `halves`."""
-        pairs = zip(*((t.x, t.pos, t.pad, *t.extra) for t in (first, second)), strict=True)
-        x, pos, pad, *extra = map(torch.cat, pairs)
-        return Tokens(x, pos, pad, first.shapes, tuple(extra))
 
     @property
     def n_visual(self) -> int:
