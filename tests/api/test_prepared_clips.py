@@ -82,7 +82,8 @@ def test_the_held_out_clips_are_not_trained_on(tiny_data):
 
 def test_data_of_other_parameters_are_refused(copied_data):
     digest = hashlib.md5((copied_data / "train_data.json").read_bytes()).hexdigest()
-    stage = {"params": {"params.yaml": tiny_params().by_section()}, "outs": [{"md5": digest}]}
+    outs = [{"path": "data/train_data.json", "md5": digest}]
+    stage = {"params": {"params.yaml": tiny_params().by_section()}, "outs": outs}
     copied_data.with_name("dvc.lock").write_text(yaml.safe_dump({"stages": {"train_data": stage}}))
     others = {"short_text.mode": "subject", "flow.iterations": 5, "datasets.tiny.source": "other"}
     for key, value in others.items():

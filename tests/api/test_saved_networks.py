@@ -75,12 +75,13 @@ def test_a_loaded_network_is_fine_tuned_under_the_given_parameters(network, tmp_
         losh.ClipMaker(params, losh.load_network(file))
     tuned = losh.load_network(file, params)
     torch.testing.assert_close(tuned.state_dict(), network.state_dict())
-    trains = [
-        [x.requires_grad for x in one.parameters()] for one in (tuned, losh.build_network(params))
-    ]
-    assert (
-        trains[0] == trains[1] and losh.build_criterion(params, tuned).objective.params.dice == 50
+    frozen, of_a_new_one = (
+        {name for name, x in one.named_parameters() if not x.requires_grad}
+        for one in (tuned, losh.build_network(params))
     )
+    # The new network's first stage has no pretrained weights, so it trains.
+    assert frozen > of_a_new_one and all("backbone" in name for name in frozen - of_a_new_one)
+    assert losh.build_criterion(params, tuned).objective.params.dice == 50
     losh.save_network(tuned, file)
     assert losh.load_network(file).config["short_side"] == 64
 

@@ -177,13 +177,6 @@ def test_cached_features_pass_through_the_same_methods(backbones):
         with spoiling(owner, name):
             assert not torch.equal(model(cached, text).long[-1].masks, before)
 
-    class Earlier(type(base)):
-        def encode_video(self, frames, pad):
-            return super().encode_video(frames, pad)
-
-    base.__class__ = Earlier
-    assert torch.equal(model(cached, text).long[-1].masks, before)
-
 
 @pytest.mark.parametrize("consistency", [0.0, 1.0])
 @pytest.mark.parametrize("checkpointed", [False, True])

@@ -79,7 +79,7 @@ def test_it_warns_of_a_destructive_rate_and_of_frozen_random_weights(check):
 
 def test_a_second_check_builds_nothing_and_still_says_what_is_new(check, monkeypatch):
     assert "base.queries" in check({"sgmg.num_queries": 10})
-    monkeypatch.setattr(building, "_build_model", lambda _: ["built again"])
+    monkeypatch.setattr(building, "_build_model", lambda *_: ["built again"])
     assert "base.queries" in check({"sgmg.num_queries": 10, "train.seed": 3})
     assert "built again" in check({"sgmg.num_queries": 11})
 

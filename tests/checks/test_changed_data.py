@@ -237,8 +237,8 @@ def test_a_corrected_mask_recomputes_neither_flow_nor_candidates(monkeypatch):
     shutil.copy(SOURCE / "masks/walk/00000.png", SOURCE / "masks/walk/00001.png")
     shutil.copy(SOURCE / "masks/jump/0.png", SOURCE / "masks/jump/1.png")
     assert work_so_far() == (3, 1)
-    for name in ("walk", "jump"):
-        write_video(SOURCE / f"videos/{name}.mp4", clip_of("ride").frames)
+    write_video(SOURCE / "videos/walk.mp4", frames := clip_of("ride").frames)
+    write_video(SOURCE / "videos/jump.mp4", 255 - frames)  # a copy in another split is refused
     assert work_so_far() == (6, 2)
 
 

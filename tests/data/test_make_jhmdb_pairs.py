@@ -31,7 +31,7 @@ def source(tmp_path):
             (root / kind / action / name).mkdir(parents=True)
         savemat(root / "puppet_mask" / action / name / "puppet_mask.mat", {"part_mask": mask})
         for t in range(7):
-            frame = Image.fromarray(255 * mask[..., t]).convert("RGB")
+            frame = Image.fromarray(np.maximum(255 * mask[..., t], 8 * number)).convert("RGB")
             frame.save(root / "Rename_Images" / action / name / f"{t + 1:05d}.png")
     write_table(root / "jhmdb_annotation.txt", rows)
     return root

@@ -110,7 +110,8 @@ def test_annotated_frames_without_the_object_are_scored(masked, count):
     store(*ROWS, masked=masked)
     scores = score(always(1))
     assert scores["samples"] == len(ROWS) * len(masked)
-    assert scores.get("absent_samples", 0) == count and not marks_of(scores)
+    assert scores.get("absent_samples", 0) == count
+    assert ["no model was run" in mark for mark in marks_of(scores)] == [True]
 
 
 def by_pixels(mask, own, *others):

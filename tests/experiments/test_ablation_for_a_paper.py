@@ -101,7 +101,7 @@ def test_pretrained_is_one_run_for_all_seeds_and_settings_of_the_training(recipe
 
 
 def test_without_the_video_tool_the_other_rows_run(monkeypatch, capsys, tmp_path):
-    monkeypatch.setattr(pretrained, "PACKAGE", tmp_path)
+    monkeypatch.setattr("losh.core.runtime.plugin.MANIFEST", tmp_path / "plugin.toml")
     rows = plan(check_params(RAW), [0], [], wanted=["pretrained", "base"])
     assert [*rows] == ["ablation-sgmg-base-0"] and "needs the video tool" in capsys.readouterr().err
 

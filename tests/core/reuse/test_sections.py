@@ -10,6 +10,7 @@ from fixtures.tiny_training import shipped
 from losh.core import params
 from losh.core.configuration import base_names, parameters_class
 from losh.core.reuse import ast_digest, cache_key
+from losh.core.reuse.code import TOOL
 from losh.core.reuse.dvc_files import STAGES
 
 NETWORK = {"train", "evaluate"}
@@ -18,10 +19,9 @@ READERS = {
     "frames": {"extract_frames"},
     "flow": {"compute_flow"},
     "short_text": {"parse_text"},
-    # Features are those of its backbone, and a chooser's model file has this section.
-    "model": {"compute_features", "find_candidates", *NETWORK},
+    "model": {"compute_features", *NETWORK},  # features are those of its backbone
     "train": NETWORK,  # evaluate scores train.start_from
-    "zero_shot": {"compute_features", "find_candidates", "evaluate"},
+    "zero_shot": {"compute_features", "evaluate"},
     "evaluate": {"evaluate"},
     **{base: NETWORK if base == shipped()["model"]["base"] else set() for base in base_names()},
 }
@@ -47,6 +47,11 @@ def classes_of(section):
 @pytest.fixture(scope="module")
 def codes():
     return {stage: cache_key.StageCode(stage, shipped()) for stage in STAGES[1:-1]}
+
+
+def test_find_candidates_watches_its_sections_where_it_runs_the_tool():
+    watched = cache_key.StageCode("find_candidates", shipped(), [TOOL]).imports.in_package()
+    assert {"core/params/model.py", "core/params/zero_shot.py"} <= watched
 
 
 def test_every_section_is_tried():

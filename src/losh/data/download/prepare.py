@@ -216,8 +216,8 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Disc
                 raise
             cause = str(error).splitlines()[0]
             print(f"{name}: going on without the published list of scored frames ({cause})")
-    for file in wanted:  # first, for the same reason
-        if file.optional and file.url:
+    else:  # first, for the same reason
+        for file in (file for file in wanted if file.optional and file.url):
             _take_parts(file, [reader.layout.parts[part][0] for part in file.parts], ours, manual)
     for file in required:
         if prefers_mirrors(params):
