@@ -129,7 +129,7 @@ def test_sixteen_bits_are_scaled_and_too_many_pixels_refused(tmp_path: Path):
     clip = open_clip(tmp_path)
     assert next(clip.frames()).image.max() > 127 and "16 bits" in clip.notes[0]
     shutil.copy(CASES / "megapixels_190.png", tmp_path)
-    with pytest.raises(UserError, match=r"megapixels_190\.png has more than 178 megapixels"):
+    with pytest.raises(UserError, match=r"megapixels_190\.png .* limit of 178 megapixels"):
         open_clip(tmp_path)
 
 

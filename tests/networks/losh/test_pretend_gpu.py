@@ -90,7 +90,10 @@ def test_a_base_trains_is_scored_and_predicts(base, backbone, frozen, windows, t
 
 
 @pytest.mark.integration
-def test_a_text_encoder_trains_in_fp16_with_checkpointed_blocks(windows, tmp_path, gpu):
+def test_a_text_encoder_trains_in_fp16_with_checkpointed_blocks(
+    windows, tmp_path, gpu, monkeypatch
+):
+    monkeypatch.setattr("losh.train.trainer.INITIAL_SCALE", 1.0)  # or the one step is dropped
     changes = {"text_encoder_learning_rate": 1e-4, "precision": "fp16", "checkpoint_blocks": True}
     params = tiny_params(**ONE_STEP, **{f"train__{key}": x for key, x in changes.items()})
     assert train(params, tmp_path, tmp_path, windows, tmp_path / "scratch")["loss"]["total"] > 0

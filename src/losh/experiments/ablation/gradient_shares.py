@@ -66,7 +66,8 @@ def shares(
         parts: dict[str, Tensor] = {}
         for (part, _), loss in criterion.losses_by_part(output, batch.targets, batch.flow).items():
             parts[part] = parts.get(part, 0) + loss.weight * loss.mean(counts)
-        rows += _compare(model, parts)
+        # The loss `absent` is a constant in a batch that shows all its objects.
+        rows += _compare(model, {part: x for part, x in parts.items() if x.requires_grad})
     table = pd.DataFrame(rows, columns=["part", "of", "share", "cosine"])
     return table.pivot_table(["share", "cosine"], "part", "of", sort=False).swaplevel(axis=1)
 
