@@ -65,7 +65,7 @@ def test_whole_videos_of_valid_have_cached_features(data, tmp_path):
     light = save_frozen_encoders(tmp_path / "encoders")
     data = shutil.copytree(data, tmp_path / "data")
     index = compute_features("tiny", params_of(**light), data, tmp_path / "scratch")
-    assert index["videos"].keys() == {"walk", "ride"}
+    assert index["videos"].keys() == {"walk", "ride", "jump"}  # the last is scored whole
     assert "mean_iou" in run(tmp_path, data, **light)["validation"]
 
 
@@ -121,8 +121,8 @@ def test_a_training_that_skipped_most_steps_fails(tmp_path, monkeypatch):
         run(tmp_path, data, train__on_error="skip", train__validation_fraction=0.0)
 
 
-@pytest.mark.parametrize(("scale", "fails"), [(2.0**16, False), (2.0**-9, True)])
-def test_fp16_skips_gradients_that_no_scale_makes_finite(scale, fails, data, tmp_path, monkeypatch):
+@pytest.mark.parametrize(("scale", "cause"), [(2.0**16, "dropped 2 of 2"), (2.0**-9, "diverged")])
+def test_fp16_skips_gradients_that_no_scale_makes_finite(scale, cause, data, tmp_path, monkeypatch):
     whole = Trainer.run_epoch
 
     def poisoned(trainer, bar):
@@ -133,11 +133,8 @@ def test_fp16_skips_gradients_that_no_scale_makes_finite(scale, fails, data, tmp
 
     monkeypatch.setattr(Trainer, "run_epoch", poisoned)
     changes = {"train__on_error": "skip", "train__validation_fraction": 0.0}
-    if fails:
-        with one_line_error("diverged", "train.precision"):
-            run(tmp_path, data, **changes)
-    else:
-        assert run(tmp_path, data, **changes)["skipped_steps"] == 0
+    with one_line_error(cause, "train.precision"):
+        run(tmp_path, data, **changes)
 
 
 @pytest.mark.integration
