@@ -18,7 +18,7 @@ from losh.core.media.stores import FrameStore
 from losh.data.clips.samples import read_expressions
 from losh.evaluate.bootstrap import paired_intervals, read_table
 from losh.evaluate.mask_files import MaskFiles
-from losh.report.side_by_side import SideBySide
+from losh.experiments.side_by_side import SideBySide
 
 FIRST = "valid000000/0/00000.png"
 

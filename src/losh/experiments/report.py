@@ -16,12 +16,12 @@ from losh.evaluate.bootstrap import paired_intervals
 from losh.evaluate.mask_files import MASKS_ZIP, MaskFiles
 from losh.experiments.references import references
 from losh.experiments.runs import cached_output, sample_table
+from losh.experiments.side_by_side import SideBySide
 from losh.report.dataset import Case
 from losh.report.earlier import ComparedRun
 from losh.report.page import HERE, LISTS, PAGE, evaluated_datasets, write_report
 from losh.report.provenance import Provenance
 from losh.report.scores import Intervals
-from losh.report.side_by_side import SideBySide
 
 
 def write_comparison(
