@@ -9,6 +9,7 @@ from fixtures.tiny_training import shipped
 from losh.core import params
 from losh.core.configuration import check_params
 from losh.core.reuse.cache_key import StageCode
+from losh.core.reuse.code import TOOL
 from losh.core.runtime.distributed import Processes
 from losh.core.runtime.files import load_tensors
 from losh.core.runtime.machine import pick_device
@@ -45,4 +46,5 @@ DECIDES = {
 def test_its_stages_watch_it(logic):
     file = Path(inspect.getfile(logic)).relative_to(ROOT).as_posix()
     for name in DECIDES[logic]:
-        assert file in StageCode(name, shipped()).for_dvc()
+        runs_tool = name in ("compute_features", "find_candidates")  # else they do nothing here
+        assert file in StageCode(name, shipped(), [TOOL] * runs_tool).for_dvc()
