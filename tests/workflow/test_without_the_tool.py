@@ -74,6 +74,7 @@ def tiny_published():
         train__short_side=48,
         train__batch_size=3,
         train__milestones=[],
+        train__precision="fp32",  # fp16 would drop the one step
     )
 
 
