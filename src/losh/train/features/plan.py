@@ -26,8 +26,8 @@ def input_size(params: Params) -> InputSize:
 
 def caches_frames(params: Params) -> bool:
     """Whether frames are cached: for a training, or to score a stored model of the same encoder."""
-    backbone, file = params.model.backbone, params.train.start.file
-    if params.train.epochs or not (file and params.train.cache_features and backbone.is_frozen):
+    backbone, file = params.model.backbone, None if params.train.epochs else params.train.start.file
+    if not (file and params.train.cache_features and backbone.is_frozen):
         return params.caches_frames
     config = config_of(file)
     is_same = config.get("model", {}).get("backbone") == backbone.model_dump(mode="json")
