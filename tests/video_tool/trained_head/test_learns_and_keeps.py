@@ -57,7 +57,7 @@ def study(tmp_path_factory):
 def test_a_new_object_is_learnt_and_left_empty_where_it_is_absent(study):
     root, model, (frames, objects) = study
     assert subjects_of(root)["gasket"]["choice"]["uses_head"]
-    both, left = model.segment(frames, ["the gaskets", "the striped gasket on the left"])
+    both, left = model.segment(frames, ["the gaskets", "the gasket on the left"])
     for t in (0, 1):
         assert np.mean(j_and_f(both[t], objects[t] > 0)) > 0.8
         assert j_and_f(left[t], (objects[t] > 0) & (np.arange(384) < 192))[0] > 0.8
