@@ -18,10 +18,10 @@ _NEEDED = ("yaml", "pydantic", "safetensors", "torch", "dvc", "ptlflow")
 
 def prepare_process() -> None:
     """Set up a stage's process; its script calls this before the imports that take seconds."""
+    handle_ctrl_c()
     require_libraries()
     tune_process()
     listen()
-    handle_ctrl_c()
     explain_uncaught_errors()
 
 
