@@ -71,8 +71,29 @@ def test_a_guessed_encoding_is_a_note(path, encoding):
     assert table.rows == {2: ["the café", "Tür"]} and "'café'" in table.notes[0][1]
 
 
+@pytest.mark.parametrize("word", ["café", "man’s", "naïve", "Škoda", "90°", "François", "à la"])
 @pytest.mark.parametrize(
-    ("text", "encoding"), [("白色的汽车", "gbk"), ("白い車", "cp932"), ("белая машина", "cp1251")]
+    "form",
+    [
+        "long,short\n{} on the left,a person\n",
+        "long,short,split\r\nthe man near the {},the man,train\r\n",
+        "long,short\r\na dog running left,a dog\r\na woman holding a {} in her hand,a woman\r\n",
+    ],
+)
+def test_one_accent_in_a_table_of_windows_is_read_as_it_was_typed(path, form, word):
+    path.write_bytes(form.format(word).encode("cp1252"))
+    assert read_text(path)[0] == form.format(word)
+
+
+@pytest.mark.parametrize(
+    ("text", "encoding"),
+    [
+        ("白色的汽车", "gbk"),
+        ("白い車", "cp932"),
+        ("белая машина", "cp1251"),
+        ("흰색 자동차", "cp949"),
+        ("άσπρο αυτοκίνητο", "cp1253"),
+    ],
 )
 def test_other_scripts_are_read_in_their_code_pages(path, text, encoding):
     table = read(path, f"long,short\n{text},{text}".encode(encoding))
@@ -90,6 +111,8 @@ def test_utf_8_is_never_taken_for_another_encoding(path, text):
     ("data", "what"),
     [
         ("long,short\ncafé,".encode() + b"caf\xe9", "is not UTF-8"),
+        ("long,short\nman’s,a\n".encode() + b"caf\xe9 door,b\n", "is not UTF-8"),
+        (b"long,short\ncaf\xe9 door,b\n" + "Tür,a\n".encode(), "is not UTF-8"),
         (b"PK\x03\x04", "is a workbook"),
         (b'long,short\n"the "big" dog",dog', "has a stray quotation mark"),
     ],

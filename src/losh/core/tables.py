@@ -25,11 +25,12 @@ HEADER_WITHIN = 50
 WORKBOOKS = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 """The first bytes of .xlsx and .ods, and of .xls."""
 UNICODE = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")
-CODE_PAGES = ("cp1252", "mac-roman", "cp850", "cp1251", "gb18030", "cp932")
-"""Excel's "CSV" for western languages (Windows, Mac, DOS), Russian, Chinese and Japanese.
-
-Among all that it knows, chardet takes short tables in cp1252 for others.
-"""
+WESTERN = ("cp1252", "mac-roman", "cp850")
+"""Excel's "CSV" for western languages (Windows, Mac, DOS), the most common first."""
+GARBLED = re.compile(
+    r"[^\x00-\x7f\xa0-\xffŒœŠšŽž‘’“”„–—…€•™]|[¤¦¨¬¯¶¸]|[a-z][À-ÖØ-ÞŒŠŽ]|[\xa1-\xff]{4}|Ã[\xa1-\xbf]"
+)
+"""Signs of a wrong western page: rare symbols, a capital within a word, a word of accents alone."""
 SAVE_AGAIN = "save the file as CSV UTF-8"
 
 
@@ -118,20 +119,37 @@ def _decode(data: bytes, table: Table) -> str:
         table.faults.append((0, f"is a workbook; {SAVE_AGAIN}"))
         return ""
     guess = chardet.detect(
-        data, max_bytes=MAX_TEXT_BYTES, include_encodings=UNICODE + CODE_PAGES, compat_names=False
+        data,
+        max_bytes=MAX_TEXT_BYTES,
+        include_encodings=_possible_encodings(data),
+        no_match_encoding=None,
+        compat_names=False,
     )
-    encoding = guess["encoding"] or "utf-8-sig"  # it names none for text with control characters
+    encoding = guess["encoding"] or "utf-8-sig"  # none fits, or it has control characters
     try:
         text = data.decode(encoding)
     except UnicodeDecodeError as error:
         line = len(error.object[: error.start + 1].splitlines())
         table.faults.append((line, f"is not UTF-8; {SAVE_AGAIN}"))
         return ""
-    if encoding in CODE_PAGES and not text.isascii():
+    if not encoding.startswith("utf-") and not text.isascii():
         line = next(n for n, one in enumerate(data.splitlines(), 1) if not one.isascii())
         word = next(word for word in re.split("[ \r\n\t,;]", text) if not word.isascii())[:80]
         table.notes.append((line, f"is read as {encoding}; if {word!r} is wrong, {SAVE_AGAIN}"))
     return text
+
+
+def _possible_encodings(data: bytes) -> tuple[str, ...] | None:
+    """Return those among which chardet may choose; None for all.
+
+    Left to itself, it takes one in five short English tables in cp1252 for another western page,
+    and garbles UTF-8 to which another program has added a row.
+    """
+    lines = (line.decode(errors="replace") for line in data.splitlines() if not line.isascii())
+    if data.isascii() or any("\N{REPLACEMENT CHARACTER}" not in line for line in lines):
+        return UNICODE
+    fitting = (page for page in WESTERN if not GARBLED.search(data.decode(page, "replace")))
+    return next(((*UNICODE, page) for page in fitting), None)
 
 
 def _find_header(lines: list[str], separators: str, required: Sequence[str], table: Table) -> int:
