@@ -22,37 +22,16 @@ HeldOut = dict[str, dict[str, list[str]]]
 """Dataset -> split -> the videos that validation uses."""
 
 
-class Task(ABC):
-    """Turns loaded items into the arguments of a training step."""
-
-    step: nn.Module
-    """The model with its criterion. Takes `arguments` and the step's counts; returns the losses by
-    name, and their weighted sum as `total`."""
-
-    @abstractmethod
-    def parts(self, loaded: list[Any], device: torch.device) -> list[Any]:
-        """Divide one process's items of a step into batches, whose gradients add up."""
-
-    @abstractmethod
-    def count(self, part: Any) -> dict[str, float]:
-        """Count what a batch's losses are divided by; counts of batches and devices add up."""
-
-    @abstractmethod
-    def arguments(self, part: Any) -> tuple[Any, ...]:
-        """Return what `step` takes before the counts."""
-
-    @abstractmethod
-    def describe(self, loaded: list[Any]) -> str:
-        """Name the items, for the error about a loss that is not finite."""
-
-
-class TrainingTask(Task, Dataset):
+class TrainingTask(Dataset, ABC):
     """All that a training needs besides the optimiser: model, items, losses and validation.
 
     Item `request.index` depends on `request.seed` alone (`ClipRequest`), so that a resume is exact.
     """
 
     model: TwoStreams
+    step: nn.Module
+    """The model with its criterion. Takes `arguments` and the step's counts; returns the losses by
+    name, and their weighted sum as `total`."""
     sources: list[str]
     """The dataset of each item of an epoch."""
     held_out: list[Any]
@@ -75,6 +54,22 @@ class TrainingTask(Task, Dataset):
             work: the training's folder in scratch/.
         """
         return self
+
+    @abstractmethod
+    def parts(self, loaded: list[Any], device: torch.device) -> list[Any]:
+        """Divide one process's items of a step into batches, whose gradients add up."""
+
+    @abstractmethod
+    def count(self, part: Any) -> dict[str, float]:
+        """Count what a batch's losses are divided by; counts of batches and devices add up."""
+
+    @abstractmethod
+    def arguments(self, part: Any) -> tuple[Any, ...]:
+        """Return what `step` takes before the counts."""
+
+    @abstractmethod
+    def describe(self, loaded: list[Any]) -> str:
+        """Name the items, for the error about a loss that is not finite."""
 
     @abstractmethod
     def validate(self, processes: Processes) -> dict[str, float]:

@@ -19,7 +19,7 @@ from losh.data.clips.batches import Batch, make_batch, micro_batches
 from losh.data.clips.dataset import ClipDataset, LoadedClip, readable
 from losh.data.clips.samples import Sample, group_samples, protocol_of, read_expressions
 from losh.data.validation import valid_videos
-from losh.errors import NotFinite
+from losh.errors import NotFinite, some_of
 from losh.inference.cached_features import open_features
 from losh.inference.predictor import Predictor
 from losh.networks.losh.checkpoint import save_model
@@ -205,9 +205,8 @@ def _validation_notes(held_out: HeldOut, params: Params, root: Path) -> Iterator
     for name in params.train.datasets:
         for split, videos in held_out.get(name, {}).items():
             what = "videos held out of train" if split == "train" else f"the split {split}"
-            more = len(videos) - NAMED
-            rest = f" and {more} more (see metrics/train.json)" if more > 0 else ""
-            yield f"{use} on {what} of {name}: {', '.join(videos[:NAMED])}{rest}"
+            rest = " (see metrics/train.json)" if len(videos) > NAMED else ""
+            yield f"{use} on {what} of {name}: {some_of(videos, NAMED)}{rest}"
         table = root / "short_text" / f"{name}.csv"
         if not asked and valid_videos(name, read_expressions(table), params):
             yield (

@@ -220,6 +220,9 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Disc
         for file in (file for file in wanted if file.optional and file.url):
             _take_parts(file, [reader.layout.parts[part][0] for part in file.parts], ours, manual)
     for file in required:
+        if params.kind not in MIRRORS:
+            _fetch_or_explain(manual, file.url, ours / file.file, file.md5)
+            continue
         if prefers_mirrors(params):
             try:
                 _take_copies(params.kind, file.parts, ours, manual)
@@ -229,8 +232,6 @@ def _find(name: str, params: PublishedParams, sources: Path) -> tuple[Path, Disc
         try:
             fetch(file.url, ours / file.file, file.md5)
         except UserError as error:
-            if params.kind not in MIRRORS:
-                raise UserError(f"{error}\nOr by hand: {manual}") from None
             print(f"{name}: {error.what}")
             _take_copies(params.kind, file.parts, ours, manual)
     return _find(name, params, sources)

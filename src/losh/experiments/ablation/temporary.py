@@ -1,12 +1,13 @@
 """Run the ablation's rows one by one in DVC's temporary copies of the project."""
 
-import fcntl
 import os
 import re
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+from filelock import lock_descriptor
 
 from losh.core.reuse.digests import COPIES
 from losh.core.reuse.dvc_files import stage_definitions
@@ -29,13 +30,13 @@ def only_ablation() -> Iterator[None]:
     _LOCK.parent.mkdir(parents=True, exist_ok=True)
     with _LOCK.open("a") as lock:
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            what = "a row of the ablation still runs in this project"
-            raise UserError(what, "Wait for it, or stop its `exp run`") from None
+            is_free = lock_descriptor(lock.fileno(), blocking=False)
         except OSError:  # the file system has no locks, so a copy may be in use
             pass
         else:
+            if not is_free:
+                what = "a row of the ablation still runs in this project"
+                raise UserError(what, "Wait for it, or stop its `exp run`")
             prefix = (git(Path(), "rev-parse", "--show-prefix") or "").rstrip("\n")
             for copy in Path(COPIES, "standalone").glob("*"):
                 if (copy / prefix / _LOCK).exists():
