@@ -85,6 +85,7 @@ ONCE_FAILED = [
         },
     ),
     ("default", {"train.augmentation.long_side": 32}),
+    ("losh_a2d_sentences", {"train.backbone_frozen_stages": 1}),
     ("losh_jhmdb_sgmg", {"train.augmentation.pairs.aspect": 0.375}),
     ("losh_jhmdb_sgmg", {"model.backbone.drop_path": 0.3}),
 ]

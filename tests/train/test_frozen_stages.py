@@ -4,6 +4,7 @@ import pytest
 from fixtures.tiny_training import tiny_params
 
 import losh
+from losh.core.params.no_effect import unread_keys
 
 
 def trained_stages(network):
@@ -17,6 +18,16 @@ def test_the_defaults_first_stage_is_frozen_only_with_its_weights(checkpoint, is
     network = losh.build_network(losh.load_params(recipe="moving_shapes_losh", overrides=overrides))
     assert {*trained_stages(network)[0]} == {is_trained}
     assert "warning" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("checkpoint", "start", "has_effect"),
+    [(None, None, False), ("embedded", None, True), (None, "embedded", True)],
+)
+def test_without_any_weights_the_key_is_said_to_have_no_effect(checkpoint, start, has_effect):
+    overrides = {"model.backbone.checkpoint": checkpoint, "train.start_from": start}
+    values = losh.load_params(recipe="moving_shapes_losh", overrides=overrides).by_section()
+    assert ("train.backbone_frozen_stages" not in unread_keys(values)) == has_effect
 
 
 def test_of_two_stages_the_one_that_the_start_gives_is_frozen(tmp_path):

@@ -201,6 +201,10 @@ def _of_backbone(params: Params) -> Iterator[_Rule]:
     if not backbone.is_frozen:
         yield _keys(key, "feature_dropout layers aligned aligned_side"), why
         yield _keys("train", "cache_features cache_precision"), why
+    is_random = backbone.checkpoint is None and params.train.start_from is None
+    if is_random and not (backbone.is_frozen or params.model.has_own_base):
+        why = f"{key}.checkpoint is null, and only pretrained stages are frozen"
+        yield ("train.backbone_frozen_stages",), why
     if not params.train.cache_features:
         yield ("train.cache_precision",), "train.cache_features is false"
     if backbone.aligned is None:
