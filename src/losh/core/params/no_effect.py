@@ -201,7 +201,7 @@ def _of_backbone(params: Params) -> Iterator[_Rule]:
     if not backbone.is_frozen:
         yield _keys(key, "feature_dropout layers aligned aligned_side"), why
         yield _keys("train", "cache_features cache_precision"), why
-    is_random = backbone.checkpoint is None and params.train.start_from is None
+    is_random = backbone.checkpoint is None and params.train.start.name is None
     if is_random and not (backbone.is_frozen or params.model.has_own_base):
         why = f"{key}.checkpoint is null, and only pretrained stages are frozen"
         yield ("train.backbone_frozen_stages",), why
