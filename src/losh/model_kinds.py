@@ -48,12 +48,7 @@ class ModelKind:
 
 KINDS = {
     "network": ModelKind(),
-    "given_masks": ModelKind(
-        {
-            "segmenter": "losh.inference.factory:refuse_given_masks",
-            "scorer": "losh.evaluate.evaluation:score_given_masks",
-        }
-    ),
+    "given_masks": ModelKind({"segmenter": "losh.inference.factory:refuse_given_masks"}),
     **{name: ModelKind(cast(dict[Part, str], parts)) for name, parts in plugin().kinds.items()},
 }
 
@@ -79,10 +74,11 @@ def kind_of(model: Params | Path, options: _Masking | None = None) -> ModelKind:
     Raises:
         UserError: the kind is the video tool's, which is not installed.
     """
-    if _has_candidates(getattr(options, "stored", None)):
+    name = _of_params(model) if isinstance(model, Params) else _of_file(model)
+    if (stored := getattr(options, "stored", None)) and (
+        name == "zero_shot" or _has_candidates(stored)
+    ):
         name = "stored_candidates"
-    else:
-        name = _of_params(model) if isinstance(model, Params) else _of_file(model)
     if name == "network" and options and _asks_for_the_tool(model, options):
         name = "refined"
     if name not in KINDS:
@@ -91,9 +87,9 @@ def kind_of(model: Params | Path, options: _Masking | None = None) -> ModelKind:
     return KINDS[name]
 
 
-def _has_candidates(folder: Path | None) -> bool:
-    index = folder / "index.json" if folder else None
-    return bool(index and index.is_file() and read_json(index, "dvc repro")["model"])
+def _has_candidates(folder: Path) -> bool:
+    index = folder / "index.json"
+    return bool(index.is_file() and read_json(index, "dvc repro")["model"])
 
 
 def _of_params(params: Params) -> str:

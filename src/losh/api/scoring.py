@@ -110,7 +110,7 @@ def _score_dataset(params: Params, network: nn.Module, root: Path, name: str) ->
     with _evaluating(params, network, **rules) as model, tempfile.TemporaryDirectory() as out:
         alone = Processes(0, 1, model.predictor.texts.device)
         setup = DatasetSetup(store, root, quiet, alone, Path(out)).with_model(model)
-        result = protocol.evaluate(setup, table, name)
+        result = protocol.score_dataset(setup, table, name)
     scored = sum(row.overlap is not None for row in result.rows)
     return result.metrics | {"samples": scored, "skipped": len(result.skipped)}
 

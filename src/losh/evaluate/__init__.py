@@ -1,4 +1,7 @@
-"""Score a model on a dataset by its published protocol, and show the scores in a `report`.
+"""Score a model on a dataset by its published protocol, in two steps.
 
-It imports `train` and the folders below that.
+1. Masks, without a look at the truth: `predicting` runs a model, and `given_masks` reads files.
+2. Scores: `protocols` chooses the samples, and `annotated_frames` or `videos` scores their masks.
+
+`evaluation` joins the two. It imports `train` and the folders below that.
 """

@@ -4,18 +4,20 @@ JHMDB-Sentences, MovingShapes and RefCOCO use the same protocol; a picture is a 
 In a user's folder, a frame that lacks the object is a sample too, whose true mask is empty.
 """
 
+from functools import partial
 from typing import Any
 from urllib.parse import quote
 
 import numpy as np
 import pandas as pd
 
-from losh.core.media.masks import areas_of, box_iou, box_of, encode_mask, iou
+from losh.core.media.masks import areas_of, box_iou, box_of, decode, encode_mask, iou
 from losh.core.media.overlap import a2d_scores
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import average_precision, queries_of
 from losh.evaluate.diagnostics import diagnostic_scores, is_right_object, with_stability
 from losh.evaluate.mask_metrics import measure_mask
+from losh.evaluate.masks import SampleMasks
 from losh.evaluate.oracles import GROUPS, SINGLE_FRAME, Baselines
 from losh.evaluate.setup import (
     ExpressionRow,
@@ -25,26 +27,19 @@ from losh.evaluate.setup import (
     ShownMask,
 )
 from losh.evaluate.shards import SampleShard
-from losh.inference.segmenter import SamplePrediction, SampleSet, frame_of
+from losh.inference.segmenter import SampleSet, frame_of
 
 MODEL = "LoSh"
 
 
-def evaluate_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
-    """Predict each sample's annotated frame, and score the masks by IoU, precision and mAP.
+def score_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
+    """Score the masks of each sample's annotated frame by IoU, precision and mAP.
 
     The best query's mask gives the IoUs and precisions. mAP is computed from all queries' masks, as
     published, and from the best query's alone (ours).
     """
-    # Samples: this process's batches, without those that a stopped run has finished.
     shard, baselines = SampleShard(setup, samples), Baselines(setup.store, setup.params.trivial)
-    for batches in shard.unfinished():
-        # Prediction: for a trained network, `NetworkSegmenter` in losh/inference/network.py.
-        for sample, predicted in setup.model.annotated_frames(batches):
-            # IoU of the predicted masks with the true one.
-            shard.add(sample, _score_sample(setup, baselines, sample, predicted, batches))
-
-    # Scores, over the samples of all processes.
+    shard.score(partial(_score_sample, setup, baselines, shard.wanted))
     scored, skipped = shard.gather()
     rows = with_stability([one.row for one in scored])
     return Result(_metrics(scored) | diagnostic_scores(rows) if scored else {}, rows, skipped)
@@ -53,19 +48,18 @@ def evaluate_samples(setup: ModelSetup, samples: list[Sample]) -> Result:
 def _score_sample(
     setup: ModelSetup,
     baselines: Baselines,
-    sample: Sample,
-    predicted: SamplePrediction,
     wanted: SampleSet,
+    sample: Sample,
+    predicted: SampleMasks,
 ) -> ScoredSample:
     """Compute the IoU of a sample's best mask, of all its queries, and of the trivial baselines."""
     t, truths = frame_of(sample), wanted.truths(sample)
     truth, best, scores = truths[sample.instance], predicted.best, predicted.scores
-    *codes, true_code = map(encode_mask, [*predicted.masks, truth])
+    codes, true_code = predicted.masks, encode_mask(truth)
     is_absent = setup.store.index["kind"] == "folder" and not truth.any()
-    streams = setup.encoded_streams(predicted.streams)
+    streams = setup.named_streams(predicted.streams)
     kind, single_frame = baselines.kind(sample, t, truths)
-    # Column-major as the true masks are: comparing arrays of two layouts is slow.
-    masks = {MODEL: np.asfortranarray(predicted.masks[best])} | baselines.masks(sample, truths)
+    masks = {MODEL: decode(codes[best])} | baselines.masks(sample, truths)
     areas = {name: areas_of(mask, truth) for name, mask in masks.items()}
     has_box = sample.picture and not is_absent
     where = f"video {sample.video}, expression {sample.expression_id}, frame {t}"
@@ -78,20 +72,21 @@ def _score_sample(
         1,
         sample.long,
         sample.short,
-        None if setup.given else float(scores[best]),
+        scores[best] if scores else None,
         float(iou(*areas[MODEL])),
         *areas[MODEL],
         kind=kind,
         is_absent=is_absent,
         right_object=None if is_absent else is_right_object(masks[MODEL], truths, sample.instance),
         box_iou=box_iou(box_of(codes[best]), box_of(true_code)) if has_box else None,
-        lowered_to=min(wanted.halved, default=None),
-        missing_masks=1 if setup.given and t in setup.given.gaps(sample) else None,
+        missing_masks=1 if predicted.is_gap else None,
         sources=" ".join(map(quote, sample.sources)) or None,
         shown=ShownMask(t, codes[best], streams, sample),
         metrics=measure_mask(masks[MODEL], truth, sample=where),
+        **vars(predicted.cost),
     )
-    return ScoredSample(row, queries_of(true_code, scores, codes, is_absent), areas, single_frame)
+    queries = queries_of(true_code, np.array(scores or [1.0]), codes, is_absent)
+    return ScoredSample(row, queries, areas, single_frame)
 
 
 def _metrics(samples: list[ScoredSample]) -> dict[str, Any]:

@@ -272,7 +272,7 @@ def _masks_of(
     if shown.streams:
         streams = {name: decode(code) for name, code in shown.streams.items()}
         return streams | {"joint": scored}, "joint"
-    both = setup.model.with_both_streams() if isinstance(setup, ModelSetup) else None
+    both = setup.model.with_both_streams() if isinstance(setup, ModelSetup) and setup.model else None
     if both is None or shown.sample is None or setup.store.index["kind"] == "folder":
         return {"joint": scored}, "joint"
     [(_, predicted)] = both.annotated_frames(SampleSet([shown.sample], setup.store, setup.root))

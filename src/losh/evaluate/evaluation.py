@@ -1,33 +1,38 @@
 """Stage evaluate: score the trained model on one dataset by its published protocol.
 
-`protocols` chooses the samples. `annotated_frames` (IoU, mAP) or `videos` (J and F) scores the
-masks, which `losh.inference` predicts.
+`score_masks` joins the two steps. The stage, the scores before training, given masks and
+`losh score` all go through it.
 """
 
-from functools import partial
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import pandas as pd
+
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams, Params, ZeroShotParams
+from losh.core.reuse.cache_key import say_reused
 from losh.core.runtime.distributed import require_shared_folder, stop
 from losh.core.runtime.distributed import start as start_processes
-from losh.core.runtime.files import content_digest
+from losh.core.runtime.files import fingerprint
 from losh.core.runtime.hub import model_file
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.precision import tf32_products
 from losh.core.stage.entry import scratch_of
 from losh.errors import UserError
 from losh.evaluate.given_masks import GivenMasks
-from losh.evaluate.main_scores import GIVEN, LOWERED
+from losh.evaluate.main_scores import GIVEN
 from losh.evaluate.mask_files import MASKS_ZIP, merge_submissions
+from losh.evaluate.masks import MaskSource
+from losh.evaluate.predicting import ModelMasks
 from losh.evaluate.protocols import protocol_of
 from losh.evaluate.request import Request, Scored
-from losh.evaluate.result_files import has_own_files, write_result
-from losh.evaluate.setup import DatasetSetup, Result
-from losh.evaluate.shards import resumable
+from losh.evaluate.result_files import write_result
+from losh.evaluate.score_cache import FinishedParts, finished_parts
+from losh.evaluate.setup import DatasetSetup, ModelSetup, Result
 from losh.evaluate.subset import mark_trial
-from losh.evaluate.untrained import score_untrained
+from losh.evaluate.untrained import Untrained, without_outputs
 from losh.inference.cached_features import open_features
 from losh.inference.segmenter import Segmenter
 from losh.model_kinds import kind_of
@@ -35,7 +40,7 @@ from losh.networks.losh.checkpoint import read_model_file
 from losh.networks.losh.header import FINE_TUNED, GIVEN_MASKS
 
 
-def evaluate_dataset(params: Params, name: str) -> None:
+def run_stage(params: Params, name: str) -> None:
     """Run the stage in one of its processes."""
     scores = evaluate(
         name,
@@ -76,99 +81,126 @@ def evaluate(
         model: another model file.
         zero_shot: the video tool's section; None: its defaults.
         start: the file of `train.start_from`, for `params.untrained`.
-        scratch: keeps the finished videos, and the scores before training.
+        scratch: keeps each model's masks and scores.
         has_others: whether there are other datasets. Another method's masks may then omit this one.
-        keeps: keep the scored videos for later evaluations. Only a stage can: it sees all the code
-            that runs, and a program may change that code in memory.
+        keeps: keep these for later evaluations. A user's program cannot, since it may change the
+            code in memory.
     """
     processes = start_processes()
     try:
-        # The dataset's frames and the model file.
         out = root / "evaluate" / name
         require_shared_folder(out, processes)
-        store = FrameStore(root / "frames" / name)
-        data = DatasetSetup(store, root, params, processes, out)
+        data = DatasetSetup(FrameStore(root / "frames" / name), root, params, processes, out)
         path = model_file(Path(model or root / "model" / "model.safetensors"))
         config = read_model_file(path, weights=False)[0] if path.is_file() else {}
-        if GIVEN_MASKS not in config:
+        if not (given := config.get(GIVEN_MASKS, {})):
             path = _file_of_epoch(path, params.epoch)
-        runs_tool = any(kind_of(file, params).runs_tool for file in (path, start) if file)
-        settings = zero_shot if runs_tool else None
-        request = Request(name, path, config, settings, start, scratch, has_others)
-
-        # Prediction and scores.
-        with resumable(data, path, request.masks, settings, scratch, keeps) as data:
-            setup, result = kind_of(path).part("scorer", score_network)(data, request)
-            _write_masks(setup)
-            scores = write_result(setup, result, name, metrics) if processes.is_main else {}
-            data.finished.stays &= LOWERED not in scores and not has_own_files(out)
-            return scores
+        request = Request(
+            *(path, config, zero_shot or ZeroShotParams(), start, scratch, has_others, keeps),
+            whole_videos=given.get("whole_videos", False),
+        )
+        setup, result = kind_of(path).part("scorer", score_model)(data, request)
+        return write_result(setup, result, name, metrics) if processes.is_main else {}
     finally:
         stop()
 
 
-def score_network(data: DatasetSetup, request: Request) -> Scored:
-    """Score a model by the dataset's protocol and, if asked, the weights before training."""
-    setup = data.with_model(request.segmenter(data))
-    protocol, expressions = protocol_of(data.store.index), request.expressions(data)
-    is_fine_tuned = setup.model.network and request.config.get(FINE_TUNED)
-    with tf32_products(data.params.tf32):
-        result = protocol.evaluate(setup, expressions, request.name)
-        if data.params.untrained and request.start and is_fine_tuned:
-            make = partial(_start_segmenter, data, request, request.start)
-            settings = request.settings.model_dump() if request.settings else None
-            identity = content_digest(request.start), settings
-            try:
-                before = score_untrained(
-                    setup, protocol, expressions, make, identity, request.scratch
-                )
-                before.add_to(result)
-            except _UnfitStart as error:
-                if data.processes.is_main:
-                    print(f"note: there are no scores before training, since {error}")
+def score_model(data: DatasetSetup, request: Request) -> Scored:
+    """Score a model or given masks and, if asked, the weights before training."""
+    if request.masks:
+        return _score_given(data, request, request.masks)
+    setup, result = score_masks(data, request, model := request.segmenter(data))
+    if data.params.untrained and request.start and model.network and request.config.get(FINE_TUNED):
+        # For the windows that the training gave them.
+        config = read_model_file(request.start, weights=False)[0]
+        config["window"] = request.config["window"]
+        of_start = replace(request, model=request.start, config=config)
+        if start := _load_start(data, of_start):
+            score_untrained(data, of_start, start).add_to(result)
     return setup, result
 
 
-def score_given_masks(data: DatasetSetup, request: Request) -> Scored:
-    """Score another method's masks."""
-    assert request.masks is not None
-    masks = GivenMasks(request.masks, data.store, skips=data.params.on_error == "skip")
-    setup, given = data.with_model(masks), request.config[GIVEN_MASKS]
+def score_masks(
+    data: DatasetSetup,
+    request: Request,
+    source: Segmenter | MaskSource,
+    expressions: pd.DataFrame | None = None,
+    title: str = "",
+) -> tuple[ModelSetup, Result]:
+    """Get the masks of a dataset's expressions, and score them; both only as far as none are kept.
+
+    Args:
+        source: the request's model, or given masks.
+        expressions: None: all.
+        title: follows the dataset's name in messages.
+    """
+    processes, protocol = data.processes, protocol_of(data.store.index, request.whole_videos)
+    name = fingerprint(request.identity(data), request.keeps) if processes.is_main else ""
+    out = data.root / "evaluate" / data.name
+    with finished_parts(request.scratch, name, processes, out, request.keeps) as scores:
+        masks = FinishedParts(scores.folder, out)
+        if isinstance(source, Segmenter):
+            source = ModelMasks(source, data.store, data.root, masks)
+        setup = data.with_masks(source, scores)
+        table = request.expressions(data) if expressions is None else expressions
+        with tf32_products(data.params.tf32):
+            result = protocol.score_dataset(setup, table, f"{data.name} {title}".strip())
+        shares = processes.gather((scores.files, scores.reused, masks.reused))
+        if processes.is_main:
+            files, *counts = zip(*shares, strict=True)
+            _write_masks(setup, parts := [file for some in files for file in some])
+            _say_reused(data.name, title, len(parts), *map(sum, counts))
+    return setup, result
+
+
+def score_untrained(
+    data: DatasetSetup, request: Request, model: Segmenter, expressions: pd.DataFrame | None = None
+) -> Untrained:
+    """Score the model that a training started from; experiments share its masks and scores."""
+    with without_outputs(data) as plain:
+        return Untrained.of(score_masks(plain, request, model, expressions, "before training")[1])
+
+
+def _score_given(data: DatasetSetup, request: Request, path: Path) -> Scored:
+    masks = GivenMasks(path, data.store, skips=data.params.on_error == "skip")
     if request.has_others and not masks.files.mentions(data.store.videos):
-        result, notes = Result(), [f"it has no video of {request.name}, which gets no scores"]
+        setup, result = data.with_masks(masks, FinishedParts()), Result()
+        notes = [f"it has no video of {data.name}, which gets no scores"]
     else:
-        protocol, notes = protocol_of(data.store.index, given["whole_videos"]), masks.layout.notes
-        result = protocol.evaluate(setup, request.expressions(data), request.name)
+        notes = masks.layout.notes
+        setup, result = score_masks(data, request, masks)
     for note in notes if data.processes.is_main else ():
-        print(f"note: {request.masks}: {note}")
-    result.metrics[GIVEN] = given["path"]
+        print(f"note: {path}: {note}")
+    result.metrics[GIVEN] = request.config[GIVEN_MASKS]["path"]
     return setup, result
 
 
-class _UnfitStart(Exception):
-    """The start has other layers or frozen encoders, as `train.start_without` allows."""
-
-
-def _start_segmenter(data: DatasetSetup, request: Request, file: Path) -> Segmenter:
-    """Load the weights before training, for the windows that the training gave them."""
+def _load_start(data: DatasetSetup, request: Request) -> Segmenter | None:
+    """Return None if it has other layers or frozen encoders, as `train.start_without` allows."""
     try:
-        segmenter = request.segmenter(data, file)
+        segmenter = request.segmenter(data)
         if segmenter.network:
             segmenter.network.config["window"] = request.config["window"]
             predictor = segmenter.network.predictor
-            open_features(predictor.model, predictor.input_size, data.root, [request.name])
+            open_features(predictor.model, predictor.input_size, data.root, [data.name])
     except UserError as error:
-        raise _UnfitStart(error.what) from None
+        if data.processes.is_main:
+            print(f"note: there are no scores before training, since {error.what}")
+        return None
     return segmenter
 
 
-def _write_masks(setup: DatasetSetup) -> None:
-    """Join the masks of all processes' finished batches and videos in masks.zip, if asked."""
-    parts = [file for files in setup.processes.gather(setup.finished.files) for file in files]
-    if setup.processes.is_main:
-        (setup.out / MASKS_ZIP).unlink(missing_ok=True)  # DVC removes it, torchrun does not
-        if setup.params.write_masks and parts:
-            merge_submissions(parts, setup.out / MASKS_ZIP)
+def _write_masks(setup: DatasetSetup, parts: list[Path]) -> None:
+    """Join the masks of all processes' scored batches and videos in masks.zip, if asked."""
+    (setup.out / MASKS_ZIP).unlink(missing_ok=True)  # DVC removes it, torchrun does not
+    if setup.params.write_masks and parts:
+        merge_submissions(parts, setup.out / MASKS_ZIP)
+
+
+def _say_reused(name: str, title: str, total: int, scores: int, masks: int) -> None:
+    counts = {f"the scores {title}".strip(): scores, "the masks": masks}
+    if parts := [f"{what} of {count}" for what, count in counts.items() if count]:
+        say_reused(f"evaluate@{name}", f"{' and '.join(parts)} of {total} videos or batches")
 
 
 def _file_of_epoch(best: Path, epoch: int | str | None) -> Path:

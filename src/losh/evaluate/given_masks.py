@@ -1,7 +1,6 @@
 """Another method's masks, scored in place of a model's (`train.start_from`)."""
 
-from collections.abc import Callable, Generator, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -9,19 +8,16 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
+from losh.core.media.masks import encode_mask
+from losh.core.media.patches import encode_labels
 from losh.core.media.stores import FrameStore
-from losh.core.media.videos import Size, StoredVideo, Video
-from losh.data.clips.samples import read_expressions
+from losh.core.media.videos import Size
+from losh.data.clips.samples import Sample, read_expressions
 from losh.errors import UserError
 from losh.evaluate.mask_files import LAYOUT, MaskFiles, MaskNames
 from losh.evaluate.mask_layout import MaskLayout, expression_key
-from losh.inference.segmenter import (
-    Predictions,
-    SamplePrediction,
-    SampleSet,
-    Segmenter,
-    frame_of,
-)
+from losh.evaluate.masks import FrameMask, MaskSource, SampleMasks, VideoMasks
+from losh.inference.segmenter import SampleSet, frame_of
 
 MOST_PROPOSALS = 20
 """Labels that DAVIS's unsupervised scorer takes in a label map."""
@@ -32,35 +28,17 @@ _DAVIS_LAYOUTS = (
 _NAMED = 3
 
 
-@dataclass(frozen=True)
-class _GivenObject:
-    """A `TrackedObject` that is read at its annotation's size."""
-
-    pixels: np.ndarray
-    score: float = 1.0
-
-    def mask(self, size: Size) -> np.ndarray:
-        return self.pixels
-
-    def stream_masks(self, size: Size) -> np.ndarray:
-        return self.pixels[None]
-
-
-class GivenMasks(Segmenter):
+class GivenMasks(MaskSource):
     """Reads the masks of one dataset. They belong to expressions' ids, and have no confidences.
 
     Args:
         skips: a mask that is missing or cannot be read counts as empty; else it is an error.
-
-    Attributes:
-        has_label_maps: whether DAVIS's label maps are given; set by `expect_videos`.
     """
 
     def __init__(self, path: Path, store: FrameStore, skips: bool) -> None:
-        super().__init__(self, f"the masks of {path}", reads_short=False)
         self.store, self.skips = store, skips
         self.files, self.names = MaskFiles(path, store.index["name"]), MaskNames(store.index)
-        self.has_label_maps, self._has_masks = False, True
+        self._has_masks = True
         self._gaps: dict[tuple[str, str, str], set[int]] = {}
 
     @cached_property
@@ -69,14 +47,8 @@ class GivenMasks(Segmenter):
         table = self.store.root.parents[1] / "short_text" / f"{self.store.root.name}.csv"
         return MaskLayout(self.files, self.store.index, read_expressions(table))
 
-    def gaps(self, row: Any) -> set[int]:
-        """Return the frames read so far in which an expression's mask counted as empty."""
-        return self._gaps.get(expression_key(row), set())
-
-    def scores_zero(self, video: str) -> bool:
-        """Whether J and F are 0 even without the object: MeViS's rule for a missing video."""
-        is_given = self.files.subfolders(video) or self.files.stems(video)
-        return self.store.index["kind"] == "mevis" and not is_given
+    def _is_gap(self, row: Any, t: int) -> bool:
+        return t in self._gaps.get(expression_key(row), ())
 
     def _or_empty(
         self, read: Callable[[], np.ndarray], rows: list[Any], t: int, size: Size
@@ -96,43 +68,51 @@ class GivenMasks(Segmenter):
         name = self.layout.mask(row, t)
         return self._or_empty(lambda: self.files.mask(name, size), [row], t, size)
 
-    def start(self, video: Video, sentences: Sequence[tuple[str, str]]) -> Generator:
-        """Refuse: sentences do not identify masks, since two expressions may have the same."""
-        raise UserError(f"{self.description} cannot answer a sentence", "Name a model")
-
-    def annotated_frames(self, wanted: SampleSet) -> Predictions:
-        """See Segmenter."""
+    def of_samples(
+        self, wanted: SampleSet, numbers: list[int]
+    ) -> Iterator[tuple[Sample, SampleMasks]]:
+        """See MaskSource."""
         self._refuse_gaps(self.layout.mask(one, frame_of(one)) for one in wanted.samples)
-        for sample in (sample for video in wanted.by_video() for sample in video):
-            mask = self._mask(sample, frame_of(sample), wanted.size(sample))[None]
-            yield sample, SamplePrediction(np.ones(1), mask, 0, mask)
+        batches = self.batches(wanted)
+        for sample in (sample for number in numbers for sample in batches[number]):
+            mask = encode_mask(self._mask(sample, t := frame_of(sample), wanted.size(sample)))
+            yield sample, SampleMasks([mask], is_gap=self._is_gap(sample, t))
 
-    def expect_videos(self, expressions: pd.DataFrame, is_davis: bool) -> None:
-        """Find which kinds of files are given for these expressions, and refuse gaps in them."""
+    def expect(self, expressions: pd.DataFrame, label_maps: bool) -> bool:
+        """See MaskSource. It finds which kinds of files are given, and refuses gaps in them."""
         videos = self.store.videos
         pairs = [(x, t) for x in expressions.itertuples() for t in videos[x.video]["annotated"]]
         masks = [self.layout.mask(row, t) for row, t in pairs]
-        if is_davis:
+        if label_maps:
             maps = dict.fromkeys(self.layout.label_map(row, t) for row, t in pairs)
             self._has_masks = any(map(self.files.find, masks))
-            self.has_label_maps = not self._has_masks or any(map(self.files.find, maps))
-            if self.has_label_maps:
+            if label_maps := not self._has_masks or any(map(self.files.find, maps)):
                 self._refuse_gaps(maps, _DAVIS_LAYOUTS)
         if self._has_masks:
             self._refuse_gaps(masks)
+        return label_maps
 
-    def objects(self, video: StoredVideo, rows: list[Any]) -> Generator:
-        """As `Tracker.start`, for rows of one expression set and annotated frames only."""
-        for t in video.indices:
-            size = self.store.annotation(video.name, t).size
+    def of_video(self, video: str, expressions: pd.DataFrame, label_maps: bool) -> VideoMasks:
+        """See MaskSource. Only the annotated frames are read."""
+        rows, frames, maps = [*expressions.itertuples()], {}, {}
+        for t in self.store.videos[video]["annotated"]:
+            size = self.store.annotation(video, t).size
+            if label_maps:
+                maps[t] = encode_labels(labels := self._labels(rows, t, size))
             if self._has_masks:
                 masks = [self._mask(row, t, size) for row in rows]
             else:
-                labels, order = self.labels(rows, t, size), sorted(int(x.instance) for x in rows)
+                order = sorted(int(row.instance) for row in rows)
                 masks = [labels == order.index(int(row.instance)) + 1 for row in rows]
-            yield None, [_GivenObject(mask) for mask in masks]
+            frames[t] = [
+                FrameMask(encode_mask(mask), is_gap=self._is_gap(row, t))
+                for row, mask in zip(rows, masks, strict=True)
+            ]
+        is_given = self.files.subfolders(video) or self.files.stems(video)
+        is_zero = self.store.index["kind"] == "mevis" and not is_given
+        return VideoMasks(frames, maps or None, MOST_PROPOSALS, is_zero)
 
-    def labels(self, rows: list[Any], t: int, size: Size) -> np.ndarray:
+    def _labels(self, rows: list[Any], t: int, size: Size) -> np.ndarray:
         """Read the label map of a video's rows of one expression set: uint8 [H, W].
 
         Raises:

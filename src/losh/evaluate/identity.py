@@ -1,74 +1,71 @@
-"""All that decides an evaluation's results: it names the scored videos in scratch/.
+"""All that decides an evaluation's results: it names the masks and scores in scratch/.
 
-The code, the model and the parameters name a folder. Each video's data name its files there, so an
-edit of one video leaves the scores of the others.
+The code, the model and the parameters name a folder, which no name of a file or dataset enters.
+Each video's data name its files there, so an edit of one video leaves those of the others.
 """
 
-from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
+from losh.core.media.stores import FrameStore
+from losh.core.params import EvaluateParams
 from losh.core.reuse.cache_key import cache_key
 from losh.core.reuse.code import TOOL
-from losh.core.runtime.files import content_digest, fingerprint, quoted, read_json, resolve_in_repo
-from losh.core.runtime.precision import pick_precision
-from losh.evaluate.mask_files import masks_digest
-from losh.evaluate.setup import DatasetSetup
-from losh.networks.losh.checkpoint import read_model_file
+from losh.core.runtime.files import content_digest, fingerprint, quoted
 from losh.networks.pretrained.frozen.store import FeatureStore
 
-_BY_VIDEO = ("videos", "objects", "scenes"), ("videos", "scales")
-"""Keys whose values are by video, in the index of the frames and in that of the features."""
+OF_SCORES = {"trivial", "pictures", "write_masks"}
+"""Keys of the section evaluate that change what is kept of a video's scores, and no mask."""
+_OF_NEITHER = {"on_error", "untrained", "epoch", "published_map"}
+"""The model's own digest stands for `epoch`. `cache_key` knows if new code reads the first two."""
 _OF_OTHERS = ("skipped", "clamped", "missing_videos", "protocols", "sentences", "sentences_sha256")
-"""Keys that decide no scored video. A sentence's features follow from it and the recipe."""
+"""Keys of an index that decide no video. A sentence's features follow from it and the recipe."""
 
 
-def code_identity(setup: DatasetSetup, model: Path) -> list[str]:
-    """Return the digest of the `cache_key`, with the base of each model file that is run."""
-    configs = (read_model_file(file, weights=False)[0] for file in _model_files(setup, model))
-    bases = [config.get("model", {}).get("base", "") for config in configs]
-    key = cache_key("evaluate", setup.store.root.name, other_bases=[*bases, TOOL])
-    return [key.digest(setup.params.model_dump(include=key.readers.keys() - key.exempt))]
+def shared_identity(
+    name: str, params: EvaluateParams, bases: list[str], sections: dict[str, Any] | None
+) -> str:
+    """Digest the code and the parameters by which a dataset's masks are made and scored.
+
+    Args:
+        bases: of the model files that are run.
+        sections: see `cache_key`.
+    """
+    key = cache_key("evaluate", name, sections, [*bases, TOOL])
+    unread = (OF_SCORES | _OF_NEITHER) - (key.readers.keys() - key.exempt)
+    return key.digest(params.model_dump(exclude=unread))
 
 
-def input_identity(setup: DatasetSetup, model: Path, masks: Path | None) -> list[Any]:
-    """Return JSON values that change with the model, the parameters and the device."""
-    root, name, device = setup.root, setup.store.root.name, setup.processes.device
-    files = [*_model_files(setup, model)]
-    if masks:  # how their files are named is told from all videos and sentences together
-        files += [setup.store.root / "index.json", root / "short_text" / f"{name}.csv"]
-    record = root / "inputs" / "evaluate.json"
-    named = read_json(record, "dvc repro check") if record.is_file() else {}
-    return [
-        (model, root, name, named),
-        [content_digest(file) for file in files],
-        (masks_digest(masks), setup.params.on_error) if masks else None,  # skip fills their gaps
-        setup.params.model_dump(exclude={"on_error", "untrained"}),  # see `code_identity`
-        (device.type, pick_precision(setup.params.precision, device)),
-    ]
+class StageOutputs:
+    """A dataset's cached features and stored candidates, by video."""
+
+    def __init__(self, root: Path, name: str) -> None:
+        self._features = FeatureStore(root / "features" / name).index
+        self._candidates = root / "candidates" / name
+        self.digest = cache(self._digest)
+
+    def _file(self, video: str) -> Path:
+        return self._candidates / f"{quoted(video)}.json.gz"
+
+    def has(self, video: str) -> bool:
+        """Whether a video has features of its frames, or candidates."""
+        return video in self._features.get("videos", ()) or self._file(video).is_file()
+
+    def _digest(self, video: str) -> str:
+        """Return an empty text if the stages have computed nothing for it."""
+        if not (self._features.get("recipes") or self.has(video)):
+            return ""
+        found = content_digest(self._candidates / "index.json"), content_digest(self._file(video))
+        return fingerprint(_about(self._features, ("videos", "scales"), video), found)
 
 
-class VideoIdentities:
-    """Digests each video's frames, true masks, cached features and stored candidates."""
-
-    def __init__(self, setup: DatasetSetup) -> None:
-        name = setup.store.root.name
-        self._candidates, self._known = setup.root / "candidates" / name, dict[str, str]()
-        indices = setup.store.index, FeatureStore(setup.root / "features" / name).index
-        shared, self._tables = list[Any](), list[dict[str, Any]]()
-        for index, keys in zip(indices, _BY_VIDEO, strict=True):
-            shared.append({key: x for key, x in index.items() if key not in (*keys, *_OF_OTHERS)})
-            self._tables += [index.get(key, {}) for key in keys]
-        self._shared = fingerprint(shared, content_digest(self._candidates / "index.json"))
-
-    def __call__(self, video: str) -> str:
-        if video not in self._known:
-            rows = [table.get(video) for table in self._tables]
-            found = content_digest(self._candidates / f"{quoted(video)}.json.gz")
-            self._known[video] = fingerprint(self._shared, rows, found)
-        return self._known[video]
+def truth_identity(store: FrameStore, video: str) -> str:
+    """Digest a video's frames and true masks."""
+    return fingerprint(_about(store.index, ("videos", "objects", "scenes"), video))
 
 
-def _model_files(setup: DatasetSetup, model: Path) -> Iterator[Path]:
-    chooser = [resolve_in_repo(Path(setup.params.chooser))] if setup.params.chooser else []
-    return (file for file in (model, *chooser) if file.is_file())
+def _about(index: dict[str, Any], by_video: tuple[str, ...], video: str) -> dict[str, Any]:
+    """Return an index without the rows of other videos."""
+    kept = {key: x for key, x in index.items() if key not in _OF_OTHERS}
+    return {key: x.get(video) if key in by_video else x for key, x in kept.items()}

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
 import pandas as pd
@@ -16,9 +15,8 @@ from pycocotools import mask as coco_mask
 from scipy.sparse import csr_array
 from scipy.sparse.csgraph import maximum_bipartite_matching
 
-from losh.core.media.masks import Rle, area, encode_mask, share_within, union
+from losh.core.media.masks import Rle, area, share_within
 from losh.core.media.stores import Annotation, FrameStore
-from losh.inference.interface import TrackedObject
 
 MATCH = 0.5
 """The IoU above which two objects are the same."""
@@ -44,12 +42,12 @@ class InstanceCounts:
             )
         )
 
-    def add(self, text: str, found: TrackedObject, truth: Annotation, meant: Sequence[str]) -> None:
-        """Count a frame, unless the model draws one mask for a sentence, without its objects."""
-        parts: Any = getattr(found, "parts", None)
-        if text not in self.sentences or parts is None:
+    def add(
+        self, text: str, masks: Sequence[Rle] | None, truth: Annotation, meant: Sequence[str]
+    ) -> None:
+        """Count a frame's objects; None: the model draws one mask, without its objects."""
+        if text not in self.sentences or masks is None:
             return
-        masks = [_at_size(one, truth.size) for one in parts or [found] if one.rles]
         true = [code for name in meant if (code := truth.codes.get(name)) and area(code)]
         pairs = matches(masks, true)
         matched, void = int((pairs >= 0).sum()), truth.void_code
@@ -79,8 +77,3 @@ def matches(masks: Sequence[Rle], truths: Sequence[Rle]) -> np.ndarray:
         return np.full(len(masks), -1)
     ious = coco_mask.iou([*masks], [*truths], [0] * len(truths))
     return maximum_bipartite_matching(csr_array(ious > MATCH), "column")
-
-
-def _at_size(found: Any, size: tuple[int, int]) -> Rle:
-    mask = union(found.rles) if found.rles[1:] else found.rles[0]
-    return mask if tuple(mask["size"]) == size else encode_mask(found.mask(size))

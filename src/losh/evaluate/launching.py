@@ -7,11 +7,11 @@ from losh.core.runtime.distributed import launch, processes_wanted
 
 
 def launch_evaluation(params: Params, name: str) -> None:
-    """Run `evaluation.evaluate_dataset` in one process per GPU, or in this one."""
-    launch(partial(_evaluate, params, name), processes_wanted())
+    """Run `evaluation.run_stage` in one process per GPU, or in this one."""
+    launch(partial(_in_one_process, params, name), processes_wanted())
 
 
-def _evaluate(params: Params, name: str) -> None:
-    from losh.evaluate.evaluation import evaluate_dataset
+def _in_one_process(params: Params, name: str) -> None:
+    from losh.evaluate.evaluation import run_stage
 
-    evaluate_dataset(params, name)
+    run_stage(params, name)

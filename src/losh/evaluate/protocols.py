@@ -8,12 +8,12 @@ from typing import Any
 import pandas as pd
 
 from losh.data.clips.samples import build_samples
-from losh.evaluate.annotated_frames import evaluate_samples
+from losh.evaluate.annotated_frames import score_samples
 from losh.evaluate.main_scores import ABSENT_SAMPLES
 from losh.evaluate.mask_metrics import mean_metrics
 from losh.evaluate.metric_names import require_free_names
 from losh.evaluate.setup import ModelSetup, Result
-from losh.evaluate.videos import evaluate_davis, evaluate_own_videos, evaluate_youtube_vos
+from losh.evaluate.videos import score_davis, score_own_videos, score_youtube_vos
 from losh.networks.losh.header import require_window
 
 
@@ -26,7 +26,7 @@ class Protocol(ABC):
     own_data: bool = False
     """A user's folder: several splits are reported separately, and text is read as in training."""
 
-    def evaluate(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
+    def score_dataset(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
         """Score dataset `name`, given the table of all its expressions."""
         require_free_names()
         held_out = expressions[expressions["split"] != "train"]
@@ -54,21 +54,21 @@ class AnnotatedFrames(Protocol):
     windows: bool = True
     """A frame comes with the window around it; False for pictures."""
 
-    def evaluate(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
+    def score_dataset(self, setup: ModelSetup, expressions: pd.DataFrame, name: str) -> Result:
         """See Protocol. The samples whose object is absent are counted."""
-        result = super().evaluate(setup, expressions, name)
+        result = super().score_dataset(setup, expressions, name)
         if count := sum(row.is_absent for row in result.rows):
             result.metrics[ABSENT_SAMPLES] = count
         return result
 
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol. Windows of another length than the network's are refused."""
-        if self.windows and (network := setup.model.network):
+        if self.windows and setup.model and (network := setup.model.network):
             require_window(network.config, setup.store.index["window"])
         samples, left_out = build_samples(setup.store, expressions, train=False)
         reasons = (f"; {n} expressions left out: {why}" for why, n in sorted(left_out.items()))
         _say(setup, f"{title}: {len(samples)} samples{''.join(reasons)}")
-        return evaluate_samples(setup, samples) if samples else Result()
+        return score_samples(setup, samples) if samples else Result()
 
 
 @dataclass(frozen=True)
@@ -79,7 +79,7 @@ class WholeVideos(Protocol):
 
     def score(self, setup: ModelSetup, expressions: pd.DataFrame, title: str) -> Result:
         """See Protocol."""
-        if setup.given:  # they are not submitted, so only those with a truth are needed
+        if not setup.model:  # given masks are not submitted, so only those with a truth are needed
             private = [name for name, row in setup.store.videos.items() if not row["annotated"]]
             has_truth = ~expressions["video"].isin(private) & (expressions["instance"] != "")
             expressions = expressions[has_truth]
@@ -90,9 +90,9 @@ class WholeVideos(Protocol):
 
 
 WHOLE_VIDEOS = {
-    "davis": evaluate_davis,
-    "youtube_vos": evaluate_youtube_vos,
-    "mevis": evaluate_youtube_vos,
+    "davis": score_davis,
+    "youtube_vos": score_youtube_vos,
+    "mevis": score_youtube_vos,
 }
 PUBLISHED: dict[str, Protocol] = {
     "a2d": AnnotatedFrames(),
@@ -112,7 +112,7 @@ def protocol_of(index: dict[str, Any], whole_videos: bool = False) -> Protocol:
     if index["kind"] != "folder":
         return protocol
     if isinstance(protocol, WholeVideos) or whole_videos:
-        protocol = WholeVideos(evaluate_own_videos)
+        protocol = WholeVideos(score_own_videos)
     return replace(protocol, own_data=True)
 
 

@@ -15,7 +15,6 @@ from losh.data.clips.samples import read_expressions
 from losh.data.sample_digest import name_samples
 from losh.evaluate.bootstrap import read_table, score_intervals
 from losh.evaluate.cases import write_cases
-from losh.evaluate.given_masks import GivenMasks
 from losh.evaluate.main_scores import (
     GAPS,
     LOWERED,
@@ -30,16 +29,6 @@ from losh.evaluate.metric_names import column_of
 from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup, Result
 from losh.evaluate.subset import subset_mark
 from losh.inference.cached_features import UncachedSize
-
-_OUTPUTS = """
-    expressions.csv intervals.json masks.zip submission.zip subjects.json subjects cases pictures
-"""
-"""All that our code writes into data/evaluate/D."""
-
-
-def has_own_files(out: Path) -> bool:
-    """Whether edited code writes further outputs, which a reused video would not write again."""
-    return not {path.name for path in out.glob("[!.]*")} <= {*_OUTPUTS.split()}
 
 
 def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) -> dict[str, Any]:
@@ -90,8 +79,9 @@ def write_result(setup: DatasetSetup, result: Result, name: str, metrics: Path) 
 def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
     """Say where the scores are not those of model.safetensors as it was trained."""
     epoch, changes = setup.params.epoch, []
-    model = setup.model if isinstance(setup, ModelSetup) else None  # boxes are scored without one
-    if epoch and not isinstance(model, GivenMasks):
+    has_masks = isinstance(setup, ModelSetup)  # boxes are scored without them
+    model = setup.model if isinstance(setup, ModelSetup) else None
+    if epoch and (model or not has_masks):
         changes.append("the last epoch" if epoch == "last" else f"epoch {epoch}")
     network = model.network if model else None
     if network and isinstance(size := network.predictor.input_size, UncachedSize):

@@ -1,12 +1,12 @@
-"""The scored videos and batches of each model, kept in scratch/evaluate for later evaluations."""
+"""Each model's masks and their scores, by video or batch, kept in scratch/evaluate."""
 
 import json
 import os
 import shutil
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, is_dataclass
 from itertools import accumulate
 from pathlib import Path
 from typing import Any
@@ -20,17 +20,25 @@ KEPT, KEPT_BYTES = 100, 2e9
 """Of the other evaluations, so many of the newest stay, as far as they fit into so many bytes. The
 first `ALWAYS_KEPT` stay at any size, since they may have been stopped."""
 ALWAYS_KEPT = 7
-_SCORES = "scores.json"
+_VALUES = "values.json"
+_OUTPUTS = """
+    expressions.csv intervals.json masks.zip submission.zip subjects.json subjects cases pictures
+"""
+"""All that our code writes into data/evaluate/D, but for hidden files."""
+_ADDED, _LOWERED = "added_file", "lowered"
+"""Marks of a folder whose parts a clean run might not repeat. It is kept only until a success."""
 
 
 @dataclass
 class Part:
-    """The result of one video or batch."""
+    """The masks or the scores of one video or batch."""
 
-    scores: Any
-    """JSON values; NumPy's and ASCII bytes are converted."""
+    values: Any
+    """JSON values; NumPy's and dataclasses are converted."""
     masks: dict[str, bytes] = field(default_factory=dict)
     """PNG files by their names in masks.zip."""
+    is_lowered: bool = False
+    """Whether memory ran out for it."""
 
 
 @dataclass
@@ -42,23 +50,25 @@ class FinishedParts:
 
     folder: Path | None = None
     """None keeps nothing."""
-    files: list[Path] = field(default_factory=list)
+    out: Path | None = None
+    """The evaluation's output, in which edited code may write further files for each part."""
+    files: list[Path] = field(default_factory=list, init=False)
     """Those that this process has read or written."""
-    reused: int = 0
+    reused: int = field(default=0, init=False)
     """How many of them it has read."""
-    stays: bool = False
-    """Whether the folder is kept after the evaluation has succeeded."""
 
-    def read(self, key: Any) -> Part | None:
-        """Return a part by its key of JSON values; None if it is missing or damaged."""
+    def read(self, key: Any, fits: Callable[[Any], bool] = lambda _: True) -> Part | None:
+        """Return a part by its key of JSON values; None if it is missing, damaged or unfit."""
         if self.folder is None:
             return None
         path = self.folder / f"{fingerprint(key)}.zip"
         try:
             with zipfile.ZipFile(path) as archive:
                 entries = {name: archive.read(name) for name in archive.namelist()}
-            part = Part(json.loads(entries.pop(_SCORES)), entries)
+            part = Part(json.loads(entries.pop(_VALUES)), entries)
         except (OSError, EOFError, KeyError, RuntimeError, ValueError, zipfile.BadZipFile):
+            return None
+        if not fits(part.values):
             return None
         self.files.append(path)
         self.reused += 1
@@ -68,34 +78,49 @@ class FinishedParts:
         """Keep a part, whole or not at all."""
         if self.folder is None:
             return
+        if part.is_lowered:
+            (self.folder / _LOWERED).touch()
+        if self.out and (added := _added_file(self.out)) and not (self.folder / _ADDED).exists():
+            print(f"note: each run computes all videos, since reuse would not write {added} again")
+            (self.folder / _ADDED).write_bytes(os.fsencode(added.name))
         path = self.folder / f"{fingerprint(key)}.zip"
         with atomic_write(path) as file, zipfile.ZipFile(file, "w") as archive:
-            add_to_zip(archive, _SCORES, json.dumps(part.scores, default=_plain).encode())
+            add_to_zip(archive, _VALUES, json.dumps(part.values, default=_plain).encode())
             for name, data in part.masks.items():
                 add_to_zip(archive, name, data)
         self.files.append(path)
 
 
 @contextmanager
-def finished_parts(scratch: Path, name: str, processes: Processes) -> Iterator[FinishedParts]:
-    """Open an evaluation's folder. The same evaluation in another experiment waits meanwhile.
+def finished_parts(
+    scratch: Path, name: str, processes: Processes, out: Path, keeps: bool
+) -> Iterator[FinishedParts]:
+    """Open a model's folder. Another evaluation of the same model waits meanwhile.
 
     Args:
         name: of the folder; that of the main process counts.
+        keeps: the folder stays after a success too.
     """
     folder = resolve_in_repo(scratch / "evaluate") / "scored" / processes.gather(name)[0]
+    added, lowered = folder / _ADDED, folder / _LOWERED
     with locked(folder, wait=True) if processes.is_main else nullcontext():
         if processes.is_main:
             _remove_oldest([x for x in folder.parent.iterdir() if x.is_dir() and x != folder])
-            if must_recompute():
+            # DVC deletes the output of a stopped stage.
+            is_lost = added.exists() and not (out / os.fsdecode(added.read_bytes())).exists()
+            if is_lost or must_recompute():
                 shutil.rmtree(folder, ignore_errors=True)
             folder.mkdir(exist_ok=True)
             os.utime(folder)
         processes.wait()
         require_shared_folder(folder, processes)
-        yield (finished := FinishedParts(folder))
-        if processes.is_main and not finished.stays:
+        yield FinishedParts(folder, out)
+        if processes.is_main and (not keeps or added.exists() or lowered.exists()):
             keep_newest([folder], 0)
+
+
+def _added_file(out: Path) -> Path | None:
+    return next((x for x in out.glob("[!.]*") if x.name not in _OUTPUTS.split()), None)
 
 
 def _remove_oldest(folders: list[Path]) -> None:
@@ -109,4 +134,4 @@ def _remove_oldest(folders: list[Path]) -> None:
 
 
 def _plain(value: Any) -> Any:
-    return value.tolist()
+    return vars(value) if is_dataclass(value) else value.tolist()

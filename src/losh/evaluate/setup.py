@@ -9,15 +9,15 @@ from typing import Any
 
 import numpy as np
 
-from losh.core.media.masks import Areas, Rle, encode_mask
+from losh.core.media.masks import Areas, Rle
 from losh.core.media.stores import FrameStore
 from losh.core.params import EvaluateParams
 from losh.core.runtime.distributed import Processes
 from losh.data.clips.samples import Sample
 from losh.evaluate.average_precision import Queries
-from losh.evaluate.given_masks import GivenMasks
+from losh.evaluate.masks import MaskSource
+from losh.evaluate.predicting import ModelMasks
 from losh.evaluate.score_cache import FinishedParts
-from losh.inference.interface import Tracker
 from losh.inference.segmenter import Segmenter
 
 STREAMS = ("long", "short")
@@ -113,6 +113,9 @@ class ExpressionRow:
     """Of a user's whole video: predictor -> its J and F, and `Areas` where the object is shown."""
     metrics: dict[str, float] = field(default_factory=dict, kw_only=True, hash=False)
     """Of `MASK_METRICS`, which the table has as its last columns."""
+    seconds: float | None = field(default=None, kw_only=True, compare=False)
+    had_cache: bool = field(default=False, kw_only=True, compare=False)
+    """See `Cost`."""
 
     @property
     def overlap(self) -> float | None:
@@ -166,6 +169,7 @@ class ScoredSample:
         """Undo `as_json`."""
         row, (scores, ious, is_absent), *others = values
         queries = Queries(np.array(scores), np.array(ious), is_absent)
+        row |= {"expression_set": sample.expression_set}  # it only groups the scores
         return cls(ExpressionRow.from_json(row, sample), queries, *others)
 
 
@@ -199,40 +203,40 @@ class DatasetSetup:
     processes: Processes
     out: Path
     """The folder data/evaluate/D."""
-    finished: FinishedParts = field(default_factory=FinishedParts)
+
+    @property
+    def name(self) -> str:
+        """The dataset's."""
+        return self.store.root.name
 
     @property
     def protocol(self) -> str:
         """The dataset's: a2d, youtube_vos, davis, refcoco or mevis."""
         return self.store.index["protocol"]
 
-    def with_model(self, model: Segmenter) -> ModelSetup:
-        """Return the setup that scores a model on this dataset."""
+    def with_masks(self, masks: MaskSource, finished: FinishedParts) -> ModelSetup:
+        """Return the setup that scores masks on this dataset."""
         values = {one.name: getattr(self, one.name) for one in fields(DatasetSetup)}
-        return ModelSetup(**values, model=model)
+        return ModelSetup(**values, masks=masks, finished=finished)
+
+    def with_model(self, model: Segmenter) -> ModelSetup:
+        """Return the setup that scores a model, and keeps nothing."""
+        return self.with_masks(ModelMasks(model, self.store, self.root), FinishedParts())
 
 
 @dataclass
 class ModelSetup(DatasetSetup):
-    """One model on one dataset in one process."""
+    """One model's masks on one dataset in one process."""
 
-    model: Segmenter = field(kw_only=True)
-
-    @property
-    def given(self) -> GivenMasks | None:
-        """The masks that are scored in place of a model's, if any."""
-        return self.model if isinstance(self.model, GivenMasks) else None
+    masks: MaskSource
+    finished: FinishedParts
+    """The scored videos and batches."""
 
     @property
-    def tracker(self) -> Tracker:
-        """The model's tracker, which masks whole videos."""
-        return self.model.tracker
+    def model(self) -> Segmenter | None:
+        """The one that predicts the masks; None if they are given."""
+        return self.masks.model
 
-    def encoded_streams(self, masks: np.ndarray) -> dict[str, Rle]:
-        """Encode the streams' masks for pictures, bool [S, H, W]: stream -> RLE.
-
-        The result is empty without pictures, and where the scored mask is one stream's.
-        """
-        if not self.params.pictures or len(masks) < len(STREAMS):
-            return {}
-        return dict(zip(STREAMS, map(encode_mask, masks), strict=True))
+    def named_streams(self, masks: list[Rle]) -> dict[str, Rle]:
+        """Name the streams' masks for pictures; empty without pictures, and with one stream."""
+        return dict(zip(STREAMS, masks, strict=True)) if self.params.pictures and masks else {}

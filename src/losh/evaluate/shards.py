@@ -1,68 +1,26 @@
 """One process's share of an evaluation: sharding, resuming, and skipping unreadable data.
 
-The protocols predict and score; a shard says what is left to do, and collects the results.
+A shard asks for the masks of what is not scored yet, and collects the results of all processes.
 """
 
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
 from dataclasses import replace
-from itertools import groupby
-from pathlib import Path
+from functools import cache
 from typing import Any
 
 import pandas as pd
 
 from losh.core.media.masks import decode
-from losh.core.params import ZeroShotParams
-from losh.core.reuse.cache_key import say_reused
 from losh.core.runtime.files import fingerprint
-from losh.core.runtime.git import text_at
-from losh.core.runtime.layout import PARAMS
 from losh.core.runtime.progress import Progress
 from losh.data.clips.samples import Sample
 from losh.errors import NotFinite, UserError
-from losh.evaluate.identity import VideoIdentities, code_identity, input_identity
+from losh.evaluate.identity import OF_SCORES, truth_identity
 from losh.evaluate.mask_files import MaskNames, mask_png
-from losh.evaluate.score_cache import Part, finished_parts
-from losh.evaluate.setup import DatasetSetup, ExpressionRow, ModelSetup, Result, ScoredSample
+from losh.evaluate.masks import SampleMasks
+from losh.evaluate.score_cache import Part
+from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ScoredSample
 from losh.inference.segmenter import SampleSet
-
-
-@contextmanager
-def resumable(
-    setup: DatasetSetup,
-    model: Path,
-    masks: Path | None,
-    zero_shot: ZeroShotParams | None,
-    scratch: Path,
-    keeps: bool = False,
-) -> Iterator[DatasetSetup]:
-    """Yield `setup` with the folder of this model's finished batches and videos.
-
-    Args:
-        model: the model file.
-        masks: another method's masks, if these are scored.
-        keeps: the folder stays after a success too, unless the block resets `finished.stays`.
-    """
-    processes, key = setup.processes, ""
-    if processes.is_main:
-        code, values = code_identity(setup, model), text_at(None, str(PARAMS))
-        of_tool = zero_shot.model_dump() if zero_shot else None
-        key = fingerprint(code, input_identity(setup, model, masks), of_tool, keeps)
-    with finished_parts(scratch, key, processes) as finished:
-        finished.stays = keeps
-        yield replace(setup, finished=finished)
-        counts = processes.gather((finished.reused, len(finished.files)))
-        if not processes.is_main:
-            return
-        reused, total = map(sum, zip(*counts, strict=True))
-        if reused:
-            what = f"the scores of {reused} of {total} videos or batches"
-            say_reused(f"evaluate@{setup.store.root.name}", what)
-        # After an edit during the run the stage fails, and undoing the edit must find the work.
-        finished.stays |= code != code_identity(setup, model) or values != text_at(
-            None, str(PARAMS)
-        )
 
 
 class SampleShard:
@@ -72,41 +30,29 @@ class SampleShard:
         self._setup, self._skipped = setup, list[str]()
         share = slice(setup.processes.rank, None, setup.processes.world)
         skipped = self._skipped if setup.params.on_error == "skip" else None
-        self._samples = SampleSet(samples, setup.store, setup.root, share, skipped)
-        self._batches = setup.model.batches(self._samples)
+        self.wanted = SampleSet(samples, setup.store, setup.root, share, skipped)
+        self._batches = setup.masks.batches(self.wanted)
         self._batch_of = {_key(sample): batch for batch in self._batches for sample in batch}
         self._scored = dict[tuple[str, str], ScoredSample]()
-        self._videos = VideoIdentities(setup)
+        self._of_video = cache(lambda video: _identity(setup, video))
         # Unless `Predictor.by_video`, sentences are encoded together, which decides last bits.
         texts = sorted({text for sample in samples for text in (sample.long, sample.short)})
         self._texts = "" if setup.store.index["kind"] == "folder" else fingerprint(texts)
         for batch in self._batches:
             if part := setup.finished.read(self._identity(batch)):
-                for sample, values in zip(batch, part.scores, strict=True):
+                for sample, values in zip(batch, part.values, strict=True):
                     self._scored[_key(sample)] = ScoredSample.from_json(values, sample)
-        self._bar = _progress(setup, "sample", sum(map(len, self._batches)), len(self._scored))
 
-    def unfinished(self) -> Iterator[SampleSet]:
-        """Yield the batches that are not scored yet; consecutive ones come as one set.
-
-        A resumed evaluation keeps the same batches, since a clip's padding depends on its batch.
-        """
-        first, world = self._setup.processes.rank, self._setup.processes.world
-        is_done = [_key(batch[0]) in self._scored for batch in self._batches]
-        with self._bar:
-            for done, run in groupby(is_done):
-                end = first + world * len(list(run))
-                if not done:
-                    self._samples.share = slice(first, end, world)
-                    yield self._samples
-                first = end
-
-    def add(self, sample: Sample, scored: ScoredSample) -> None:
-        """Take a sample's scores, and save its batch once that is complete."""
-        self._scored[_key(sample)] = scored
-        if all(_key(one) in self._scored for one in self._batch_of[_key(sample)]):
-            self._save(self._batch_of[_key(sample)])
-        self._bar.update()
+    def score(self, score: Callable[[Sample, SampleMasks], ScoredSample]) -> None:
+        """Score the masks of the unfinished batches, and save each once it is complete."""
+        batches, scored = self._batches, self._scored
+        left = [number for number, batch in enumerate(batches) if _key(batch[0]) not in scored]
+        with _progress(self._setup, "sample", sum(map(len, batches)), len(scored)) as bar:
+            for sample, masks in self._setup.masks.of_samples(self.wanted, left):
+                scored[_key(sample)], batch = score(sample, masks), self._batch_of[_key(sample)]
+                if all(_key(one) in scored for one in batch):
+                    self._save(batch)
+                bar.update()
 
     def gather(self) -> tuple[list[ScoredSample], list[str]]:
         """Return the scored samples of all processes, and a line for each skipped sample."""
@@ -129,7 +75,8 @@ class SampleShard:
         self._setup.finished.write(self._identity(batch), part)
 
     def _identity(self, batch: list[Sample]) -> list[Any]:
-        return [self._texts, [(vars(sample), self._videos(sample.video)) for sample in batch]]
+        samples = (vars(replace(sample, expression_set="")) for sample in batch)
+        return [self._texts, [(sample, self._of_video(sample["video"])) for sample in samples]]
 
 
 class VideoShard:
@@ -144,25 +91,27 @@ class VideoShard:
         self._groups = groups[setup.processes.rank :: setup.processes.world]
 
     def scored(
-        self, score: Callable[[str, list[Any]], Part], counted: Collection[str] = ()
+        self, score: Callable[[str, pd.DataFrame], Part], counted: Collection[str] = ()
     ) -> Iterator[tuple[list[Any], Part]]:
         """Yield each video's expressions with their result, which an earlier run may have saved.
 
         Args:
-            score: predicts and scores a video, given its name and its rows of the expressions.
+            score: gets a video's name and its rows of the expressions.
             counted: `InstanceCounts.sentences`, which other videos decide too.
 
         Raises:
             UserError: a video's frames or masks cannot be read, unless `on_error` is `skip`.
         """
-        finished, videos = self._setup.finished, VideoIdentities(self._setup)
+        finished = self._setup.finished
         with _progress(self._setup, "video", len(self._groups)) as bar:
             for (expression_set, video), table in self._groups:
                 rows = list(table.itertuples())
-                key = videos(video), table.to_dict("records"), [row.text in counted for row in rows]
+                asked = table.drop(columns=["expression_set", "made_by"], errors="ignore")
+                key = [_identity(self._setup, video), expression_set, asked.to_dict("records")]
+                key += [row.text in counted for row in rows]
                 try:
                     if (part := finished.read(key)) is None:
-                        finished.write(key, part := score(video, rows))
+                        finished.write(key, part := score(video, table))
                 except UserError as error:
                     if self._setup.params.on_error != "skip" or isinstance(error, NotFinite):
                         raise
@@ -177,6 +126,13 @@ class VideoShard:
     def gather(self, rows: list[ExpressionRow]) -> Result:
         """Join this process's scored rows and skipped expressions with those of the others."""
         return Result.joined(self._setup.processes.gather(Result({}, rows, self._skipped)))
+
+
+def _identity(setup: ModelSetup, video: str) -> str:
+    """Digest what decides a video's scores, besides its sentences and the model's folder."""
+    # `out`: an edited metric may write files there, which the scores of another place would lack.
+    settings = setup.params.model_dump(include=OF_SCORES), setup.finished.out
+    return fingerprint(truth_identity(setup.store, video), setup.masks.identity(video), settings)
 
 
 def _key(sample: Sample) -> tuple[str, str]:

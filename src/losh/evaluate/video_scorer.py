@@ -2,60 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
-from contextlib import closing
 from dataclasses import dataclass, field, replace
 from itertools import compress
 from statistics import fmean
-from typing import Any, Protocol, runtime_checkable
+from typing import Any
 
 import numpy as np
 import pandas as pd
 
 from losh.core.media.j_and_f import JF, Outlined, outlined, outlined_areas, outlined_j_and_f
-from losh.core.media.masks import Areas, Rle, area, encode_mask, iou
+from losh.core.media.masks import Areas, Rle, area, decode, encode_mask, iou
 from losh.core.media.overlap import Overlap
 from losh.core.media.stores import FrameStore
-from losh.core.media.videos import SomeFrames, StoredVideo
-from losh.evaluate.davis import UnsupervisedVideo, label_map, mean_scores
+from losh.evaluate.davis import UnsupervisedVideo, mean_scores
 from losh.evaluate.diagnostics import is_right_code
-from losh.evaluate.given_masks import MOST_PROPOSALS
 from losh.evaluate.instances import InstanceCounts
 from losh.evaluate.mask_files import MaskNames, Submission, label_png, mask_png
 from losh.evaluate.mask_metrics import mean_metrics, measure_mask
+from losh.evaluate.masks import FrameMask, VideoMasks
 from losh.evaluate.oracles import trivial_objects
+from losh.evaluate.outcomes import FirstOutlines
 from losh.evaluate.score_cache import Part
-from losh.evaluate.setup import (
-    ExpressionRow,
-    ModelSetup,
-    Result,
-    ShownMask,
-)
+from losh.evaluate.setup import ExpressionRow, ModelSetup, Result, ShownMask
 from losh.evaluate.shards import VideoShard
-from losh.inference.interface import TrackedObject, Tracker
-from losh.inference.shorter_chunks import within_memory
-from losh.networks.losh.structures import size_of
-
-
-class Outlines(Protocol):
-    """Tells from a track's first mask whether finding the object failed, or following it."""
-
-    start: int | None
-    first_iou: float
-    best_iou: float
-
-    def add(self, t: int, truth: np.ndarray, void: np.ndarray) -> None: ...
-
-    def kind(self, j_and_f: float) -> str: ...
-
-
-@runtime_checkable
-class _Explaining(Protocol):
-    """A segmenter that gives each sentence's `Outlines` with its tracker's frames."""
-
-    def explain(
-        self, video: StoredVideo, sentences: list[tuple[str, str]]
-    ) -> tuple[list[Outlines], Generator]: ...
 
 
 class _Annotation:
@@ -94,8 +63,9 @@ class _Track:
     moments: list[tuple[bool, bool]] = field(default_factory=list)
     """In each annotated frame: (the object is visible, a mask is predicted)."""
     metrics: list[dict[str, float]] = field(default_factory=list)
+    gaps: int = 0
     shown: ShownMask | None = None
-    outlines: Outlines | None = None
+    outlines: FirstOutlines | None = None
     start: ShownMask | None = None
     """With `outlines`: the mask where the track starts."""
     first: ShownMask | None = None
@@ -121,19 +91,17 @@ class VideoScorer:
     objects: list[tuple[str, JF]] | None = None
     """Gets the scores of DAVIS's objects, each with its expression set."""
     explains: bool = False
-    """Whether rows get their video's number of objects and, from `Outlines`, their kind."""
+    """Whether rows get their video's number of objects and, from `FirstOutlines`, their kind."""
     instances: InstanceCounts | None = None
     """Counts the matched, missed and false objects of each annotated frame."""
 
     def score(self, expressions: pd.DataFrame) -> Result:
-        """Predict and score each video; return a row per expression, without the dataset's scores.
+        """Score each video; return a row per expression, without the dataset's scores.
 
         Raises:
             UserError: a video's stored frames or masks cannot be read. With on_error `skip`, its
                 expressions are listed in `skipped` instead, and neither scored nor submitted.
         """
-        if given := self.setup.given:
-            given.expect_videos(expressions, is_davis=self.objects is not None)
         objects = expressions.groupby("video")["instance"].nunique() if self.explains else {}
         shard, scored = VideoShard(self.setup, expressions), list[ExpressionRow]()
         counted = self.instances.sentences if self.instances else ()
@@ -141,19 +109,9 @@ class VideoScorer:
             scored += [replace(x, objects=objects.get(x.video)) for x in self._collect(part, rows)]
         return shard.gather(scored)
 
-    def _score_video(self, video: str, rows: list[Any]) -> Part:
-        """Score one set's expressions on a video, in shorter chunks if memory runs out."""
-        frames = len(self.setup.store.videos[video]["stored"])
-        part, chunk = within_memory(
-            lambda tracker: _OneVideo(self, video, rows).score(tracker), self.setup.tracker, frames
-        )
-        if chunk:
-            print(
-                f"note: memory ran out for {video}, so its {frames} frames are read {chunk} at a "
-                "time. That can change its scores; evaluate.chunk sets one length for all videos"
-            )
-            part.scores["rows"] = [row | {"lowered_to": chunk} for row in part.scores["rows"]]
-        return part
+    def _score_video(self, video: str, expressions: pd.DataFrame) -> Part:
+        masks = self.setup.masks.of_video(video, expressions, self.objects is not None)
+        return _OneVideo(self, video, [*expressions.itertuples()]).score(masks)
 
     def _collect(self, part: Part, rows: list[Any]) -> list[ExpressionRow]:
         """Add a video's result to the collectors; return its scored rows."""
@@ -164,16 +122,19 @@ class VideoScorer:
                 if name.rpartition("/")[0] in submitted:
                     self.submission.add_png(name.removeprefix(names.folder), data)
         if self.overlap is not None:
-            self.overlap.merge(Overlap(part.scores["areas"]))
+            self.overlap.merge(Overlap(part.values["areas"]))
         if self.objects is not None:
-            self.objects += [(rows[0].expression_set, (j, f)) for j, f in part.scores["objects"]]
+            self.objects += [(rows[0].expression_set, (j, f)) for j, f in part.values["objects"]]
         if self.instances is not None:
-            self.instances.count(*part.scores["instances"])
-        return [ExpressionRow.from_json(row) for row in part.scores["rows"]]
+            self.instances.count(*part.values["instances"])
+        return [  # a folder's sets only group the scores, so they may have changed since
+            ExpressionRow.from_json(values | {"expression_set": row.expression_set})
+            for row, values in zip(rows, part.values["rows"], strict=True)
+        ]
 
 
 class _OneVideo:
-    """One attempt at a video, with its own collectors: a failed attempt changes no score."""
+    """A video with its own collectors, so that one that is skipped changes no score."""
 
     def __init__(self, scorer: VideoScorer, video: str, rows: list[Any]) -> None:
         self.scorer, self.setup, self.video, self.rows = scorer, scorer.setup, video, rows
@@ -183,75 +144,52 @@ class _OneVideo:
             scorer.instances.sentences if scorer.instances else frozenset()
         )
 
-    def score(self, tracker: Tracker) -> Part:
-        """Track and score all rows together; the masks of a frame are read once."""
-        store, video, given = self.setup.store, self.video, self.setup.given
-        tracks = [_Track(row) for row in self.rows]
-        annotated, davis = store.videos[video]["annotated"], None
-        if self.scorer.objects is not None and (given is None or given.has_label_maps):
-            first = store.benchmark_annotation(video, annotated[0])
-            labels = MOST_PROPOSALS if given else len(tracks)
-            davis = UnsupervisedVideo(labels, [name for name, m in first.items() if m.any()])
-        stored = SomeFrames(store, video, annotated) if given else StoredVideo(store, video)
-        with closing(self._start(tracker, stored, tracks)) as tracked:
-            for t, (_, found) in zip(stored.indices, tracked, strict=False):
-                truth = _Annotation(store, video, t) if t in annotated else None
-                for track, tracked_object in zip(tracks, found, strict=True):
-                    self._score_frame(t, track, tracked_object, truth)
-                if davis is not None and truth is not None:
-                    official = store.benchmark_annotation(video, t)
-                    truths = np.stack([official.mask(name) for name in davis.instances])
-                    davis.add(self._labels(t, found, official.size), truths, official.void())
+    def score(self, masks: VideoMasks) -> Part:
+        """Score all rows together; the true masks of a frame are read once."""
+        store, video, tracks = self.setup.store, self.video, [*map(_Track, self.rows)]
+        annotated = {*store.videos[video]["annotated"]}
+        for t, found in masks.frames.items():
+            truth = _Annotation(store, video, t) if t in annotated else None
+            for track, mask in zip(tracks, found, strict=True):
+                self._score_frame(t, track, mask, truth)
+        rows = [replace(_row_of(video, track), **vars(masks.cost)) for track in tracks]
+        if masks.scores_zero:
+            rows = [replace(row, j=0.0, f=0.0, j_and_f=0.0, t_iou=0.0, v_iou=0.0) for row in rows]
         scores = {
-            "rows": [self._row(track).as_json() for track in tracks],
+            "rows": [row.as_json() for row in rows],
             "areas": self.overlap.areas,
-            "objects": davis.scores() if davis else [],
+            "objects": self._score_labels(masks.labels, masks.most_labels) if masks.labels else [],
             "instances": [self.instances.matched, self.instances.missed, self.instances.false],
         }
         return Part(scores, self.masks)
 
-    def _row(self, track: _Track) -> ExpressionRow:
-        row, given = _row_of(self.video, track), self.setup.given
-        if given is None:
-            return row
-        if given.scores_zero(self.video):
-            row = replace(row, j=0.0, f=0.0, j_and_f=0.0, t_iou=0.0, v_iou=0.0)
-        return replace(row, missing_masks=len(given.gaps(track.row)) or None)
-
-    def _labels(self, t: int, found: list[TrackedObject], size: tuple[int, int]) -> np.ndarray:
-        """Return DAVIS's label map of a frame, and keep the PNG if masks are wanted."""
-        if given := self.setup.given:
-            labels = given.labels(self.rows, t, size)
-        else:
-            pairs = sorted(zip(self.rows, found, strict=True), key=lambda p: int(p[0].instance))
-            labels = label_map(np.stack([one.probability(size) for _, one in pairs]))
-        if self.setup.params.write_masks:
-            name = self.names.label_map(self.rows[0].expression_set, self.video, t)
-            self.masks[name] = label_png(labels)
-        return labels
-
-    def _start(self, tracker: Any, video: StoredVideo, tracks: list[_Track]) -> Generator:
-        """Start the prediction. If the model can, give each track its `outlines`."""
-        if given := self.setup.given:
-            return given.objects(video, self.rows)
-        sentences = [(track.row.text, track.row.short_text) for track in tracks]
-        if not (self.scorer.explains and isinstance(self.setup.model, _Explaining)):
-            return tracker.start(video, sentences)
-        outlines, frames = self.setup.model.explain(video, sentences)
-        for track, of_track in zip(tracks, outlines, strict=True):
-            track.outlines = of_track
-        return frames
+    def _score_labels(self, maps: dict[int, dict[int, Rle]], most: int) -> list[JF]:
+        """Score DAVIS's label maps, and keep their PNGs if masks are wanted."""
+        store, video = self.setup.store, self.video
+        first = store.benchmark_annotation(video, min(maps))
+        davis = UnsupervisedVideo(most, [name for name, mask in first.items() if mask.any()])
+        for t, codes in maps.items():
+            truth = store.benchmark_annotation(video, t)
+            labels = np.zeros(truth.size, np.uint8)
+            for label, code in codes.items():
+                labels[decode(code)] = label
+            if self.setup.params.write_masks:
+                name = self.names.label_map(self.rows[0].expression_set, video, t)
+                self.masks[name] = label_png(labels)
+            davis.add(labels, np.stack([*map(truth.mask, davis.instances)]), truth.void())
+        return davis.scores()
 
     def _score_frame(
-        self, t: int, track: _Track, found: TrackedObject, truth: _Annotation | None
+        self, t: int, track: _Track, found: FrameMask, truth: _Annotation | None
     ) -> None:
         row, index = track.row, self.setup.store.videos[self.video]
-        if not self.setup.given:
-            track.scores.append(found.score)
-        is_written = self.setup.params.write_masks or (self.scorer.submission and row.submitted)
+        track.scores += [] if found.score is None else [found.score]
+        track.gaps += found.is_gap
+        if self.setup.params.write_masks or (self.scorer.submission and row.submitted):
+            self.masks[self.names.folder + self.names.mask(row, t)] = mask_png(decode(found.mask))
         if truth is not None and row.instance:
             true, void, annotated = truth.mask(row.instance), truth.void, index["annotated"]
-            predicted = found.mask(size_of(void.shape))
+            predicted, shown = decode(found.mask), ShownMask(t, found.mask, {})
             scored = predicted & ~void
             track.jfs.append(outlined_j_and_f(outlined(scored), truth.outline(row.instance)))
             track.frames.append(t)
@@ -259,7 +197,7 @@ class _OneVideo:
             track.metrics.append(measure_mask(predicted, true, void, where))
             track.moments.append((bool(true.any()), bool(predicted.any())))
             members = index.get("unions", {}).get(row.instance, [row.instance])
-            self.instances.add(row.text, found, truth.stored, members)
+            self.instances.add(row.text, found.objects, truth.stored, members)
             if self.scorer.overlap is not None and true.any():
                 name = f"{self.video}/{row.expression_id}/{t}"
                 self.overlap.add(name, scored, true & ~void)
@@ -273,23 +211,14 @@ class _OneVideo:
                         truth.compare(taken, row.instance)
                     )
             if t == annotated[len(annotated) // 2]:
-                streams = self.setup.encoded_streams(found.stream_masks(size_of(void.shape)))
-                track.shown = _shown(t, predicted, streams)
-            track.first = track.first or _shown(t, predicted)
+                track.shown = replace(shown, streams=self.setup.named_streams(found.streams))
+            track.first = track.first or shown
             if min(track.jfs) is track.jfs[-1]:
-                track.worst = _shown(t, predicted)
-            if track.outlines is not None:
-                track.outlines.add(t, true, void)
-                if t == track.outlines.start:
-                    track.start = _shown(t, predicted)
-        elif is_written:
-            predicted = found.mask((index["height"], index["width"]))
-        if is_written:
-            self.masks[self.names.folder + self.names.mask(row, t)] = mask_png(predicted)
-
-
-def _shown(t: int, mask: np.ndarray, streams: dict[str, Rle] | None = None) -> ShownMask:
-    return ShownMask(t, encode_mask(mask), streams or {})
+                track.worst = shown
+            if self.scorer.explains and found.outlines is not None:
+                track.outlines = track.outlines or FirstOutlines()
+                track.outlines.add(found, true, void)
+                track.start = shown if found.is_start else track.start
 
 
 def _row_of(video: str, track: _Track) -> ExpressionRow:
@@ -318,6 +247,7 @@ def _row_of(video: str, track: _Track) -> ExpressionRow:
         visible_iou=fmean(track.ious) if track.ious else None,
         first_iou=outlines.first_iou if outlines else None,
         best_iou=outlines.best_iou if outlines else None,
+        missing_masks=track.gaps or None,
         found=any(seen for _, seen in track.moments),
         t_iou=sum(map(all, track.moments)) / either if either else 1.0,
         v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,

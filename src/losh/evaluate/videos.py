@@ -35,17 +35,18 @@ SERVERS = {"youtube_vos": ("Annotations/", None), "mevis": ("", "valid")}
 """Protocol -> the submission's folder, and the one split that its server scores (None: all)."""
 
 
-def evaluate_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
+def score_youtube_vos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     """Write the submission zip, and score locally every expression whose masks are public.
 
     No zip is written where nothing is for the server (MeViS without the split valid), nor of
     given masks.
     """
     processes, (folder, split) = setup.processes, SERVERS[setup.protocol]
-    parts = [setup.out / f"part{rank}.zip" for rank in range(processes.world)]
+    setup.masks.expect(expressions, label_maps=False)
+    parts = [setup.out / f".part{rank}.zip" for rank in range(processes.world)]
     with atomic_write(parts[processes.rank]) as part, zipfile.ZipFile(part, "w") as archive:
         submitted = expressions["split"].isin([split] if split else expressions["split"])
-        submitted &= setup.given is None
+        submitted &= setup.model is not None
         scorer = VideoScorer(setup, Submission(archive, folder))
         result = scorer.score(expressions.assign(submitted=submitted))
     processes.wait()
@@ -87,7 +88,7 @@ def presence_accuracy(rows: list[ExpressionRow]) -> dict[str, float]:
     return {"n_acc": 1 - sum(absent) / len(absent), "t_acc": sum(present) / len(present)}
 
 
-def evaluate_davis(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
+def score_davis(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     """Score the expression sets: two annotators x (first frame, full video).
 
     `davis_unsupervised` is as papers print it: the mean over the objects of all videos under the
@@ -97,11 +98,13 @@ def evaluate_davis(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     sets, and apart over those of videos with one and with several objects.
     """
     objects: list[tuple[str, JF]] = []
-    result = VideoScorer(setup, objects=objects, explains=True).score(expressions)
+    has_maps = setup.masks.expect(expressions, label_maps=True)
+    scorer = VideoScorer(setup, objects=objects if has_maps else None, explains=True)
+    result = scorer.score(expressions)
     objects = [one for part in setup.processes.gather(objects) for one in part]
     if objects:
         result.metrics = {"davis_unsupervised": scores_by_set(objects)}
-    elif setup.given and not setup.given.has_label_maps and setup.processes.is_main:
+    elif not has_maps and setup.processes.is_main:
         print("note: davis_unsupervised is left out: it needs label maps, SET/VIDEO/FRAME.png")
     if plain := _scores(result.rows):
         result.metrics |= {
@@ -145,13 +148,14 @@ def _by_kind(rows: list[ExpressionRow]) -> dict[str, Any]:
     return {"kinds": kinds} if any(row.kind for row in rows) else {}
 
 
-def evaluate_own_videos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
+def score_own_videos(setup: ModelSetup, expressions: pd.DataFrame) -> Result:
     """Score a user's own videos in the frames that have masks.
 
     J and F are means over expressions; the IoUs and precisions of A2D-Sentences are over all
     frames that show the object, of the same masks. Sentences that mean several objects are also
     scored object by object, if the model keeps them apart.
     """
+    setup.masks.expect(expressions, label_maps=False)
     overlap, pooled = Overlap(), Overlap()
     instances = InstanceCounts.for_plurals(setup.store, expressions)
     scorer = VideoScorer(setup, overlap=overlap, explains=True, instances=instances)

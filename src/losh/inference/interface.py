@@ -1,10 +1,11 @@
 """The interface of a tracker: a video and sentences in, one object per sentence and frame out."""
 
 from collections.abc import Generator, Sequence
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 import numpy as np
 
+from losh.core.media.masks import Rle
 from losh.core.media.videos import F, Size, Video
 
 
@@ -23,6 +24,21 @@ class TrackedObject(Protocol):
 
     def stream_masks(self, size: Size) -> np.ndarray:
         """Return the mask that each stream gives alone: bool [S, H, W]."""
+
+
+@runtime_checkable
+class CandidateObject(Protocol):
+    """What a `TrackedObject` also has if it is the union of some candidates."""
+
+    @property
+    def is_start(self) -> bool:
+        """Whether the track of the first chosen candidate starts in this frame."""
+
+    def objects(self, size: Size) -> list[Rle]:
+        """Return the mask of each of them that this frame shows."""
+
+    def first_outlines(self, size: Size) -> list[Rle] | None:
+        """Return the masks of all candidates whose tracks start in this frame; None: unknown."""
 
 
 class Tracker(Protocol):

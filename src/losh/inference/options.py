@@ -8,6 +8,7 @@ from typing import Any, Literal, Self
 from losh.core.media.resizing import InputSize
 from losh.core.params import EvaluateParams, ZeroShotParams
 from losh.core.params.zero_shot import ChoiceRule
+from losh.core.runtime.layout import SCRATCH
 from losh.inference.cached_features import UncachedSize
 from losh.inference.predictor import Rule
 
@@ -36,6 +37,8 @@ class Options:
     """data/candidates/D. If a zero-shot model has stored candidates there, these are scored."""
     features: Path | None = None
     """data/features/D. A frozen encoder does not run on the whole videos that are cached there."""
+    scratch: Path = SCRATCH
+    """With `stored`: where a zero-shot model's searches of the dataset's other videos are kept."""
     zero_shot: Callable[[], ZeroShotParams] = ZeroShotParams
     """Returns the section `zero_shot`; called only if the model needs it."""
     scale: float | Literal["whole"] | None = None

@@ -65,9 +65,9 @@ class VideoCache:
     def rows(self, items: Mapping[str, Path]) -> dict[str, Any]:
         """Return video -> row, of those of these videos that are finished."""
         return {
-            video: read_json(_row_of(item), "dvc repro")
+            video: read_json(row_of(item), "dvc repro")
             for video, item in items.items()
-            if {item, _row_of(item)} <= self.files
+            if {item, row_of(item)} <= self.files
         }
 
     def compute(
@@ -120,7 +120,7 @@ class VideoCache:
 
     def prune(self, keep: Iterable[Path]) -> None:
         """Remove all other items and their rows, by `prune_items`."""
-        prune_items(self.folder, {file.name for item in keep for file in (item, _row_of(item))})
+        prune_items(self.folder, {file.name for item in keep for file in (item, row_of(item))})
 
 
 def _finish_items(
@@ -132,13 +132,14 @@ def _finish_items(
     for task, result in zip(tasks, work(tasks), strict=True):
         after_item()
         if isinstance(result, dict):
-            write_json(_row_of(task.target), result)
-            result = read_json(_row_of(task.target), "dvc repro")  # as a later run gets it
+            write_json(row_of(task.target), result)
+            result = read_json(row_of(task.target), "dvc repro")  # as a later run gets it
         results.append(result)
     return results
 
 
-def _row_of(item: Path) -> Path:
+def row_of(item: Path) -> Path:
+    """Return the file of an item's row."""
     return item.with_suffix(".json")
 
 
@@ -209,7 +210,7 @@ def release_items(folder: Path, cache: Callable[[], Path]) -> None:
             item, cached = folder / name, cache() / "files" / "md5" / md5[:2] / md5[2:]
             if not (cached.exists() and item.exists()):
                 item.unlink(missing_ok=True)
-                _row_of(item).unlink(missing_ok=True)
+                row_of(item).unlink(missing_ok=True)
                 del record[name]
             elif cached.stat().st_dev == item.stat().st_dev and not cached.samefile(item):
                 with suppress(OSError):  # no hard links there

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
-from losh.core.media.masks import Rle, area, decode, union
+from losh.core.media.masks import Rle, area, decode, encode_mask, union
 from losh.core.media.resizing import resize_mask
 from losh.core.media.videos import Size
 from losh.errors import UserError
@@ -188,6 +188,10 @@ class FoundObject:
     """Decides overlaps in place of `score`, so that they do not flicker: the chooser's score."""
     parts: tuple[FoundObject, ...] = field(default=(), compare=False)
     """Of a union of candidates, each by itself. One that is absent keeps its place."""
+    starting: list[Rle] | None = field(default=None, compare=False, kw_only=True)
+    """The masks of the candidates whose tracks start in this frame, if they are stored."""
+    is_start: bool = field(default=False, compare=False, kw_only=True)
+    """Whether the first chosen one is among them."""
 
     @classmethod
     def of(cls, score: float, mask: Rle | None) -> FoundObject:
@@ -222,3 +226,16 @@ class FoundObject:
     def stream_masks(self, size: Size) -> np.ndarray:
         """Return the mask as the one of a single stream: bool [1, H, W]."""
         return self.mask(size)[None]
+
+    def objects(self, size: Size) -> list[Rle]:
+        """See CandidateObject."""
+        return [_at_size(one.rles, size) for one in self.parts or [self] if one.rles]
+
+    def first_outlines(self, size: Size) -> list[Rle] | None:
+        """See CandidateObject."""
+        return self.starting and [_at_size([mask], size) for mask in self.starting]
+
+
+def _at_size(rles: list[Rle], size: Size) -> Rle:
+    mask = union(rles) if rles[1:] else rles[0]
+    return mask if tuple(mask["size"]) == size else encode_mask(resize_mask(decode(mask), size))

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import gzip
 import json
-from collections.abc import Callable, Generator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Generator, Iterator
+from dataclasses import dataclass, replace
+from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
@@ -51,7 +52,9 @@ class CandidateTracker:
         self, video: Video[F], sentences: Expressions
     ) -> Generator[tuple[F, list[FoundObject]]]:
         """See Tracker."""
-        yield from self.replay(video, self.choices(video, sentences))
+        choices = self.choices(video, sentences)
+        for frame, *found in zip(video.frames(), *map(_objects, choices), strict=False):
+            yield frame, found
 
     def choices(self, video: Video, sentences: Expressions) -> list[Choice]:
         """Choose for each sentence.
@@ -70,14 +73,6 @@ class CandidateTracker:
         options = [(pair[0], candidates[prompt_of(pair, self.prompt)]) for pair in sentences]
         return [Choice(found, choose(found, long, self.rule)) for long, found in options]
 
-    @staticmethod
-    def replay(
-        video: Video[F], choices: Sequence[Choice]
-    ) -> Generator[tuple[F, list[FoundObject]]]:
-        """Yield the masks of the chosen candidates, as `start` does."""
-        for t, frame in enumerate(video.frames()):
-            yield frame, [FoundObject.in_frame(choice.chosen, t) for choice in choices]
-
     def _compare(
         self, chooser: Tracker, video: Video, sentences: Expressions, candidates: Candidates
     ) -> None:
@@ -90,6 +85,16 @@ class CandidateTracker:
                 for candidate in candidates[prompt_of(pair, self.prompt)]:
                     if (rle := candidate.masks[t]) and (other := encode(chosen.mask(rle["size"]))):
                         candidate.fits[pair[0]] += mask_iou(rle, other) / video.count
+
+
+def _objects(choice: Choice) -> Iterator[FoundObject]:
+    """Yield the union of the chosen candidates in each frame, with the first outlines there."""
+    starts = [(start_of(one), one) for one in choice.options]
+    first = start_of(choice.chosen[0]) if choice.chosen else None
+    for t in count():
+        outlines = [mask for start, one in starts if start == t and (mask := one.masks[t])]
+        found = FoundObject.in_frame(choice.chosen, t)
+        yield replace(found, starting=outlines, is_start=t == first)
 
 
 def prompt_of(expressions: tuple[str, str], prompt: str) -> str:

@@ -20,17 +20,15 @@ from losh.core.media.j_and_f import j_and_f
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import StoredVideo
 from losh.core.params import Params, ZeroShotParams
-from losh.core.reuse.cache_key import cache_key, must_recompute
-from losh.core.runtime.files import quoted, read_json, resolve_in_repo, write_json
+from losh.core.runtime.files import quoted, write_json
 from losh.core.runtime.layout import SCRATCH
-from losh.core.runtime.machine import pick_device
 from losh.data.clips.samples import read_expressions
 from losh.data.sampling import draw
 from losh.data.validation import VALID, held_out_videos
-from losh.video_tool.candidates.candidate import Candidate, Candidates, Expressions, FoundObject
+from losh.video_tool.candidates.candidate import Candidate, Candidates, FoundObject
 from losh.video_tool.trained_head.subjects import UNTRAINED, Baseline
 from losh.video_tool.trained_head.words import kind_of, kinds_of
-from losh.video_tool.zero_shot.find import Search, Task, find_candidates, find_in_stored_video
+from losh.video_tool.zero_shot.find import Search, Searches, find_candidates
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -88,29 +86,24 @@ def find_for(name: str, params: Params, root: Path = Path("data"), scratch: Path
     write_json(out / UNTRAINED, asdict(baseline))
 
 
-def stored_answers(
-    folder: Path, video: StoredVideo, sentences: Expressions, params: ZeroShotParams
-) -> Candidates:
-    """Return the untrained model's objects for sentences about a dataset's video.
-
-    A video that the stage left out is searched now, and kept in scratch for other experiments.
+def stored_answers(folder: Path, video: StoredVideo, searches: Searches) -> Candidates:
+    """Return the untrained model's objects for each sentence about a dataset's video.
 
     Args:
         folder: data/candidates/<name>.
+        searches: has a video that the stage left out, or searches it now.
     """
-    from losh.networks.pretrained.computing import settled
     from losh.video_tool.candidates.stored import read_candidates
 
-    if not (path := answers_file(folder, video.name)).is_file():
-        index = read_json(folder / "index.json", "dvc repro")
-        asked = sorted(map(tuple, sentences)), video.store.frames_digest(video.name)
-        params = settled(params, pick_device())  # searches of two machines must not mix
-        mark = cache_key("find_candidates", folder.name).digest(index, params.model_dump(), asked)
-        path = resolve_in_repo(folder.parents[2] / SCRATCH / "fallback") / f"{mark}.json.gz"
-        if must_recompute() or not path.is_file():
-            task = Task(video.name, sentences, path)
-            find_in_stored_video(video.store.root, index["fallback"], params, True, task)
-    return read_candidates(path)
+    path = answers_file(folder, video.name)
+    return _chosen(read_candidates(path) if path.is_file() else searches.find(video, ()))
+
+
+def _chosen(found: Candidates) -> Candidates:
+    """Leave out the candidates that are marked as not chosen."""
+    from losh.video_tool.candidates.rules import CHOSEN
+
+    return {text: [x for x in found[text] if x.cues.get(CHOSEN, True)] for text in found}
 
 
 def answers_file(folder: Path, video: str) -> Path:
@@ -201,7 +194,7 @@ def _scores(store: FrameStore, out: Path, video: str, search: Search) -> dict[st
     """Return each sentence's mean J&F over the annotated frames that were searched."""
     from losh.video_tool.candidates.stored import read_candidates
 
-    found, stored = read_candidates(answers_file(out, video)), StoredVideo(store, video)
+    found, stored = _chosen(read_candidates(answers_file(out, video))), StoredVideo(store, video)
     scores: dict[str, list[float]] = {}
     for row in search.rows.itertuples():
         frames = compared_masks(stored, found[row.text], row.instance, search.frames or ())

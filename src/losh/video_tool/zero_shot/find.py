@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import zlib
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, cached_property, partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -12,12 +14,13 @@ from typing import TYPE_CHECKING, Any
 from losh.core.media.stores import FrameStore
 from losh.core.media.videos import SomeFrames, StoredVideo, Video
 from losh.core.params import ZeroShotParams
-from losh.core.reuse.cache_key import cache_key
-from losh.core.reuse.video_cache import VideoCache, gather_output, shared_items
-from losh.core.runtime.files import fingerprint, quoted, read_json, write_json
+from losh.core.reuse.cache_key import cache_key, must_recompute
+from losh.core.reuse.video_cache import VideoCache, gather_output, row_of, shared_items
+from losh.core.runtime.files import fingerprint, quoted, read_json, resolve_in_repo, write_json
 from losh.core.runtime.layout import SCRATCH
 from losh.core.runtime.machine import pick_device
 from losh.core.runtime.parallel import WorkerRequirements
+from losh.core.runtime.stopwatch import Stopwatch, add_reused
 from losh.data.clips.samples import read_expressions
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
@@ -57,6 +60,70 @@ class Search:
     """See Task."""
 
 
+class Searches:
+    """A zero-shot model's searches of stored videos. All who ask share them.
+
+    They are kept in scratch/find_candidates/<dataset>/ under the fingerprint of a video's frames,
+    its expressions, the weights and the code.
+
+    Args:
+        model: of `MODELS`.
+    """
+
+    def __init__(self, model: str, params: ZeroShotParams, scratch: Path = SCRATCH) -> None:
+        if "auto" in (params.precision, params.quality):  # items of two machines must not mix
+            from losh.networks.pretrained.computing import settled
+
+            params = settled(params, pick_device())
+        self.model, self.params, self.finder = model, params, make_model(model, params)
+        self._scratch, self._table = scratch, cache(read_expressions)
+        self.recipe = cache(self._recipe)
+
+    @cached_property
+    def weights(self) -> dict[str, str]:
+        """The version of each network, by its parameter."""
+        return {key: find_weights(one).version for key, one in self.finder.weights.items()}
+
+    def _recipe(self, dataset: str) -> str:
+        key = cache_key("find_candidates", dataset)
+        return key.digest(self.model, self.weights, self.params.model_dump(), self.finder.index)
+
+    def folder(self, dataset: str) -> Path:
+        """Return where a dataset's searches are kept."""
+        return resolve_in_repo(self._scratch / "find_candidates" / dataset)
+
+    def task(self, store: FrameStore, video: str, search: Search) -> Task:
+        """Return a video's task, whose target exists if it is done."""
+        # At a window of 1, the frames beside the annotated ones are stored for flow alone.
+        is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
+        skips, dataset = is_sparse and not self.finder.needs_neighbours, store.root.name
+        frames = search.frames or (skips and sorted(set(store.videos[video]["annotated"]))) or None
+        expressions = sorted(set(zip(search.rows["text"], search.rows["short_text"], strict=True)))
+        mark = fingerprint(store.frames_digest(video), frames, expressions)
+        name = f"{quoted(video)}.{self.recipe(dataset)}.{mark}.json.gz"
+        return Task(video, expressions, self.folder(dataset) / name, frames)
+
+    def find(self, video: Video, _: Expressions) -> Candidates:
+        """Return the candidates of all sentences of a dataset's video; search it if nobody has."""
+        from losh.video_tool.candidates.stored import read_candidates
+
+        assert isinstance(video, StoredVideo)
+        root = video.store.root
+        table = self._table(root.parents[1] / "short_text" / f"{root.name}.csv")
+        task = self.task(video.store, video.name, Search(table[table["video"] == video.name]))
+        with suppress(OSError, EOFError, ValueError, zlib.error, UserError):  # missing or damaged
+            if not must_recompute():
+                found = read_candidates(task.target)
+                add_reused(read_json(row_of(task.target), "")["seconds"])
+                return found
+        write_json(row_of(task.target), find_in_stored_video(root, self.model, self.params, task))
+        return read_candidates(task.target)
+
+    def tracker(self, rule: ChoiceRule) -> CandidateTracker:
+        """Return a tracker of stored videos, which chooses by a rule among what it finds."""
+        return _tracker({"model": self.model} | self.finder.index, rule, self.find)
+
+
 def find_candidates(
     name: str,
     model: str | None,
@@ -67,15 +134,12 @@ def find_candidates(
 ) -> None:
     """Write the candidates of a dataset's videos to data/candidates/<name>, one file per video.
 
-    Finished videos are kept in scratch/find_candidates/<name>/ under the fingerprint of their
-    frames, their expressions, the weights and the code: a killed run continues there, and other
-    experiments take them.
+    A killed run continues with the finished `Searches`, and other experiments take them.
 
     Args:
         model: of `MODELS`; None: nothing is looked for.
         root: the folder data/.
-        fallback: the videos that `train.fallback` needs, in place of those outside training. Only
-            what the model chooses is then tracked and stored, as in `losh predict`.
+        fallback: the videos that `train.fallback` needs, in place of those outside training.
 
     Raises:
         UserError: weights cannot be loaded, or a frame cannot be read.
@@ -87,37 +151,21 @@ def find_candidates(
     store = FrameStore(root / "frames" / name)
     table = read_expressions(root / "short_text" / f"{name}.csv")
     table = table[(table["split"] != "train") & table["video"].isin(store.videos)]
-    if "auto" in (params.precision, params.quality):  # items of two machines must not mix
-        from losh.networks.pretrained.computing import settled
-
-        params = settled(params, pick_device())
-    finder = make_model(model, params)
-    weights = {key: find_weights(one).version for key, one in finder.weights.items()}
-    # At a window of 1, the frames beside the annotated ones are stored for flow alone.
-    is_sparse = store.index["protocol"] == "a2d" and store.index["window"] == 1
-    key, skips = cache_key("find_candidates", name), is_sparse and not finder.needs_neighbours
-    recipe = key.digest(model, weights, params.model_dump(), skips, finder.index)
-    is_fallback, tasks = fallback is not None, []
-    searches = {video: Search(rows) for video, rows in table.groupby("video")}
-    with shared_items(scratch / "find_candidates" / name) as items:
-        for video, search in (searches if fallback is None else fallback).items():
-            rows, annotated = search.rows, sorted(set(store.videos[video]["annotated"]))
-            expressions = sorted(set(zip(rows["text"], rows["short_text"], strict=True)))
-            frames = search.frames or (skips and annotated) or None
-            mark = fingerprint(store.frames_digest(video), frames, expressions, is_fallback)
-            target = items / f"{quoted(video)}.{recipe}.{mark}.json.gz"
-            tasks.append(Task(video, expressions, target, frames))
+    searches = Searches(model, params, scratch)
+    recipe = searches.recipe(name)
+    whole = {video: Search(rows) for video, rows in table.groupby("video")}
+    with shared_items(searches.folder(name)) as items:
+        tasks = [searches.task(store, *x) for x in (whole if fallback is None else fallback).items()]
         cache = VideoCache("find_candidates", name, out, items, recipe)
         missing = [task for task in tasks if task.target not in cache.files]
-        search_one = partial(
-            find_in_stored_video, store.root.absolute(), model, params, is_fallback
-        )
+        search_one = partial(find_in_stored_video, store.root.absolute(), model, searches.params)
         cache.compute(partial(map, search_one), missing, len(tasks), REQUIREMENTS)
         cache.link({task.video: task.target for task in tasks}, ".json.gz")
         # Not only this run's: another seed holds out other videos.
         cache.prune(items.glob(f"*.{recipe}.*"))
-        index = {"model": None, "fallback": model} if is_fallback else {"model": model}
-        write_json(out / "index.json", index | {"weights": weights} | finder.index)
+        index = {"model": model} if fallback is None else {"model": None, "fallback": model}
+        index |= {"weights": searches.weights} | searches.finder.index
+        write_json(out / "index.json", index)
         gather_output(out, items)
 
 
@@ -147,22 +195,28 @@ def stored_candidates(folder: Path, rule: ChoiceRule) -> CandidateTracker | None
     index: Any = read_json(path, "dvc repro") if path.is_file() else {"model": None}
     if index["model"] is None:
         return None
-    from losh.video_tool.candidates.stored import CandidateTracker, read_candidates
+    from losh.video_tool.candidates.stored import read_candidates
+
+    def read(video: Video, sentences: Expressions) -> Candidates:
+        assert isinstance(video, StoredVideo)
+        return read_candidates(folder / f"{quoted(video.name)}.json.gz")
+
+    return _tracker(index, rule, read)
+
+
+def _tracker(
+    index: dict[str, Any], rule: ChoiceRule, find: Callable[[Video, Expressions], Candidates]
+) -> CandidateTracker:
+    from losh.video_tool.candidates.stored import CandidateTracker
 
     if rule not in (rules := make_model(index["model"], ZeroShotParams()).rules):
         raise UserError(
             f"evaluate.candidates: {rule} is a rule of losh_sam2, not of {index['model']}",
             f"Use {' or '.join(rules)}",
         )
-
     if "chooser" in index:
         refuse_part_of_text(rule)
-
-    def read(video: Video, sentences: Expressions) -> Candidates:
-        assert isinstance(video, StoredVideo)
-        return read_candidates(folder / f"{quoted(video.name)}.json.gz")
-
-    return CandidateTracker(read, index["prompt"], rule, all_tracked=index.get("all_tracked", True))
+    return CandidateTracker(find, index["prompt"], rule, all_tracked=index.get("all_tracked", True))
 
 
 def refuse_part_of_text(rule: str) -> None:
@@ -176,24 +230,21 @@ def refuse_part_of_text(rule: str) -> None:
 
 
 def find_in_stored_video(
-    root: Path, model: str, params: ZeroShotParams, chosen_only: bool, task: Task
-) -> None:
-    """Write the candidates of a video in data/frames/<name>, `root`, to the task's target."""
+    root: Path, model: str, params: ZeroShotParams, task: Task
+) -> dict[str, float]:
+    """Write the candidates of a video in data/frames/<name>, `root`; return the `seconds`."""
     from losh.video_tool.candidates.stored import write_candidates
 
-    store, name, pairs = FrameStore(root), task.video, task.expressions
+    store, name = FrameStore(root), task.video
     video = SomeFrames(store, name, task.frames) if task.frames else StoredVideo(store, name)
-    if chosen_only:
-        finder = make_model(model, params, pick_device())
-        groups = finder.followed(video, [one.chosen for one in finder.propose(video, pairs)])
-        candidates = {long: group for (long, _), group in zip(pairs, groups, strict=True)}
-    else:
-        candidates = find_in_video(model, params, video, pairs)
+    with Stopwatch() as watch:
+        candidates = find_in_video(model, params, video, task.expressions)
     if task.frames:
         for candidate in chain.from_iterable(candidates.values()):
             masks = dict(zip(video.indices, candidate.masks, strict=True))
             candidate.masks = [masks.get(t) for t in store.videos[name]["stored"]]
     write_candidates(task.target, candidates)
+    return {"seconds": watch.seconds}
 
 
 def find_in_video(

@@ -122,14 +122,8 @@ class LoshSam2(CandidateModel):
 
 
 def _storable(ranking: Ranking) -> list[Candidate]:
-    """Return copies of the options with START, marked where long_short would choose others."""
-    is_marked = choose(ranking.options, ranking.sentence, "long_short") != ranking.chosen
+    """Return copies of the options with the cues START and CHOSEN."""
     return [
-        replace(
-            one,
-            cues=one.cues
-            | {START: one.frame}
-            | ({CHOSEN: float(i < len(ranking.chosen))} if is_marked else {}),
-        )
+        replace(one, cues=one.cues | {START: one.frame, CHOSEN: float(i < len(ranking.chosen))})
         for i, one in enumerate(ranking.options)
     ]
