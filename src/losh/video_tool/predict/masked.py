@@ -126,6 +126,14 @@ class MaskedFrame:
             if patch.pixels.size
         ]
 
+    def overlaps(self) -> np.ndarray:
+        """Count the pixels that two masks share: int [N, N], 0 on and above the diagonal."""
+        shared = np.zeros((len(self.masks),) * 2, int)
+        for place, patch in enumerate(map(_cropped, self.masks[1:]), 1):
+            others = (mask[patch.box] for mask in self.masks[:place])
+            shared[place, :place] = [np.count_nonzero(one & patch.pixels) for one in others]
+        return shared
+
     @property
     def track_count(self) -> int:
         """The clip's highest track id."""

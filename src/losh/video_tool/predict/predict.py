@@ -46,6 +46,8 @@ if TYPE_CHECKING:
     from losh.video_tool.predict.model import Model
 
 CORRECT_IT = "to correct a choice: --candidates FILE.png shows all; then --pick, --point or --box"
+SAME = 0.9
+"""IoU over a clip from which two masks are taken for one object's (our choice)."""
 Say = Callable[[str], None]
 Watch = Callable[[MaskedFrame, float], None]
 """Takes a frame with its masks, and its time in seconds."""
@@ -293,6 +295,7 @@ def write_stream(
         UserError: the clip does not decode, or a file cannot be written; nothing is left then.
     """
     clip, covered = job.clip, []
+    shared = np.zeros((len(job.sentences),) * 2)
 
     def numbered() -> Generator[tuple[int, MaskedFrame]]:
         # The search for the objects ends with the first frame, and has a bar of its own.
@@ -302,6 +305,7 @@ def write_stream(
         )
         for t, masked in enumerate(bar, clip.first):
             covered.append([np.count_nonzero(mask) / mask.size for mask in masked.masks])
+            shared[:] += masked.overlaps() / masked.masks[0].size
             yield t, masked
             if watch:
                 watch(masked, job.seconds(masked.frame))
@@ -313,4 +317,21 @@ def write_stream(
         if not column.all():
             empty = spans((clip.first + np.flatnonzero(column == 0)).tolist())
             notes.append(f'no object for "{sentence}" in frames {empty}')
+    notes += _same_masks(job.sentences, table.sum(0), shared)
     return Summary(len(table), table.mean(0).tolist(), notes)
+
+
+def _same_masks(sentences: Sequence[str], areas: np.ndarray, shared: np.ndarray) -> list[str]:
+    """Return a note for each sentence whose mask is an earlier one's, unless both are empty.
+
+    Args:
+        areas: [N], over the whole clip.
+        shared: [N, N], the same of `MaskedFrame.overlaps`.
+    """
+    ious = shared / np.maximum(areas[:, None] + areas - shared, np.finfo(float).tiny)
+    return [
+        f'"{sentences[row.argmax()]}" and "{sentence}" got the same mask (IoU {row.max():.2f}). '
+        "If they mean different objects, one of the masks is wrong"
+        for sentence, row in zip(sentences, ious, strict=True)
+        if row.max() >= SAME and sentence != sentences[row.argmax()]
+    ]
