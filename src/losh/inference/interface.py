@@ -25,6 +25,14 @@ class TrackedObject(Protocol):
         """Return the mask that each stream gives alone: bool [S, H, W]."""
 
 
+def refusal_of(found: TrackedObject) -> str:
+    """Return the line with which the model refused the object's sentence in this video, or "".
+
+    Such an object has it as its field `refusal` in every frame, and its masks are empty.
+    """
+    return getattr(found, "refusal", "")
+
+
 class Tracker(Protocol):
     """Finds one object per sentence in a video and yields its masks frame by frame.
 

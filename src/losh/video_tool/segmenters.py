@@ -52,7 +52,6 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
     model = HeadWithFallback(
         options.zero_shot(), device, network=tracker, record=record, stored=stored
     )
-    model = replace(model, is_scored=options.stored is not None)
     return refined(Segmenter(model, model.description), device, options)
 
 

@@ -1,29 +1,106 @@
-"""A sentence that is not fully understood is refused; only scoring answers its remainder."""
+"""A sentence is refused if its unread words could change the mask; strict mode refuses more."""
 
 import pytest
-from fixtures.discs import NINE, ask
+from fixtures.discs import NINE, Disc, ask
 
 from losh.errors import UserError
+from losh.video_tool.trained_head.requests import Vocabulary
+from losh.video_tool.trained_head.subjects import Subject
 from losh.video_tool.trained_head.words import kinds_of
 
-ALL = [*range(1, 10)]
+ONE = {"the disc": {1: NINE[0]}}
+TWO = {"the disc": {1: NINE[0], 3: NINE[2]}}
 
 
 @pytest.mark.parametrize(
-    ("sentence", "meant", "dropped"),
+    ("sentence", "rest", "dropped"),
     [
-        ("all discs, ignore the smallest one", ALL, "ignore the smallest one"),
-        ("the discs that stop moving", ALL, "that stop moving"),
-        ("the largest disc in each frame", [3], "in each frame"),
-        ("discs that grow and tilt to the left", [5], "and tilt to the left"),
-        ("the discs moving left on the belt", [9], "belt"),
+        ("all discs, ignore the smallest one", "all discs", "ignore the smallest one"),
+        ("the discs that stop moving", "the discs", "that stop moving"),
+        ("the largest disc in each frame", "the largest disc", "in each frame"),
+        ("discs that grow and tilt to the left", "discs that grow", "and tilt to the left"),
+        ("the discs moving left on the belt", "the discs moving left", "belt"),
     ],
 )
-def test_a_partly_read_clause_is_refused_and_in_scoring_dropped_whole(sentence, meant, dropped):
+def test_a_partly_read_clause_is_refused_unless_one_object_is_left(sentence, rest, dropped):
+    twins = [Disc(100, y, 20, dx=-3, growth=1) for y in (60, 200)]
     with pytest.raises(UserError, match=f'"{dropped}"') as error:
-        ask(sentence)
+        ask(sentence, {"the disc": dict(enumerate(twins))})
     assert "--tracks" not in str(error.value)
-    assert ask(sentence, is_scored=True)[0] == meant
+    for disc in twins[0], NINE[0]:
+        chosen, notes = ask(sentence, {"the disc": {1: disc}})
+        assert chosen == ask(rest, {"the disc": {1: disc}})[0]
+        assert any(f'"{dropped}"' in note for note in notes)
+
+
+@pytest.mark.parametrize(
+    ("sentence", "phrases", "meant"),
+    [
+        ("the disc is lying across the table", ONE, [1]),
+        ("disc with the number 30 in the penalty area", ONE, [1]),
+        ("the shiny disc that does not move", ONE, [1]),
+        ("the shiny disc", {"the disc": {1: NINE[0], 2: Disc(200, 200, 2, score=0.3)}}, [1]),
+        ("the red disc is blinking", TWO | {"the red disc": {3: NINE[2]}}, [3]),
+        ("the shiny disc on the left", TWO, [1]),
+        ("both shiny discs", TWO, [1, 3]),
+        ("the shiny growing disc", None, [5]),
+        ("the largest disc is blinking", None, [3]),
+        ("the shiny discs under 30 pixels wide", {"the disc": {}}, []),
+    ],
+)
+def test_words_that_cannot_change_the_mask_get_a_note(sentence, phrases, meant):
+    chosen, notes = ask(sentence, phrases)
+    assert chosen == meant and any("no choice" in note for note in notes)
+
+
+@pytest.mark.parametrize(
+    ("sentence", "phrases"),
+    [
+        ("the disc is lying across the table", TWO),
+        ("the largest shiny disc", TWO),
+        ("the largest disc that is blinking", TWO),
+        ("the shiny disc on the left", None),
+        ("the discs under 30 pixels wide", ONE),
+        ("the discs wider than 2.5 mm", ONE),
+        ("the disc with area > 90", ONE),
+        ("the disc that doesn't blink", ONE),
+        ("the disc without a hole", ONE),
+        ("all discs except the shiny one", ONE),
+        ("the disc above the red pin", ONE | {"the pin": {2: NINE[1], 4: NINE[3]}}),
+    ],
+)
+def test_words_that_could_change_the_mask_are_refused(sentence, phrases):
+    with pytest.raises(UserError, match="could change the mask"):
+        ask(sentence, phrases)
+
+
+def test_pieces_of_what_was_taught_as_one_object_count_as_several():
+    assert ask("the shiny disc", ONE, whole=["the disc"])[0] == [1]
+    with pytest.raises(UserError, match='"shiny"'):
+        ask("the shiny disc", TWO, whole=["the disc"])
+
+
+def test_one_picture_of_one_object_needs_no_motion():
+    assert ask("the rolling disc", ONE, frames=1)[0] == [1]
+
+
+@pytest.mark.parametrize(
+    "place", ["ahead", "straight ahead", "overhead", "opposite", "upstairs", "behind", "in front"]
+)
+def test_a_place_after_the_noun_makes_no_other_subject(place):
+    assert [*kinds_of([(1, f"the disc {place}")]).values()] == ["disc"]
+    assert ask(f"the disc {place}", ONE)[0] == [1]
+
+
+def test_an_earlier_model_of_the_car_ahead_still_answers():
+    blank = {"frames": 9, "trained": 0.9, "untrained": 0.1, "held_out": True, "whole": []}
+    names = "car", "car ahead"
+    known = Vocabulary({x: Subject([(f"the {x}", f"the {x}")], **blank) for x in names})
+    for name in names:
+        for sentence in f"the {name}", f"a {name} on the left":
+            assert known.subjects_of(sentence) == [name]
+            request = known.request(sentence, [name])
+            assert request.query.shown == ((f"the {name}",) * 2,) and not request.ignored
 
 
 @pytest.mark.parametrize("clause", ["with area > 90", "wider than 2.5 mm", "with area above 300"])

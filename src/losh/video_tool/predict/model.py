@@ -17,7 +17,7 @@ from losh.core.runtime.machine import pick_device
 from losh.core.runtime.tagger import NoTagger
 from losh.errors import UserError, first_line
 from losh.inference.factory import make_segmenter
-from losh.inference.interface import TrackedObject
+from losh.inference.interface import TrackedObject, refusal_of
 from losh.inference.options import Options
 from losh.networks.losh.header import SHORT_TEXT_MODE
 from losh.video_tool.candidates.candidate import FoundObject, Ranking, Target
@@ -234,6 +234,8 @@ class Model:
     ) -> Generator[MaskedFrame]:
         with closing(tracked):
             for frame, objects in tracked:
+                if refusal := next(filter(None, map(refusal_of, objects)), None):
+                    raise UserError(refusal)
                 size = (frame.image.shape[0], frame.image.shape[1])
                 yield MaskedFrame(
                     frame,

@@ -6,29 +6,29 @@ objects like any other.
 
 from __future__ import annotations
 
-import re
 import shlex
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Any
 
 from losh.core.media.masks import decode, share_within
-from losh.core.media.videos import StoredVideo, Video, unclipped_frames
+from losh.core.media.videos import F, StoredVideo, Video, unclipped_frames
 from losh.core.runtime.files import read_json
 from losh.core.runtime.limits import excerpt
 from losh.errors import UserError
 from losh.networks.pretrained.weights import find_weights
 from losh.short_text.words import READ
-from losh.video_tool.candidates.candidate import Candidate, Expressions, Ranking
-from losh.video_tool.candidates.selection import select
+from losh.video_tool.candidates.candidate import Candidate, Expressions, FoundObject, Ranking
+from losh.video_tool.candidates.selection import Selection, select
 from losh.video_tool.candidates.trained import TrainedChooser
 from losh.video_tool.sentences.meaning import IGNORED, Phrase
 from losh.video_tool.trained_head.choosing import choose
 from losh.video_tool.trained_head.detection import detect
 from losh.video_tool.trained_head.instances import count_large_components
+from losh.video_tool.trained_head.refusal import Refusal, Refused, could_change, has_threshold
 from losh.video_tool.trained_head.requests import Request, Vocabulary
 from losh.video_tool.trained_head.scaling import is_in_domain
 from losh.video_tool.trained_head.subjects import Subject
@@ -43,9 +43,6 @@ SAME_FOR_SIGLIP, SAME_FOR_WORDS = 0.835, 0.5
 "Vocal cord" reaches both with "vocal fold", and "tongue" neither."""
 CHUNK = 8
 """Frames at once for the head, whose masks do not depend on that number."""
-_ARITHMETIC = re.compile(
-    r"[\d<>=%]|\b(?:px|pixels?|percent\w*|twice|times|half|double[sd]?|than|ratio|area|diameter)\b"
-)
 
 
 @dataclass(frozen=True)
@@ -56,14 +53,14 @@ class HeadWithFallback(LoshSam2):
         network: None leaves every sentence to losh_sam2.
         record: the model file's entry `fallback`.
         stored: data/candidates/D, where losh_sam2's answers for a dataset's videos wait.
-        is_scored: answer without the words that it cannot use. Else these raise a UserError.
+        finds_landmarks: False: answer without a landmark that only losh_sam2 could find.
         strict: raise a UserError where a note would tell of a guess, or of losh_sam2's answer.
     """
 
     network: TiledTracker | None = field(default=None, kw_only=True)
     record: dict[str, Any] = field(default_factory=dict, kw_only=True)
     stored: Path | None = field(default=None, kw_only=True)
-    is_scored: bool = field(default=False, kw_only=True)
+    finds_landmarks: bool = field(default=True, kw_only=True)
     strict: bool = field(default=False, kw_only=True)
 
     @cached_property
@@ -84,19 +81,42 @@ class HeadWithFallback(LoshSam2):
             f"trained for: {learnt}; else {other}" if learnt else f"{other}; training did not help"
         )
 
+    def start(
+        self, video: Video[F], sentences: Expressions
+    ) -> Generator[tuple[F, list[FoundObject]]]:
+        """See Tracker. A refused sentence gets empty masks that say why."""
+        own = self.by_head(video, [long for long, _ in sentences])
+        rankings = self._with_others(video, sentences, own)
+        refused = {}
+        for place, one in enumerate(rankings):
+            if isinstance(one, Refusal):
+                refused[place] = Refused(0.0, [], refusal=one.reason)
+            elif not one.fits:
+                self._note(one.nothing_fits("pass candidates(...).pick(1) to track() to take it"))
+        for frame, found in self.follow(video, [one.chosen for one in rankings]):
+            yield frame, [refused.get(place, one) for place, one in enumerate(found)]
+
     def propose(self, video: Video, sentences: Expressions) -> list[Ranking]:
-        """See CandidateModel. The head's candidates are tracked already."""
-        own = self.by_head(video, self.readings(video, [long for long, _ in sentences]))
+        """See CandidateModel. The head's candidates are tracked already.
+
+        Raises:
+            UserError: it refuses a sentence; see `by_head`.
+        """
+        own = self.by_head(video, [long for long, _ in sentences])
+        for one in own.values():
+            if isinstance(one, Refusal):
+                raise UserError(one.reason)
+        return self._with_others(video, sentences, own)
+
+    def _with_others(
+        self, video: Video, sentences: Expressions, own: dict[str, Ranking]
+    ) -> list[Ranking]:
         others = [pair for pair in sentences if pair[0] not in own]
         untrained = iter(self._untrained(video, others) if others else ())
         return [own.get(long) or next(untrained) for long, _ in sentences]
 
-    def readings(self, video: Video, sentences: Sequence[str]) -> dict[str, Request]:
-        """Return what the head is asked for those of the sentences that it answers in a video.
-
-        Raises:
-            UserError: it would ignore a word; see `is_scored` and `strict`.
-        """
+    def _requests(self, video: Video, sentences: Sequence[str]) -> dict[str, Request]:
+        """Return what the head is asked for those of the sentences that it answers in a video."""
         if self.strict:
             self.check_wording(sentences)
         if self.network is None or not self.learnt:
@@ -118,17 +138,9 @@ class HeadWithFallback(LoshSam2):
                 self._note(f'{self.name} masks "{sentence}": the training clips look different')
                 continue
             requests[sentence] = request = vocabulary.request(text, names)
-            self._refuse_ignored(sentence, request.ignored, _advice(request))
             for note in request.read.doubts:
                 self._note(f'"{sentence}": {note}')
         return requests
-
-    def _refuse_ignored(self, sentence: str, whys: Sequence[str], advice: str = "") -> None:
-        if whys and not (self.is_scored or self.stored):
-            raise UserError(
-                f"the model cannot use all of {excerpt(sentence)}: {'; '.join(whys)}",
-                f"Delete or reword these words, or give --model {self.name}{advice}",
-            )
 
     def is_cut(self, sentence: str) -> bool:
         """See CandidateModel. The head's subjects are read by the grammar, which takes more."""
@@ -145,7 +157,7 @@ class HeadWithFallback(LoshSam2):
         """Refuse what strict mode can refuse without a video.
 
         Raises:
-            UserError: a word would be ignored or guessed, or left to the untrained model.
+            UserError: a word would be ignored or guessed, or left to losh_sam2.
         """
         vocabulary = Vocabulary(self.subjects)
         trained = f"trained subjects: {', '.join(self.learnt) or 'none'}"
@@ -156,9 +168,8 @@ class HeadWithFallback(LoshSam2):
             request = vocabulary.request(text, names)
             unread = request.read.unread
             if unread := (*(word for word in request.unknown if word not in unread), *unread):
-                raise _refusal(
-                    sentence, f'"{" ".join(unread)}" is not understood{_advice(request)}'
-                )
+                why = f'"{" ".join(unread)}" is not understood{_advice(sentence, request)}'
+                raise _refusal(sentence, why)
             for part in (part for one in request.read.phrases for part in one.parts()):
                 if part not in request.parts:
                     raise _refusal(sentence, f'"{part.text}" is not among the {trained}')
@@ -187,9 +198,15 @@ class HeadWithFallback(LoshSam2):
         if isinstance(chooser := self.own_chooser, TrainedChooser):
             yield chooser.loaded()[1].__getitem__, SAME_FOR_WORDS
 
-    def by_head(self, video: Video, requests: dict[str, Request]) -> dict[str, Ranking]:
-        """Return each sentence's ranking of the head's objects."""
-        if not requests:
+    def by_head(self, video: Video, sentences: Sequence[str]) -> dict[str, Ranking]:
+        """Rank the head's objects for those of the sentences that it answers in a video.
+
+        A sentence gets a `Refusal` if words that are ignored could change its mask.
+
+        Raises:
+            UserError: see `strict`.
+        """
+        if not (requests := self._requests(video, sentences)):
             return {}
         assert self.network is not None
         asked = [part for one in requests.values() for part in (one, *one.parts.values())]
@@ -201,8 +218,25 @@ class HeadWithFallback(LoshSam2):
         def objects_of(request: Request) -> list[Candidate]:
             return alone[request.query] if request.is_whole else parts[request.query].candidates
 
+        def choice(request: Request, phrases: Sequence[Phrase], own: list[Candidate]) -> Selection:
+            def find(phrase: Phrase) -> list[Candidate] | None:
+                if phrase in request.parts:
+                    return objects_of(request.parts[phrase])
+                article = "every" if phrase.several or phrase.geometry else "the"
+                return landmark(" ".join([article, *phrase.words, phrase.kind]))
+
+            def pictures() -> Iterator[tuple[int, Any]]:
+                return enumerate(unclipped_frames(video))
+
+            return select(phrases, own, pictures, find, self.params.fixed_camera)
+
+        def count(request: Request, part: Phrase, taking: Phrase) -> int:
+            if (one := request.parts[part]).is_whole:
+                return _pieces(wholes[one.query])
+            return len(choice(request, [taking], objects_of(one)).chosen)
+
         for sentence, request in requests.items():
-            whole, own = wholes[request.query], objects_of(request)
+            whole, own, untested = wholes[request.query], objects_of(request), list[str]()
             if request.is_whole and not any(one.when for one in request.read.phrases):
                 ranking = Ranking.of(sentence, own, [whole.score], range(len(own)))
                 self._note_components(sentence, request, whole)
@@ -210,18 +244,30 @@ class HeadWithFallback(LoshSam2):
                 chooser = self.chooser or self.own_chooser
                 ranking = choose(sentence, request.said, own, chooser, key_frames)
             else:
-                found = {phrase: objects_of(one) for phrase, one in request.parts.items()}
-                ranking = self._selected(video, sentence, request, found, landmark)
+                found = {one: objects_of(request.parts[one]) for one in request.read.phrases}
+                ranking, untested = self._selected(sentence, found, partial(choice, request))
             like = parts[request.like].candidates if request.like else []
             others = [replace(one, score=0.0) for one in like if not _lies_in(one, whole)]
             rankings[sentence] = replace(ranking, options=[*ranking.options, *others])
+            if not (whys := "; ".join([*request.ignored, *untested])):
+                continue
+            if could_change(sentence, request, partial(count, request)):
+                error = UserError(
+                    f"the model cannot use all of {excerpt(sentence)}, and that could change the "
+                    f"mask: {whys}",
+                    f"Name a place or a size instead, or give --model {self.name}"
+                    + _advice(sentence, request),
+                )
+                rankings[sentence] = Refusal(sentence, [], False, reason=str(error))
+            elif request.ignored:
+                self._note(f'"{sentence}": {whys}, but the other words leave no choice')
         return rankings
 
     def _note_components(self, sentence: str, request: Request, whole: Candidate) -> None:
         """Say if one object of a kind that comes in numbers is masked as several."""
         subject = self.subjects.get(request.said.kind)
         is_one = subject and subject.several and not (request.said.several or request.said.where)
-        if is_one and whole.mask and (count := count_large_components(decode(whole.mask))) > 1:
+        if is_one and (count := _pieces(whole)) > 1:
             self._note(
                 f'"{sentence}": {count} separate pieces are taken for one object. To choose among '
                 "them, name a place or a size"
@@ -229,41 +275,28 @@ class HeadWithFallback(LoshSam2):
 
     def _selected(
         self,
-        video: Video,
         sentence: str,
-        request: Request,
         found: dict[Phrase, list[Candidate]],
-        landmark: Callable[[str], list[Candidate] | None],
-    ) -> Ranking:
-        """Rank by geometry; `found` has the objects of each part of a trained kind."""
-
-        def find(phrase: Phrase) -> list[Candidate] | None:
-            if phrase in found:
-                return found[phrase]
-            article = "every" if phrase.several or phrase.geometry else "the"
-            return landmark(" ".join([article, *phrase.words, phrase.kind]))
-
-        def pictures() -> Iterator[tuple[int, Any]]:
-            return enumerate(unclipped_frames(video))
-
+        choice: Callable[[Sequence[Phrase], list[Candidate]], Selection],
+    ) -> tuple[Ranking, list[str]]:
+        """Rank each phrase's objects by geometry; also say what the video cannot show."""
         options: list[Candidate] = []
-        scores, chosen = list[float](), set[int]()
-        for own in {id(found[one]): found[one] for one in request.read.phrases}.values():
-            phrases = [one for one in request.read.phrases if found[one] is own]
-            selection = select(phrases, own, pictures, find, self.params.fixed_camera)
+        scores, chosen, guesses = list[float](), set[int](), list[str]()
+        for own in {id(some): some for some in found.values()}.values():
+            selection = choice([one for one in found if found[one] is own], own)
             if self.strict and selection.guesses:
                 raise _refusal(sentence, "; ".join(dict.fromkeys(selection.guesses)))
-            ignored = [one for one in dict.fromkeys(selection.guesses) if one.endswith(IGNORED)]
-            self._refuse_ignored(sentence, ignored)
             chosen |= {len(options) + i for i in selection.chosen}
             options, scores = options + own, scores + selection.scores
+            guesses += selection.guesses
             for note in selection.notes:
                 self._note(f'"{sentence}": {note}')
-        return Ranking.of(sentence, options, scores, chosen)
+        untested = [one for one in dict.fromkeys(guesses) if one.endswith(IGNORED)]
+        return Ranking.of(sentence, options, scores, chosen), untested * self.finds_landmarks
 
     def _landmark(self, video: Video, text: str) -> list[Candidate] | None:
-        """Return what losh_sam2 finds of an untrained landmark; the stages do not load it."""
-        if self.stored is not None:
+        """Return what losh_sam2 finds of a landmark that the head has not learnt."""
+        if not self.finds_landmarks:
             return None
         self._note(f'{self.name} looks for the landmark "{text}", which the head has not learnt')
         return super().propose(video, [(text, text)])[0].chosen
@@ -281,6 +314,12 @@ class HeadWithFallback(LoshSam2):
         """Return the model without its network."""
         return replace(self, network=None)
 
+    def head_alone(self) -> HeadWithFallback:
+        """Return the model whose head answers for every trained subject, in any footage."""
+        subjects = {name: one | {"trusted": True} for name, one in self.record["subjects"].items()}
+        record = {key: value for key, value in self.record.items() if key != "footage"}
+        return replace(self, record=record | {"subjects": subjects})
+
     def _note(self, text: str) -> None:
         if self.stored is None:  # an evaluation has its table
             print(f"note: {text}", file=sys.stderr)
@@ -291,11 +330,16 @@ def _refusal(sentence: str, why: str) -> UserError:
     return UserError(what, "Reword the sentence, or leave out --strict")
 
 
-def _advice(request: Request) -> str:
+def _advice(sentence: str, request: Request) -> str:
     """Return a sentence to append if the ignored words ask for arithmetic."""
-    if not _ARITHMETIC.search(" ".join([*request.unknown, *request.read.unread])):
+    if not has_threshold(sentence, request.ignored_words):
         return ""
     return ". For thresholds and other arithmetic, filter the table of --tracks"
+
+
+def _pieces(whole: Candidate) -> int:
+    """Count the large pieces of a mask, in the frame where it is largest."""
+    return count_large_components(decode(whole.mask)) if whole.mask else 0
 
 
 def _lies_in(one: Candidate, whole: Candidate) -> bool:

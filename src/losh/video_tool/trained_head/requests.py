@@ -58,11 +58,20 @@ class Request:
         return not BASIC_COLOURS.isdisjoint(self.unknown)
 
     @property
-    def ignored(self) -> list[str]:
-        """Says which words have no effect; a subject's colour is judged by the chooser."""
+    def _unjudged(self) -> list[str]:
+        """The unknown words but a subject's colour, which the chooser judges."""
         is_judged = any(self.parts[phrase].needs_chooser for phrase in self.read.phrases)
-        words = [word for word in self.unknown if not (is_judged and word in BASIC_COLOURS)]
-        unseen = [f'training has not seen "{" ".join(words)}"'] if words else []
+        return [word for word in self.unknown if not (is_judged and word in BASIC_COLOURS)]
+
+    @property
+    def ignored_words(self) -> list[str]:
+        """The words that are unknown or unread."""
+        return " ".join([*self._unjudged, *self.read.unread]).split()
+
+    @property
+    def ignored(self) -> list[str]:
+        """Says which words have no effect."""
+        unseen = [f'training has not seen "{" ".join(self._unjudged)}"'] if self._unjudged else []
         return [*unseen, *self.read.ignored]
 
 

@@ -140,9 +140,10 @@ class Validation:
                 network=TiledTracker(predictor, protocol, CHUNK, features),
                 record=_record(subjects),
                 stored=self.root / "candidates" / name,
+                finds_landmarks=False,  # that would load losh_sam2 for each epoch
             )
             stored = StoredVideo(store, video)
-            rankings = model.by_head(stored, model.readings(stored, [*rows["text"]]))
+            rankings = model.by_head(stored, [*rows["text"]])
             for row in (row for row in rows.itertuples() if row.text in rankings):
                 chosen, overlap, scores = rankings[row.text].chosen, Overlap(), []
                 for t, mask, truth, void in compared_masks(stored, chosen, row.instance):
