@@ -7,6 +7,7 @@ from dataclasses import replace
 from unittest.mock import ANY
 
 import numpy as np
+import pandas as pd
 import pytest
 import torch
 from fixtures.dataset_fixtures import one_line_error
@@ -105,6 +106,9 @@ def test_each_subject_goes_to_the_model_that_is_better_on_valid(study):
     assert square["labelled_frames"] == 4
     assert square["splits"]["test"]["trained"] > 0.8 > 0.4 > square["splits"]["test"]["untrained"]
     assert disc["splits"]["test"]["trained"] == disc["splits"]["test"]["untrained"] > 0.9
+    assert square["splits"]["test"]["head"] == square["splits"]["test"]["trained"]
+    assert disc["splits"]["valid"]["head"] == pytest.approx(disc["choice"]["trained"], abs=1e-4)
+    assert 0 < disc["splits"]["test"]["head"] < disc["splits"]["test"]["untrained"]
     assert study[2]["test"]["j_and_f"] > study[2]["untrained"]["test"]["j_and_f"] + 0.2
 
 
@@ -130,9 +134,41 @@ def test_another_wording_is_read_as_the_trained_one(model):
     assert score(model.segment(TEST.frames, "a square that slides"), 1) > 0.8
 
 
-def test_a_word_that_the_head_would_ignore_is_refused_by_default(model):
+def test_a_word_that_the_head_would_ignore_is_refused_beside_a_second_object(model):
+    assert score(model.segment(TEST.frames, "a shiny red square"), 1) > 0.8
+    two = np.concatenate([CLIPS["a"].frames[:, :, :48]] * 2, 2)
     with pytest.raises(UserError, match='"shiny"'):
-        model.segment(TEST.frames, "a shiny red square")
+        model.segment(two, "a shiny red square")
+
+
+def test_scoring_treats_each_sentence_as_the_library_does(study, model, tmp_path, capsys):
+    root, params = shutil.copytree(study[0], tmp_path / "copy"), study[1]
+    refused = "the square under 9 pixels wide"
+    answered = "the red square is sliding across the table", "a shiny square"
+    with (root / "clips/expressions.csv").open("a") as table:
+        table.writelines(f"t,{text},test,1\n" for text in (refused, *answered))
+    scores = run_study(root, params, trains=False)
+    rows = pd.read_csv(root / "data/evaluate" / NAME / "expressions.csv").set_index("text")
+    with pytest.raises(UserError) as error:
+        model.segment(TEST.frames, refused)
+    assert rows["refused"].dropna().to_dict() == {refused: str(error.value)}
+    assert rows["j"][refused] == pytest.approx(1 / 3, abs=1e-4), "one frame lacks the square"
+    for text in answered:
+        assert rows["j_and_f"][text] > 0.8 and score(model.segment(TEST.frames, text), 1) > 0.8
+    assert run_study(root, params, trains=False) == scores, "also from kept results"
+    capsys.readouterr()
+    with chdir(root):
+        print_summary()
+    assert "count 1 of 7 sentences as empty masks" in capsys.readouterr().out
+
+
+def test_scoring_looks_for_a_landmark_that_the_head_has_not_learnt(study, tmp_path):
+    root = shutil.copytree(study[0], tmp_path / "copy")
+    with (root / "clips/expressions.csv").open("a") as table:
+        table.writelines(f"t,the square {x} of the lamp,test,1\n" for x in ("left", "right"))
+    run_study(root, study[1], trains=False)
+    rows = pd.read_csv(root / "data/evaluate" / NAME / "expressions.csv")
+    assert sorted(rows["j"][rows["text"].str.contains("lamp")] > 0.8) == [False, True]
 
 
 @pytest.mark.parametrize("clip", ["clips/videos/t", "clips/videos"])
@@ -188,9 +224,9 @@ def test_summary_and_report_say_where_training_helped(study, capsys):
         print_summary()
     said = capsys.readouterr().out
     assert "test, before training" in said
-    assert "Training did not help for disc: the untrained answer stands" in said
+    assert "Training did not help for disc: losh_sam2 answers" in said
     section = dataset_section(NAME, Workspace(study[0]), {})
-    assert [row[-1] for row in section.subjects.rows] == ["untrained", "trained"]
+    assert [row[-1] for row in section.subjects.rows] == ["losh_sam2", "head"]
     assert [row[-2] for row in section.subjects.rows] == ["1 + 1"] * 2
     assert [len(case.tiles) for case in section.subject_cases] == [3, 3]
 

@@ -1,14 +1,17 @@
-"""Each subject's scores before and after training, with pictures, and what to label next."""
+"""Each subject's scores by losh_sam2 and by the head, with pictures, and what to label next."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import partial
+from math import isclose
 from pathlib import Path
 from statistics import fmean
 from typing import Any
 
 import pandas as pd
 
+from losh.core.media.j_and_f import j_and_f
 from losh.core.media.masks import decode
+from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import write_json
 from losh.evaluate.cases import write_comparison
 from losh.evaluate.protocols import protocol_of
@@ -18,7 +21,7 @@ from losh.inference.segmenter import Segmenter
 from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
 from losh.video_tool.trained_head.subjects import Subject
-from losh.video_tool.trained_head.untrained import answers_file
+from losh.video_tool.trained_head.untrained import answers_file, compared_masks
 from losh.video_tool.words.wording import subject_name
 
 SUBJECTS = "subjects.json"
@@ -35,6 +38,8 @@ def evaluate_with_fallback(
     model, protocol = setup.tracker, protocol_of(setup.store.index, whole_videos=True)
     assert isinstance(model, HeadWithFallback)
     result = protocol.evaluate(setup, expressions, name)
+    if refused := sum(bool(row.refused) for row in result.rows):
+        result.metrics["refused"] = f"{refused} of {len(result.rows)} sentences"
     if not setup.params.untrained:
         return result
     if folder := model.stored:  # train.fallback_clips
@@ -44,32 +49,37 @@ def evaluate_with_fallback(
     before = score_untrained(setup, protocol, expressions, make, identity, scratch)
     before.add_to(result)
     if setup.processes.is_main and model.subjects:
-        write_subjects(setup, result.rows, before, model.subjects)
+        write_subjects(setup, result.rows, before, model)
     return result
 
 
 def write_subjects(
-    setup: ModelSetup,
-    rows: list[ExpressionRow],
-    before: Untrained,
-    known: Mapping[str, Subject],
+    setup: ModelSetup, rows: list[ExpressionRow], before: Untrained, model: HeadWithFallback
 ) -> None:
     """Write SUBJECTS (docs/reference/artefacts.md), and each subject's median case to subjects/.
 
     Args:
         rows: of the trained model.
-        known: the subjects of the model file.
     """
+    known = model.subjects
     rows, named = [row for row in rows if row.j_and_f is not None], Vocabulary(known).subjects_of
     groups = _grouped(rows, lambda row: " and ".join(named(row.text)) or subject_name(row.text))
     paired = {name: [row for row in own if row.key in before.rows] for name, own in groups.items()}
+    # Where the two scores are equal, losh_sam2 may have answered.
+    shared = [
+        x for own in paired.values() for x in own if isclose(x.quality, before.rows[x.key][0])
+    ]
+    head = _head_scores(setup, model, [row for row in shared if named(row.text)])
 
     def split_of(row: ExpressionRow) -> str:
         return setup.store.videos[row.video]["split"]
 
     def scores(own: list[ExpressionRow]) -> dict[str, float]:
         untrained = fmean(before.rows[row.key][0] for row in own)
-        return {"trained": _mean(own), "untrained": round(untrained, DIGITS)}
+        both = {"trained": _mean(own), "untrained": round(untrained, DIGITS)}
+        if not named(own[0].text):
+            return both
+        return both | {"head": round(fmean(head.get(x.key, x.quality) for x in own), DIGITS)}
 
     subjects = [
         {
@@ -106,6 +116,20 @@ def write_subjects(
         if mask and setup.params.pictures:
             cases.append((name, row, quality, decode(mask)))
     write_comparison(setup, cases)
+
+
+def _head_scores(
+    setup: ModelSetup, model: HeadWithFallback, rows: list[ExpressionRow]
+) -> dict[tuple, float]:
+    """Return the J&F that the head reaches if it answers these rows itself, by their keys."""
+    head, scores = model.head_alone(), {}
+    for name, own in _grouped(rows, lambda row: row.video).items():
+        video = StoredVideo(setup.store, name)
+        rankings = head.by_head(video, [row.text for row in own])
+        for row in (row for row in own if row.text in rankings):
+            frames = compared_masks(video, rankings[row.text].chosen, row.instance)
+            scores[row.key] = fmean(fmean(j_and_f(*masks)) for _, *masks in frames)
+    return scores
 
 
 def _choice(subject: Subject | None) -> dict[str, Any] | None:

@@ -5,6 +5,7 @@ from typing import Any
 
 from losh.core.runtime.files import read_json
 from losh.report.scores import SubjectTable
+from losh.video_tool.trained_head.subjects import MARGIN
 
 FEW, CLOSE = 3, 0.1
 """A choice is close if it rests on fewer paired clips, and on a smaller gain or loss in J&F."""
@@ -21,24 +22,33 @@ def read_subject_table(evaluated: Path) -> SubjectTable:
         [
             one["name"],
             str(one["labelled_frames"]),
-            *(_change(one["splits"].get(split)) for split in splits),
+            *(_both(one["splits"].get(split), one["choice"]) for split in splits),
+            _gain(one["choice"]),
             _clips(one["choice"]),
             _answer(one["choice"]),
         ]
         for one in subjects
     ]
-    header = ["J&F by subject", "labelled", *splits, "clips", "answered by"]
+    header = ["J&F by subject", "labelled", *splits, "gain", "clips", "answered by"]
     notes = _notes(subjects)
     if counts := record.get("compared_videos"):
         notes.append(
-            f"The untrained model masked {counts[0]} of the {counts[1]} clips. Its scores and the "
+            f"losh_sam2 masked {counts[0]} of the {counts[1]} clips. Its scores and the "
             "pairs are of those. For all, set train.fallback_clips to null."
         )
     return SubjectTable(header, rows, notes + _advice(record["label"]))
 
 
-def _change(scores: dict[str, float] | None) -> str:
-    return f"{scores['untrained']:.2f} -> {scores['trained']:.2f}" if scores else "-"
+def _both(scores: dict[str, float] | None, choice: dict[str, Any] | None) -> str:
+    if not scores:
+        return "-"
+    # Files of earlier releases have only the score of the model that answered.
+    head = scores.get("head", scores["trained"] if choice and choice["uses_head"] else None)
+    return f"{scores['untrained']:.2f} / {'-' if head is None else f'{head:.2f}'}"
+
+
+def _gain(choice: dict[str, Any] | None) -> str:
+    return "-" if choice is None or choice.get("gain") is None else f"{choice['gain']:+.3f}"
 
 
 def _clips(choice: dict[str, Any] | None) -> str:
@@ -49,20 +59,24 @@ def _clips(choice: dict[str, Any] | None) -> str:
 
 def _answer(choice: dict[str, Any] | None) -> str:
     if choice is None:
-        return "untrained (not in training)"
-    return ("trained" if choice["uses_head"] else "untrained") + " *" * (not choice["held_out"])
+        return "losh_sam2 (not in training)"
+    return ("head" if choice["uses_head"] else "losh_sam2") + " *" * (not choice["held_out"])
 
 
 def _notes(subjects: list[dict[str, Any]]) -> list[str]:
     choices = {one["name"]: one["choice"] for one in subjects if one["choice"]}
-    notes = ["Untrained -> trained, on the same frames. Labelled: training frames that show it."]
+    notes = [
+        "losh_sam2 / the trained head, on the same frames. Labelled: training frames that show it.",
+        f"Gain: the head's lead in J&F. The head answers unless that is below {-MARGIN}.",
+        "It is estimated from the subject's validation and training clips, and the other subjects.",
+    ]
     if any(choice.get("paired_clips") is not None for choice in choices.values()):
         notes.append("Clips: the choice rests on those that both models masked + that one masked.")
     if not all(choice["held_out"] for choice in choices.values()):
         notes.append("* No held-out clip has it, so the choice rests on an estimate.")
     if worse := [name for name, choice in choices.items() if not choice["uses_head"]]:
         which = "any subject" if len(worse) == len(choices) else ", ".join(worse)
-        notes.append(f"Training did not help for {which}: the untrained answer stands.")
+        notes.append(f"Training did not help for {which}: losh_sam2 answers.")
     if close := [name for name, choice in choices.items() if _is_close(choice)]:
         notes.append(f"The choice is close for {', '.join(close)}: add clips to the split valid.")
     return notes
