@@ -34,9 +34,9 @@ from losh.errors import UserError
 from losh.evaluate.setup import ModelSetup
 from losh.evaluate.videos import (
     Submission,
-    evaluate_davis,
-    evaluate_own_videos,
-    evaluate_youtube_vos,
+    score_davis,
+    score_own_videos,
+    score_youtube_vos,
     merge_submissions,
 )
 
@@ -95,7 +95,7 @@ def test_void_counts_for_nobody_in_j_and_f_of_both_protocols(setup: Setup, tmp_p
     context, expressions = setup(
         davis_with_void(tmp_path / "d", VOID_AREA), "refer_davis17", predict_boxes
     )
-    metrics = evaluate_davis(context, expressions).metrics
+    metrics = score_davis(context, expressions).metrics
     j = 400 / 460  # without void 400 / 660
     f = literal_f(PREDICTED & ~VOID_AREA, ONE)
     assert f > literal_f(PREDICTED, ONE) + 0.1, "the example shows F too"
@@ -129,27 +129,27 @@ def test_a_stored_video_that_cannot_be_read_is_skipped_and_counted(damage, setup
     root = make_refer_youtube_vos(tmp_path / "y", valid_masks="palette", valid_ids=True)
     context, expressions = setup(root, "refer_youtube_vos", lambda _: ONE, "skip")
     damage(context.store, "valid000000")
-    result = evaluate_youtube_vos(context, expressions)
+    result = score_youtube_vos(context, expressions)
     assert len(result.rows) + len(result.skipped) == len(expressions) == 8
     assert all("valid000000" in why and "\n" not in why for why in result.skipped)
     with zipfile.ZipFile(context.out / "submission.zip") as archive:
         assert {name.split("/")[1] for name in archive.namelist()} == {"valid000001"}
     context.params = context.params.model_copy(update={"on_error": "stop"})
     with pytest.raises(UserError, match=r"valid000000\.zip"):
-        evaluate_youtube_vos(context, expressions)
+        score_youtube_vos(context, expressions)
 
 
 def test_davis_counts_each_set_of_a_video_that_cannot_be_read(setup, tmp_path) -> None:
     root = MAKERS["refer_davis17"](tmp_path / "d")
     context, expressions = setup(root, "refer_davis17", lambda _: ONE, "skip")
     cut(context.store, "camel")
-    result = evaluate_davis(context, expressions)
+    result = score_davis(context, expressions)
     assert len(result.rows) + len(result.skipped) == len(expressions) == 24
     assert len(result.skipped) == 8 and result.metrics["per_expression"]["mean"]
     for video in ("motorbike", "blackswan"):
         cut(context.store, video)
     context.store = FrameStore(context.store.root)
-    nothing = evaluate_davis(context, expressions)
+    nothing = score_davis(context, expressions)
     assert len(nothing.skipped) == 24 and nothing.metrics == {}
 
 
@@ -161,7 +161,7 @@ def test_mevis_scores_unions_and_sentences_without_objects_and_submits_valid(
     context, expressions = setup(
         root, "mevis", lambda sentence: both if sentence == BOTH else np.zeros_like(both)
     )
-    result = evaluate_youtube_vos(context, expressions)
+    result = score_youtube_vos(context, expressions)
     js = {row.expression_id: row.j for row in result.rows if row.video == "validu000000"}
     # Two shapes that were not found, their union twice in the same words, and nobody.
     assert js == {"0": 0, "1": 0, "2": 1, "3": 1, "4": 1}
@@ -185,13 +185,13 @@ def test_long_rvos_scores_when_an_object_is_found(setup, tmp_path) -> None:
         root, "long_rvos", lambda text: half if text == QUERIES[1] else np.zeros_like(first)
     )
     first_video = expressions["video"] == expressions["video"].min()
-    result = evaluate_youtube_vos(context, expressions[first_video])
+    result = score_youtube_vos(context, expressions[first_video])
     one, two = sorted(result.rows, key=lambda row: row.expression_id)
     assert one.t_iou == 4 / 7 and one.v_iou == pytest.approx(one.j) and 0.1 < one.j < 0.3
     assert two.t_iou == two.v_iou == two.j == 0
     assert result.metrics["t_iou"] == 2 / 7
     expressions["split"] = expressions["split"].where(first_video, "test")
-    by_split = evaluate_youtube_vos(context, expressions).metrics
+    by_split = score_youtube_vos(context, expressions).metrics
     assert by_split.keys() == {"valid", "test"} and by_split["valid"] == result.metrics
 
 
@@ -207,7 +207,7 @@ def test_own_videos_have_j_and_f_and_the_ious_of_frames_that_show_the_object(set
     context, expressions = setup(
         root, "folder", lambda text: square if "red" in text else everything
     )
-    metrics = evaluate_own_videos(context, expressions).metrics
+    metrics = score_own_videos(context, expressions).metrics
 
     seen = truth != 255
     areas = [

@@ -9,7 +9,7 @@ BRIEF = ("mean_iou", "overall_iou", "map_all_queries", "j_and_f", "j", "f", "box
 """In the order of preference."""
 SUBSET, GIVEN, VARIANT, LOWERED = "subset", "given_masks", "scored_with", "out_of_memory"
 GAPS, ASSUMED, NO_OBJECT = "missing_masks", "assumes", "without_object"
-PUBLISHED, MODEL_LABELS = "beside_published", "model_labelled"
+PUBLISHED, MODEL_LABELS, REFUSED = "beside_published", "model_labelled", "refused"
 ABSENT_SAMPLES = "absent_samples"
 """How many annotated frames of a user's folder were scored against an empty truth."""
 ABSENT_FRAMES = "left_out_frames"
@@ -20,6 +20,7 @@ MARKS = {
     VARIANT: "are of {}",
     LOWERED: "can differ on a larger device: {}",
     GAPS: "have gaps: {}",
+    REFUSED: "count {} as empty masks, since the model refused them (expressions.csv says why)",
     ASSUMED: "assume, where they are per sentence, {}",
     NO_OBJECT: "include sentences whose object has no pixel: {}",
     ABSENT_FRAMES: "leave out {}",

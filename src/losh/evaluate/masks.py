@@ -42,6 +42,8 @@ class FrameMask:
     """Whether the track of the chosen candidate starts here."""
     is_gap: bool = False
     """Whether a given mask was missing or unreadable, and counts as empty."""
+    refusal: str = ""
+    """See `refusal_of`."""
 
 
 @dataclass

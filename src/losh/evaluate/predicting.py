@@ -27,7 +27,7 @@ from losh.evaluate.davis import label_map
 from losh.evaluate.identity import StageOutputs
 from losh.evaluate.masks import Cost, FrameMask, MaskSource, SampleMasks, VideoMasks
 from losh.evaluate.score_cache import FinishedParts, Part
-from losh.inference.interface import CandidateObject, TrackedObject, Tracker
+from losh.inference.interface import CandidateObject, TrackedObject, Tracker, refusal_of
 from losh.inference.segmenter import SampleSet, Segmenter, frame_of
 from losh.inference.shorter_chunks import within_memory
 
@@ -61,8 +61,16 @@ class ModelMasks(MaskSource):
         annotated = self.store.videos[video]["annotated"]
         sizes = {t: self.store.annotation(video, t).size for t in annotated}
         # The labels follow the objects' numbers.
-        order = np.argsort([*map(int, expressions["instance"])], kind="stable") if label_maps else ()
-        key = video, self.store.frames_digest(video), [*sizes.items()], sentences, [*map(int, order)]
+        order = (
+            np.argsort([*map(int, expressions["instance"])], kind="stable") if label_maps else ()
+        )
+        key = (
+            video,
+            self.store.frames_digest(video),
+            [*sizes.items()],
+            sentences,
+            [*map(int, order)],
+        )
         if (values := self._read(key, [video])) is not None:
             return _video_masks(values)
         stored = StoredVideo(self.store, video)
@@ -85,7 +93,9 @@ class ModelMasks(MaskSource):
         masks = VideoMasks({})
         for sample in samples:
             one, frame = found[sample], masks.frames.setdefault(frame_of(sample), [])
-            frame.append(FrameMask(one.masks[one.best], one.scores and one.scores[one.best] or 0.0))
+            frame.append(
+                FrameMask(one.masks[one.best], (one.scores and one.scores[one.best]) or 0.0)
+            )
             masks.cost = one.cost
         return masks
 
@@ -133,7 +143,10 @@ class ModelMasks(MaskSource):
             batch, key = batch_of[sample]
             if all(other in waiting for other in batch):
                 frames = {(other.video, frame_of(other)) for other in batch}
-                had_cache, lowered = self._outputs.has(sample.video), min(wanted.halved, default=None)
+                had_cache, lowered = (
+                    self._outputs.has(sample.video),
+                    min(wanted.halved, default=None),
+                )
                 cost = Cost(watch.lap() / len(frames), had_cache, lowered)
                 done = [replace(waiting.pop(other), cost=cost) for other in batch]
                 self._write(key, [other.video for other in batch], done, cost)
@@ -178,7 +191,7 @@ def _track(
 
 def frame_mask(found: TrackedObject, size: Size, with_streams: bool = False) -> FrameMask:
     """Encode a tracked object at a size."""
-    mask = FrameMask(encode_mask(found.mask(size)), float(found.score))
+    mask = FrameMask(encode_mask(found.mask(size)), float(found.score), refusal=refusal_of(found))
     if with_streams:
         mask.streams = _streams(found.stream_masks(size))
     if isinstance(found, CandidateObject):

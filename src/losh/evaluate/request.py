@@ -96,7 +96,12 @@ class Request:
         return [
             shared,
             [content_digest(file) if file.is_file() else str(file) for file in files],
-            (settings, [*map(_version_of, names)], self.config.get("window")),
+            (
+                settings,
+                [*map(_version_of, names)],
+                self.config.get("window"),
+                FALLBACK in self.config,
+            ),
             (data.protocol, data.store.index["kind"]),
             (device.type, pick_precision(params.precision, device)),
         ]

@@ -20,6 +20,7 @@ from losh.evaluate.main_scores import (
     LOWERED,
     MODEL_LABELS,
     PUBLISHED,
+    REFUSED,
     VARIANT,
     main_scores,
     marks_of,
@@ -91,6 +92,8 @@ def _marks(setup: DatasetSetup, rows: list[ExpressionRow]) -> dict[str, str]:
         marks[LOWERED] = f"memory ran out for {len(videos)} video(s), which were read in parts"
     if missing := sum(row.missing_masks or 0 for row in rows):
         marks[GAPS] = f"{missing} of {sum(row.frames for row in rows)} masks count as empty"
+    if refused := sum(bool(row.refused) for row in rows):
+        marks[REFUSED] = f"{refused} of {len(rows)} sentences"
     return marks | _model_labels(setup, rows)
 
 

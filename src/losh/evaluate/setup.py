@@ -86,6 +86,8 @@ class ExpressionRow:
     """Frames per chunk or samples per batch, where memory ran out for the asked number."""
     missing_masks: int | None = field(default=None, kw_only=True)
     """Frames whose given mask was missing or unreadable, and counted as empty."""
+    refused: str | None = field(default=None, kw_only=True)
+    """Why the model refused the sentence, whose masks are then empty."""
     sources: str | None = field(default=None, kw_only=True)
     """The recordings that the video was cut from, percent-encoded, with spaces between."""
     visible_frames: int | None = field(default=None, kw_only=True)

@@ -64,6 +64,7 @@ class _Track:
     """In each annotated frame: (the object is visible, a mask is predicted)."""
     metrics: list[dict[str, float]] = field(default_factory=list)
     gaps: int = 0
+    refusal: str = ""
     shown: ShownMask | None = None
     outlines: FirstOutlines | None = None
     start: ShownMask | None = None
@@ -184,7 +185,7 @@ class _OneVideo:
     ) -> None:
         row, index = track.row, self.setup.store.videos[self.video]
         track.scores += [] if found.score is None else [found.score]
-        track.gaps += found.is_gap
+        track.gaps, track.refusal = track.gaps + found.is_gap, found.refusal
         if self.setup.params.write_masks or (self.scorer.submission and row.submitted):
             self.masks[self.names.folder + self.names.mask(row, t)] = mask_png(decode(found.mask))
         if truth is not None and row.instance:
@@ -248,6 +249,7 @@ def _row_of(video: str, track: _Track) -> ExpressionRow:
         first_iou=outlines.first_iou if outlines else None,
         best_iou=outlines.best_iou if outlines else None,
         missing_masks=track.gaps or None,
+        refused=track.refusal or None,
         found=any(seen for _, seen in track.moments),
         t_iou=sum(map(all, track.moments)) / either if either else 1.0,
         v_iou=sum(j for (j, _), pair in overlaps if all(pair)) / either if either else 1.0,

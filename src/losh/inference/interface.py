@@ -41,6 +41,14 @@ class CandidateObject(Protocol):
         """Return the masks of all candidates whose tracks start in this frame; None: unknown."""
 
 
+def refusal_of(found: TrackedObject) -> str:
+    """Return the line with which the model refused the object's sentence in this video, or "".
+
+    Such an object has it as its field `refusal` in every frame, and its masks are empty.
+    """
+    return getattr(found, "refusal", "")
+
+
 class Tracker(Protocol):
     """Finds one object per sentence in a video and yields its masks frame by frame.
 

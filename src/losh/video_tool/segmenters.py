@@ -45,14 +45,9 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
     if stored and (stored / UNTRAINED).is_file():  # the stages have seen this dataset's videos
         root, size = stored.parents[1], predictor.input_size
         features = open_features(predictor.model, size, root, [stored.name]).get(stored.name)
-    else:
-        stored = None
     tracker = TiledTracker(predictor, options.protocol, CHUNK, features, options.scale)
-    record = network.config[FALLBACK]
-    model = HeadWithFallback(
-        options.zero_shot(), device, network=tracker, record=record, stored=stored
-    )
-    model = replace(model, is_scored=options.stored is not None)
+    record, places = network.config[FALLBACK], {"stored": stored, "scratch": options.scratch}
+    model = HeadWithFallback(options.zero_shot(), device, network=tracker, record=record, **places)
     return refined(Segmenter(model, model.description), device, options)
 
 

@@ -1,24 +1,27 @@
-"""Each subject's scores before and after training, with pictures, and what to label next."""
+"""Each subject's scores by losh_sam2 and by the head, with pictures, and what to label next."""
 
-from collections.abc import Callable, Iterable, Mapping
-from functools import partial
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from math import isclose
 from pathlib import Path
 from statistics import fmean
 from typing import Any
 
-import pandas as pd
-
+from losh.core.media.j_and_f import j_and_f
 from losh.core.media.masks import decode
+from losh.core.media.videos import StoredVideo
 from losh.core.runtime.files import write_json
 from losh.evaluate.cases import write_comparison
-from losh.evaluate.protocols import protocol_of
-from losh.evaluate.setup import DIGITS, ExpressionRow, ModelSetup, Result
-from losh.evaluate.untrained import Untrained, score_untrained
+from losh.evaluate.evaluation import score_masks, score_untrained
+from losh.evaluate.request import Request, Scored
+from losh.evaluate.setup import DIGITS, DatasetSetup, ExpressionRow, ModelSetup
+from losh.evaluate.untrained import Untrained
 from losh.inference.segmenter import Segmenter
+from losh.networks.losh.header import FALLBACK
 from losh.video_tool.trained_head.model import HeadWithFallback
 from losh.video_tool.trained_head.requests import Vocabulary
-from losh.video_tool.trained_head.subjects import Subject
-from losh.video_tool.trained_head.untrained import answers_file
+from losh.video_tool.trained_head.subjects import UNTRAINED, Subject
+from losh.video_tool.trained_head.untrained import answers_file, compared_masks
 from losh.video_tool.words.wording import subject_name
 
 SUBJECTS = "subjects.json"
@@ -28,48 +31,54 @@ NAMED, DRAWN = 3, 12
 """Subjects and clips that the advice names, and subjects that get a picture."""
 
 
-def evaluate_with_fallback(
-    setup: ModelSetup, expressions: pd.DataFrame, name: str, scratch: Path
-) -> Result:
+def score_with_fallback(data: DatasetSetup, request: Request) -> Scored:
     """Score a model of `train.fallback` on whole videos, and, if asked, its fallback alone."""
-    model, protocol = setup.tracker, protocol_of(setup.store.index, whole_videos=True)
-    assert isinstance(model, HeadWithFallback)
-    result = protocol.evaluate(setup, expressions, name)
-    if not setup.params.untrained:
-        return result
-    if folder := model.stored:  # train.fallback_clips
-        expressions = expressions[[answers_file(folder, v).is_file() for v in expressions["video"]]]
-    identity = bool(folder), model.params.model_dump()
-    make = partial(Segmenter, model.untrained())
-    before = score_untrained(setup, protocol, expressions, make, identity, scratch)
+    request = replace(request, whole_videos=True)
+    setup, result = score_masks(data, request, segmenter := request.segmenter(data))
+    if not data.params.untrained:
+        return setup, result
+    model, expressions = segmenter.tracker, request.expressions(data)
+    assert isinstance(model, HeadWithFallback) and model.stored
+    if (model.stored / UNTRAINED).is_file():  # train.fallback_clips
+        is_searched = [
+            answers_file(model.stored, video).is_file() for video in expressions["video"]
+        ]
+        expressions = expressions[is_searched]
+    alone = replace(request, model=Path(model.name), config={FALLBACK: {}})
+    before = score_untrained(data, alone, Segmenter(model.untrained()), expressions)
     before.add_to(result)
-    if setup.processes.is_main and model.subjects:
-        write_subjects(setup, result.rows, before, model.subjects)
-    return result
+    if data.processes.is_main and model.subjects:
+        write_subjects(setup, result.rows, before, model)
+    return setup, result
 
 
 def write_subjects(
-    setup: ModelSetup,
-    rows: list[ExpressionRow],
-    before: Untrained,
-    known: Mapping[str, Subject],
+    setup: ModelSetup, rows: list[ExpressionRow], before: Untrained, model: HeadWithFallback
 ) -> None:
     """Write SUBJECTS (docs/reference/artefacts.md), and each subject's median case to subjects/.
 
     Args:
         rows: of the trained model.
-        known: the subjects of the model file.
     """
+    known = model.subjects
     rows, named = [row for row in rows if row.j_and_f is not None], Vocabulary(known).subjects_of
     groups = _grouped(rows, lambda row: " and ".join(named(row.text)) or subject_name(row.text))
     paired = {name: [row for row in own if row.key in before.rows] for name, own in groups.items()}
+    # Where the two scores are equal, losh_sam2 may have answered.
+    shared = [
+        x for own in paired.values() for x in own if isclose(x.quality, before.rows[x.key][0])
+    ]
+    head = _head_scores(setup, model, [row for row in shared if named(row.text)])
 
     def split_of(row: ExpressionRow) -> str:
         return setup.store.videos[row.video]["split"]
 
     def scores(own: list[ExpressionRow]) -> dict[str, float]:
         untrained = fmean(before.rows[row.key][0] for row in own)
-        return {"trained": _mean(own), "untrained": round(untrained, DIGITS)}
+        both = {"trained": _mean(own), "untrained": round(untrained, DIGITS)}
+        if not named(own[0].text):
+            return both
+        return both | {"head": round(fmean(head.get(x.key, x.quality) for x in own), DIGITS)}
 
     subjects = [
         {
@@ -106,6 +115,20 @@ def write_subjects(
         if mask and setup.params.pictures:
             cases.append((name, row, quality, decode(mask)))
     write_comparison(setup, cases)
+
+
+def _head_scores(
+    setup: ModelSetup, model: HeadWithFallback, rows: list[ExpressionRow]
+) -> dict[tuple, float]:
+    """Return the J&F that the head reaches if it answers these rows itself, by their keys."""
+    head, scores = model.head_alone(), {}
+    for name, own in _grouped(rows, lambda row: row.video).items():
+        video = StoredVideo(setup.store, name)
+        rankings = head.by_head(video, [row.text for row in own])
+        for row in (row for row in own if row.text in rankings):
+            frames = compared_masks(video, rankings[row.text].chosen, row.instance)
+            scores[row.key] = fmean(fmean(j_and_f(*masks)) for _, *masks in frames)
+    return scores
 
 
 def _choice(subject: Subject | None) -> dict[str, Any] | None:

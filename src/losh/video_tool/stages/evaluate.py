@@ -44,6 +44,6 @@ def score_chooser(data: DatasetSetup, request: Request) -> Scored:
 
 def score_own_clips(data: DatasetSetup, request: Request) -> Scored:
     """Score a model of `train.fallback` and, if asked, the untrained model alone."""
-    from losh.video_tool.evaluate.subjects import evaluate_with_fallback  # imports the chooser
+    from losh.video_tool.evaluate.subjects import score_with_fallback  # imports the chooser
 
-    return evaluate_with_fallback(data, request)
+    return score_with_fallback(data, request)

@@ -155,7 +155,9 @@ def find_candidates(
     recipe = searches.recipe(name)
     whole = {video: Search(rows) for video, rows in table.groupby("video")}
     with shared_items(searches.folder(name)) as items:
-        tasks = [searches.task(store, *x) for x in (whole if fallback is None else fallback).items()]
+        tasks = [
+            searches.task(store, *x) for x in (whole if fallback is None else fallback).items()
+        ]
         cache = VideoCache("find_candidates", name, out, items, recipe)
         missing = [task for task in tasks if task.target not in cache.files]
         search_one = partial(find_in_stored_video, store.root.absolute(), model, searches.params)
