@@ -18,7 +18,8 @@ def scores(*found, text="cells"):
     true = {"1": span(0, 10), "2": span(10, 20), "3": span(30, 40), "4": span(0, 0)}
     truth = Annotation(true | {"tool": span(50, 60)}, (2, 100), span(90, 100))
     counts = InstanceCounts(frozenset({"cells"}))
-    counts.add(text, FoundObject.in_frame([Candidate(1, [x]) for x in found], 0), truth, "12345")
+    masks = FoundObject.in_frame([Candidate(1, [x]) for x in found], 0).objects(truth.size)
+    counts.add(text, masks, truth, "12345")
     return [*InstanceCounts.scores([counts]).values()]
 
 

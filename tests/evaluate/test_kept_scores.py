@@ -63,10 +63,10 @@ def remove_video() -> None:
 
 
 EDITS = {
-    "object": (lambda: edit_table("red square,1", "red square,2"), B),
-    "set": (lambda: edit_table("red square,2,test,", "red square,2,test,easy"), B),
+    "object": (lambda: edit_table("red square,1", "red square,2"), set()),
+    "set": (lambda: edit_table("red square,2,test,", "red square,2,test,easy"), set()),
     "row": (lambda: edit_table("bb,the red", "a,one more,1,test,\nbb,the red"), A | {"one more"}),
-    "mask": (lambda: write_palette(SOURCE / "masks/bb/2.png", 2 * square(1)), B),
+    "mask": (lambda: write_palette(SOURCE / "masks/bb/2.png", 2 * square(1)), set()),
     "frame": (lambda: Image.new("RGB", (64, 48), "teal").save(SOURCE / "videos/bb/2.png"), B),
     "sentence": (
         lambda: edit_table("the blue", "a blue"),
@@ -79,7 +79,7 @@ EDITS = {
 
 
 @pytest.mark.parametrize("masked", [(0, 1, 2, 3), (0, 2)], ids=["whole", "few_frames"])
-def test_only_the_edited_video_is_scored(masked, untrained, predicted):
+def test_only_edited_frames_and_sentences_are_predicted(masked, untrained, predicted):
     make_squares(SOURCE, *ROWS, masked=masked)
     changes = {"pictures": 3, "batch_size": 3}
     prepare()

@@ -31,14 +31,15 @@ from losh.core.runtime.distributed import Processes
 from losh.data.download import download
 from losh.data.frames import extract_frames
 from losh.errors import UserError
-from losh.evaluate.setup import ModelSetup
+from losh.evaluate.setup import DatasetSetup, ModelSetup
 from losh.evaluate.videos import (
     Submission,
+    merge_submissions,
     score_davis,
     score_own_videos,
     score_youtube_vos,
-    merge_submissions,
 )
+from losh.inference.segmenter import Segmenter
 
 Setup = Callable[..., tuple[ModelSetup, pd.DataFrame]]
 
@@ -56,11 +57,11 @@ def setup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Setup:
         download("d", given, tmp_path / "raw", tmp_path / "none")
         extract_frames(tmp_path / "raw", tmp_path / "frames", TINY_FRAMES, tmp_path / "scratch")
 
-        monkeypatch.setattr(ModelSetup, "tracker", FixedTracker(predict))
         params = tiny_params().evaluate.model_copy(update={"on_error": on_error})
         store, processes = FrameStore(tmp_path / "frames"), Processes(0, 1, torch.device("cpu"))
         (tmp_path / "evaluate").mkdir(exist_ok=True)
-        setup = ModelSetup(store, tmp_path, params, processes, tmp_path / "evaluate", model=None)
+        data = DatasetSetup(store, tmp_path, params, processes, tmp_path / "evaluate")
+        setup = data.with_model(Segmenter(FixedTracker(predict)))
         table = pd.read_csv(tmp_path / "raw" / "expressions.csv", dtype=str, keep_default_na=False)
         return setup, table[table["split"] != "train"]
 

@@ -198,9 +198,9 @@ def _write_masks(setup: DatasetSetup, parts: list[Path]) -> None:
 
 
 def _say_reused(name: str, title: str, total: int, scores: int, masks: int) -> None:
-    counts = {f"the scores {title}".strip(): scores, "the masks": masks}
-    if parts := [f"{what} of {count}" for what, count in counts.items() if count]:
-        say_reused(f"evaluate@{name}", f"{' and '.join(parts)} of {total} videos or batches")
+    if scores or masks:
+        what = f"the scores of {scores} of {total} videos or batches {title}".strip()
+        say_reused(f"evaluate@{name}", what + f", and the masks of {masks} more" * bool(masks))
 
 
 def _file_of_epoch(best: Path, epoch: int | str | None) -> Path:

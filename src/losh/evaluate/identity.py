@@ -17,7 +17,7 @@ from losh.networks.pretrained.frozen.store import FeatureStore
 
 OF_SCORES = {"trivial", "pictures", "write_masks"}
 """Keys of the section evaluate that change what is kept of a video's scores, and no mask."""
-_OF_NEITHER = {"on_error", "untrained", "epoch", "published_map"}
+_OF_NEITHER = {"on_error", "untrained", "epoch", "published_map", "published_j_and_f"}
 """The model's own digest stands for `epoch`. `cache_key` knows if new code reads the first two."""
 _OF_OTHERS = ("skipped", "clamped", "missing_videos", "protocols", "sentences", "sentences_sha256")
 """Keys of an index that decide no video. A sentence's features follow from it and the recipe."""

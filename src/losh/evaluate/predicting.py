@@ -6,7 +6,7 @@ No true mask is read here but for its size. So a corrected mask is scored withou
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from itertools import groupby
@@ -23,6 +23,7 @@ from losh.core.media.videos import Size, StoredVideo
 from losh.core.runtime.files import fingerprint
 from losh.core.runtime.stopwatch import Stopwatch
 from losh.data.clips.samples import Sample, build_samples
+from losh.errors import UserError
 from losh.evaluate.davis import label_map
 from losh.evaluate.identity import StageOutputs
 from losh.evaluate.masks import Cost, FrameMask, MaskSource, SampleMasks, VideoMasks
@@ -60,27 +61,20 @@ class ModelMasks(MaskSource):
         sentences = [*zip(expressions["text"], expressions["short_text"], strict=True)]
         annotated = self.store.videos[video]["annotated"]
         sizes = {t: self.store.annotation(video, t).size for t in annotated}
-        # The labels follow the objects' numbers.
-        order = (
-            np.argsort([*map(int, expressions["instance"])], kind="stable") if label_maps else ()
-        )
-        key = (
-            video,
-            self.store.frames_digest(video),
-            [*sizes.items()],
-            sentences,
-            [*map(int, order)],
-        )
+        numbers = [*map(int, expressions["instance"])] if label_maps else []
+        order = sorted(range(len(numbers)), key=numbers.__getitem__)
+        key = video, self.store.frames_digest(video), [*sizes.items()], sentences, order
         if (values := self._read(key, [video])) is not None:
             return _video_masks(values)
         stored = StoredVideo(self.store, video)
         with Stopwatch() as watch:
-            track = partial(_track, stored, sentences, sizes, [*order])
+            track = partial(_track, stored, sentences, sizes, order)
             masks, chunk = within_memory(track, self.model.tracker, stored.count)
         if chunk:
             print(
                 f"note: memory ran out for {video}, so its {stored.count} frames are read {chunk} "
-                "at a time. That can change its scores; evaluate.chunk sets one length for all videos"
+                "at a time. That can change its scores; evaluate.chunk sets one length for all "
+                "videos"
             )
         masks.cost = Cost(watch.seconds / stored.count, self._outputs.has(video), chunk)
         self._write(key, [video], masks, masks.cost)
@@ -92,10 +86,9 @@ class ModelMasks(MaskSource):
         found = dict(self.of_samples(wanted, [*range(len(self.batches(wanted)))]))
         masks = VideoMasks({})
         for sample in samples:
-            one, frame = found[sample], masks.frames.setdefault(frame_of(sample), [])
-            frame.append(
-                FrameMask(one.masks[one.best], (one.scores and one.scores[one.best]) or 0.0)
-            )
+            one = found[sample]
+            mask = FrameMask(one.masks[one.best], one.scores[one.best] if one.scores else None)
+            masks.frames.setdefault(frame_of(sample), []).append(mask)
             masks.cost = one.cost
         return masks
 
@@ -106,7 +99,7 @@ class ModelMasks(MaskSource):
     def of_samples(
         self, wanted: SampleSet, numbers: list[int]
     ) -> Iterator[tuple[Sample, SampleMasks]]:
-        """See MaskSource. The batches stay the same, since a clip's padding depends on its batch."""
+        """See MaskSource. Batches stay whole, since a clip's padding depends on its batch."""
         batches, missing = self.batches(wanted), dict[int, Any]()
         # Unless `Predictor.by_video`, sentences are encoded together, which decides last bits.
         texts = {text for one in wanted.samples for text in (one.long, one.short)}
@@ -127,7 +120,9 @@ class ModelMasks(MaskSource):
 
     def _question(self, sample: Sample) -> list[Any]:
         """Return all of a sample that a model sees."""
-        video, size = sample.video, self.store.annotation(sample.video, frame_of(sample)).size
+        video, size = sample.video, None
+        with suppress(UserError):  # the prediction stops at it, or skips it
+            size = self.store.annotation(video, frame_of(sample)).size
         frames = video, self.store.frames_digest(video), sample.window, sample.annotated
         return [frames, size, sample.long, sample.short]
 

@@ -46,8 +46,14 @@ def load_own_clips(path: Path, device: torch.device, options: Options) -> Segmen
         root, size = stored.parents[1], predictor.input_size
         features = open_features(predictor.model, size, root, [stored.name]).get(stored.name)
     tracker = TiledTracker(predictor, options.protocol, CHUNK, features, options.scale)
-    record, places = network.config[FALLBACK], {"stored": stored, "scratch": options.scratch}
-    model = HeadWithFallback(options.zero_shot(), device, network=tracker, record=record, **places)
+    model = HeadWithFallback(
+        options.zero_shot(),
+        device,
+        network=tracker,
+        record=network.config[FALLBACK],
+        stored=stored,
+        scratch=options.scratch,
+    )
     return refined(Segmenter(model, model.description), device, options)
 
 
